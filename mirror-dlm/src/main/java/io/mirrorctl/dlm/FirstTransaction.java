@@ -6,7 +6,8 @@ import io.mirrorctl.dlm.message.Transaction;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The transaction in which a node joins; knows whether the others may have heard anything in it.
+ * The transaction in which a node joins. It tracks whether any message may have reached the other
+ * nodes.
  */
 final class FirstTransaction implements Transaction {
   private final Transaction transaction;

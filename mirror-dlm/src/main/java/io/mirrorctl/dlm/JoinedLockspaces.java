@@ -11,25 +11,25 @@ import java.util.concurrent.Future;
 import java.util.function.Supplier;
 
 /**
- * The lockspaces of one node, each name once: to the other nodes two of one name would be one owner
- * of locks, so both would be granted EX.
+ * The lockspaces that one node has joined, at most one per name. The other nodes would treat two
+ * lockspaces with the same name as one lock owner, so both could be granted EX.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class JoinedLockspaces {
   private final Map<String, CompletableFuture<JoinOutcome>> joins = new LinkedHashMap<>();
 
   /**
-   * Begins to join.
+   * Starts joining a lockspace.
    *
-   * @throws IllegalStateException if the name is in use, saying what to do
+   * @throws IllegalStateException if the name is in use; the message says what to do
    */
   synchronized CompletableFuture<JoinOutcome> join(
       String name, Supplier<CompletableFuture<JoinOutcome>> joining) {
     joins.values().removeIf(join -> join.isDone() && joined(join).isEmpty());
     if (joins.containsKey(name)) {
       throw new IllegalStateException(
-          "this node is in lockspace %s already: use the Lockspace that it has, or wait until that was left"
+          "this node is in lockspace %s already: use the existing Lockspace, or wait until the node has left it"
               .formatted(name));
     }
     CompletableFuture<JoinOutcome> join = joining.get();
@@ -37,7 +37,7 @@ final class JoinedLockspaces {
     return join;
   }
 
-  /** Those that this node is in, in the order of their joins. */
+  /** Returns the lockspaces of which this node is a member, in join order. */
   synchronized List<Lockspace> all() {
     return joins.values().stream().flatMap(join -> joined(join).stream()).toList();
   }

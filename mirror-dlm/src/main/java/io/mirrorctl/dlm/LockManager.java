@@ -405,7 +405,7 @@ public final class LockManager implements AutoCloseable {
       }
       await(membership.leave(), "leaving the cluster");
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "not left cleanly: {0}", e.getMessage());
+      LOG.log(Level.WARNING, "could not leave the cluster cleanly: {0}", e.getMessage());
     } finally {
       end();
     }

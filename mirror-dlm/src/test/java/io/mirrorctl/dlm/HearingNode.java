@@ -26,7 +26,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
-/** A node that notes what it hears. */
+/** A test node that records the events that it receives. */
 final class HearingNode implements MembershipListener, LockspaceListener, AutoCloseable {
   final LockManager manager;
   final LockspaceChannel warehouse;

@@ -19,11 +19,14 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Kept locks with real threads, nodes and servers: who takes them does so beside the loop. */
+/**
+ * Tests kept locks with real threads, nodes and servers. The locks are acquired outside the event
+ * loop.
+ */
 class KeptLocksThreadsTest {
   private static final int HAND_OVERS = 20;
 
-  /** So often one node takes the lock until the other wants it. */
+  /** How often one node acquires the lock before the other node requests it. */
   private static final int TAKEN_AGAIN = 300;
 
   @TempDir private Path directory;

@@ -37,9 +37,14 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What members of a lockspace tell each other, by the door to the lock manager. */
+/**
+ * Tests broadcasts between the members of a lockspace, through the public API of the lock manager.
+ */
 class LockManagerBroadcastsTest {
-  /** Ejects who is silent soon, but nobody who is slow on a busy machine. */
+  /**
+   * Settings that eject an unresponsive node quickly, but not a node that is only slow on a busy
+   * machine.
+   */
   private static final ChannelSettings HASTY =
       ChannelSettings.DEFAULT.withLimit(Duration.ofSeconds(3));
 
@@ -77,7 +82,7 @@ class LockManagerBroadcastsTest {
     }
   }
 
-  /** T5. */
+  /** Covers T5. */
   @Test
   void whatAJoinerLearnsFirstIsFollowedByEveryLaterMessageAndNoOther() throws Exception {
     try (var one = new HearingNode(cluster(), 1)) {

@@ -54,7 +54,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The door to the lock manager. */
+/** Tests the public API of the lock manager. */
 class LockManagerTest {
   @TempDir private Path directory;
   private EmbeddedZooKeeper servers;
@@ -73,9 +73,9 @@ class LockManagerTest {
     return ZooKeeperOptions.of(servers.connectString(), "/shop");
   }
 
-  /** Ships three orders, and reports to all nodes how far it came. */
+  /** Ships three orders, and reports its progress to all nodes. */
   private static void ship(ZooKeeperOptions servers, int node, PrintStream out) throws IOException {
-    Duration step = Duration.ofSeconds(2); // no order takes longer
+    Duration step = Duration.ofSeconds(2); // No order takes longer than this.
     try (LockManager manager = LockManager.join(servers, node)) {
       Lease lease = manager.membership().lease();
       LockspaceChannel shop =
@@ -87,18 +87,22 @@ class LockManagerTest {
                 }
               }));
       Lock lead = shop.lockspace().lock("lead");
-      if (lead.convert(LockMode.EX).join() instanceof Granted(Grant grant)) { // no other node leads
-        int order = grant.value().content().buffer().getInt(); // the last one that was shipped
+      if (lead.convert(LockMode.EX).join()
+          instanceof Granted(Grant grant)) { // No other node is the leader.
+        // This is the last order that was shipped.
+        int order = grant.value().content().buffer().getInt();
         int last = order + 3;
         while (order < last
             && lead.granted().isPresent()
-            && lease.remaining().compareTo(step) > 0) { // this node leads until the step is over
+            && lease.remaining().compareTo(step)
+                > 0) { // This node remains the leader until the step is complete.
           order++;
           out.println(node + " ships order " + order);
         }
         lead.unlock(Bytes.of(ByteBuffer.allocate(64).putInt(0, order))).join();
         var shipped = new Application(Bytes.utf8("shipped up to " + order));
-        shop.channel().send(shipped).outcome().join(); // every other node has heard it
+        // Every other node has now received the message.
+        shop.channel().send(shipped).outcome().join();
       }
     }
   }
@@ -107,7 +111,8 @@ class LockManagerTest {
   void theNextLeaderGoesOnWhereTheLastOneStopped() throws Exception {
     var printed = new ByteArrayOutputStream();
     var out = new PrintStream(printed, true, UTF_8);
-    // inherited by all: leaders go on though the machine stands still for 5 s
+    // All nodes inherit this heartbeat, so that leaders continue even if the machine stalls for 5
+    // s.
     var patient = MemberSettings.of(4).with(new Heartbeat(500, 10, 6));
     try (var _ = LockManager.join(cluster(), patient, new MembershipListener() {});
         var listener = new HearingNode(cluster(), 3, "shop")) {
@@ -304,7 +309,7 @@ class LockManagerTest {
     try (LockManager survivor =
         LockManager.join(cluster(), MemberSettings.of(1), hearing, no, agent)) {
       Membership dies = LockManager.join(cluster(), 2).membership();
-      // who was never seen alive gets more time to come back
+      // A node that was never seen alive gets more time to return.
       await().until(() -> dies.diagnostics().join().renewals() > 1);
       assertThat(survivor.lockspace("warehouse").slot()).isZero();
       dies.close();

@@ -4,9 +4,11 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import java.util.Optional;
 
-/** Receives the joins and departures that the array's lockspace reports; on the loop. */
+/**
+ * The listener for the joins and departures that an array's lockspace reports. It runs on the loop.
+ */
 final class ArrayEvents implements LockspaceListener {
-  /** Each slot has a bitmap. */
+  /** Returns true, because each slot has a bitmap that must be taken over. */
   @Override
   public boolean takesOver() {
     return true;
@@ -23,9 +25,9 @@ final class ArrayEvents implements LockspaceListener {
   }
 
   /**
-   * From now on this node takes part in takeovers.
+   * Makes this node participate in takeovers from now on.
    *
-   * @param whenFreed called when a slot has been taken over, by whichever node
+   * @param whenFreed called when any node has taken over a slot
    */
   void begin(Takeover begun, Runnable whenFreed) {
     freed = whenFreed;

@@ -19,13 +19,18 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
 
 /**
- * Has the disks of one array refuse dead nodes, where they are on servers that can
- * (docs/protocols/fencing.md). Threading: any thread but the loop's; blocks.
+ * Fences dead nodes on the disks of one array, if the disks are on servers that support fencing
+ * (docs/protocols/fencing.md).
+ *
+ * <p>Threading: the methods block, and may be called from any thread except the loop's.
  */
 final class ArrayFence {
   private static final System.Logger LOG = DlmLogger.of(ArrayFence.class);
 
-  /** After two reads in sequence this node's view is no older than what it had seen before. */
+  /**
+   * After two consecutive reads, this node's view is at least as recent as anything that it had
+   * seen before.
+   */
   private static final int READS = 2;
 
   private final List<FencingDevice> disks;
@@ -34,7 +39,9 @@ final class ArrayFence {
   private final Executor io;
 
   /**
-   * @param highestNode the highest number that a node can have
+   * Creates a fence for the given disks.
+   *
+   * @param highestNode the highest possible node number
    */
   ArrayFence(
       List<? extends FencingDevice> disks, Membership membership, int highestNode, Executor io) {
@@ -45,16 +52,16 @@ final class ArrayFence {
   }
 
   /**
-   * Takes an incoming disk: before it is used it refuses all nodes that are gone.
+   * Registers a new disk and, before it is used, fences all departed nodes on it.
    *
-   * @throws IOException if it does not yet
+   * @throws IOException if the nodes could not be fenced yet
    */
   void admit(FencingDevice disk) throws IOException {
-    disks.add(disk); // before the dead are fenced on it: a node that dies now is not missed
+    disks.add(disk); // Add the disk before fencing, so that a node that dies now is not missed.
     boolean told = false;
     try {
       awaitView();
-      fence(disk, allGone(), "who is not in the cluster");
+      fence(disk, allGone(), "every node that is not in the cluster");
       told = true;
     } catch (CompletionException e) {
       throw new IOException(e.getCause().getMessage(), e.getCause());
@@ -65,30 +72,34 @@ final class ArrayFence {
     }
   }
 
-  /** The disk does not become a member after all. */
+  /** Unregisters a disk that does not become a member after all. */
   void dismiss(FencingDevice disk) {
     disks.remove(disk);
   }
 
   /**
-   * From now on no request of the victim comes to a disk before one of this node's.
+   * Fences an incarnation. From now on, no request of the victim reaches a disk before a request of
+   * this node.
    *
-   * @throws IOException naming the disks where that is not so yet
+   * @throws IOException if that is not yet guaranteed; the message names the affected disks
    */
   void fence(Incarnation victim) throws IOException {
     fence(Map.of(victim.node(), victim.number()), victim.toString());
   }
 
-  /** The same at once: what this node asks of a disk from now on waits for it. */
+  /**
+   * Schedules the fencing of the victims without waiting. This node's further requests to a disk
+   * wait until they are fenced there.
+   */
   void fenceFirst(Map<Integer, Long> victims) {
     disks.forEach(disk -> disk.fenceFirst(victims));
   }
 
-  /** The same for the slot's last node, if it died: a live node may have others. */
+  /** Fences the slot's last node if that node has died. A live node may hold other slots. */
   void fence(SlotState.NeedsTakeover gone) throws IOException {
     awaitView();
     boolean isMember =
-        Await.done(membership.clusterInfo(), "asking who is there").active().stream()
+        Await.done(membership.clusterInfo(), "querying the cluster membership").active().stream()
             .anyMatch(member -> member.number() == gone.incarnation());
     if (!isMember) {
       fence(new Incarnation(gone.node(), gone.incarnation()));
@@ -96,12 +107,12 @@ final class ArrayFence {
   }
 
   /**
-   * The same for every life of a node that is over: a disk may have been away when it was, and the
-   * node that owed it the fence may have gone since.
+   * Fences every incarnation that has ended. A disk may have been unreachable when an incarnation
+   * was fenced, and the node that still had to fence it there may have left since.
    */
   void fenceAllGone() throws IOException {
     awaitView();
-    fence(allGone(), "who is not in the cluster");
+    fence(allGone(), "every node that is not in the cluster");
   }
 
   private Map<Integer, Long> allGone() throws IOException {
@@ -112,7 +123,7 @@ final class ArrayFence {
       gone.put(node, next - 1);
     }
     for (Incarnation member :
-        Await.done(membership.clusterInfo(), "asking who is there").active()) {
+        Await.done(membership.clusterInfo(), "querying the cluster membership").active()) {
       gone.merge(member.node(), member.number() - 1, Math::min);
     }
     gone.merge(standing.node(), standing.incarnation() - 1, Math::min);
@@ -157,7 +168,8 @@ final class ArrayFence {
 
   private void awaitView() throws IOException {
     for (int read = 0; read < READS; read++) {
-      var _ = Await.done(membership.store().read(ClusterId.PATH), "asking who is there");
+      var _ =
+          Await.done(membership.store().read(ClusterId.PATH), "querying the cluster membership");
     }
   }
 }

@@ -42,22 +42,25 @@ import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * How a node comes into an array (docs/protocols/array.md). Everything between the token and its
- * end happens while nobody changes, joins or leaves; what comes after, this node hears.
+ * The procedure by which a node joins a clustered array (docs/protocols/array.md). While the node
+ * holds the token, no other node changes the array, joins or leaves. The node is notified of
+ * everything that happens after it releases the token.
  */
 final class ArrayJoin {
   private static final System.Logger LOG = DlmLogger.of(ArrayJoin.class);
 
   /**
-   * Version of what nodes exchange, in messages and on the members; different versions are
-   * incompatible.
+   * The version of the data that nodes exchange in messages and on the members. Different versions
+   * are incompatible.
    */
   private static final String PROTOCOL = "2";
 
-  /** How nodes choose the member they read from; all must do it in the same way. */
+  /**
+   * The policy by which nodes choose the member to read from. All nodes must use the same policy.
+   */
   private static final String READ_POLICY = "clustered-1";
 
-  /** As long as a member's time-out and five seconds. */
+  /** The time within which other nodes must reply: a member's timeout plus five seconds. */
   static final Duration ANSWER_LIMIT = Timeouts.PEER_RESPONSE;
 
   private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
@@ -69,7 +72,7 @@ final class ArrayJoin {
   private final String name;
   private final List<LeasedDevice> devices;
 
-  /** The same, to look at: one that hangs must not hold up a regroup. */
+  /** The same devices, for read-only probing. A probe that hangs must not delay a regroup. */
   private final List<LeasedDevice> looked;
 
   private final ArrayLease lease;
@@ -88,7 +91,9 @@ final class ArrayJoin {
   private Optional<ArrayFence> guarded = Optional.empty();
 
   /**
-   * @param devices open; closed if this fails
+   * Prepares a join.
+   *
+   * @param devices the open members, which are closed if the join fails
    */
   ArrayJoin(
       ClusterNode node,
@@ -114,14 +119,14 @@ final class ArrayJoin {
     this.events = new ArrayEvents(deaths, inbox);
   }
 
-  /** Joins; returns when the array is assembled, though its I/O may have to wait. */
+  /** Joins the array. Returns when the array is assembled, although its I/O may still be held. */
   ClusterArray run() throws IOException {
     boolean joined = false;
     try {
       ArrayIdentity identity = ArrayIdentity.read(looked);
       if (identity.kind() != BitmapKind.CLUSTERED) {
         throw new IOException(
-            "%s: the array's bitmap is %s; only an array with a clustered one can be used by several nodes"
+            "%s: the array's bitmap is %s; only an array with a clustered bitmap can be used by several nodes"
                 .formatted(name, identity.kind().name().toLowerCase(Locale.ROOT)));
       }
       lease.about(identity.uuid(), claims());
@@ -138,7 +143,7 @@ final class ArrayJoin {
     }
   }
 
-  /** Where the claims of each disk are. */
+  /** Returns the location of the ownership records on each disk. */
   private Map<String, SectorRange> claims() throws IOException {
     var places = new HashMap<String, SectorRange>();
     for (BlockDevice device : looked) {
@@ -156,7 +161,7 @@ final class ArrayJoin {
       try {
         device.close();
       } catch (IOException e) {
-        // the reason of the failure is on its way
+        // The original failure is already being propagated.
       }
     }
     inbox.close();
@@ -165,27 +170,29 @@ final class ArrayJoin {
     }
   }
 
-  /** Waits for its end: this incarnation may join again. */
+  /**
+   * Leaves the lockspace and waits for that to complete, because this incarnation may join again.
+   */
   private void leave() {
     try {
-      Await.done(channel.channel().close(), "leaving the exchange of messages");
+      Await.done(channel.channel().close(), "closing the broadcast channel");
       var _ =
           Await.done(
               channel
                   .lockspace()
                   .leave(assembling ? Lockspace.Leaving.NEEDS_TAKEOVER : Lockspace.Leaving.CLEAN),
-              "giving up the slot");
+              "releasing the slot");
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: {1}", name, e.getMessage());
     }
   }
 
   private static void abandon(MirrorArray mirror) {
-    mirror.control().halt("the node could not take it into use");
+    mirror.control().halt("the node could not start the array");
     try {
       mirror.close();
     } catch (IOException e) {
-      // it is halted
+      // The array is already halted.
     }
   }
 
@@ -212,7 +219,8 @@ final class ArrayJoin {
                 node.settings().ioMargin().toMillis() + " ms"));
     if (devices.stream()
         .anyMatch(device -> device.features().contains(DeviceFeature.REGISTERED_WRITERS))) {
-      parameters.put("--fence reservations", "in use"); // nodes without it could not write
+      // Nodes without reservations could not write.
+      parameters.put("--fence reservations", "in use");
     }
     ArrayPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
         .ifPresent(text -> parameters.put(ArrayPort.REDO, text));
@@ -241,7 +249,7 @@ final class ArrayJoin {
         }
         case JoinOutcome.Mismatch(var parameter, var ours, var theirs) -> {
           String message =
-              "%s: %s is \"%s\" on this node and \"%s\" on those that have it in use"
+              "%s: %s is \"%s\" on this node and \"%s\" on the nodes that are using the array"
                   .formatted(name, parameter, said(ours), said(theirs));
           throw parameter.equals("coherent") && coherence == Coherence.CLIENTS
               ? new CoherenceRequiredException(message)
@@ -256,11 +264,12 @@ final class ArrayJoin {
     return setting.isEmpty() ? "not set" : setting;
   }
 
-  /** Whether a node of the cluster is gone and not surely dead yet. */
+  /** Returns whether a node of the cluster is unreachable but has not been declared dead yet. */
   private boolean isSomebodyAway() throws IOException {
-    ClusterInfo cluster = Await.done(node.membership().clusterInfo(), "asking who is there");
+    ClusterInfo cluster =
+        Await.done(node.membership().clusterInfo(), "querying the cluster membership");
     for (Incarnation member : cluster.active()) {
-      if (!Await.done(node.membership().isNodeUp(member.node()), "asking who is up")) {
+      if (!Await.done(node.membership().isNodeUp(member.node()), "querying which nodes are up")) {
         return true;
       }
     }
@@ -272,11 +281,14 @@ final class ArrayJoin {
       node.env().sleep(FULL_RETRY);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw new InterruptedIOException("interrupted while a slot of " + name + " is waited for");
+      throw new InterruptedIOException(
+          "interrupted while waiting for a slot of " + name + " to become free");
     }
   }
 
-  /** Bytes of a range that has a lock of its own, if there are such. */
+  /**
+   * Returns the size in bytes of each locked range, or empty if the array does not use range locks.
+   */
   private Optional<Long> rangesOf(ArrayIdentity identity) {
     return switch (coherence) {
       case CLIENTS -> Optional.empty();
@@ -286,7 +298,7 @@ final class ArrayJoin {
 
   private JoinOutcome join(String lockspace, LockspaceSettings settings) throws IOException {
     var outcome = new CompletableFuture<JoinOutcome>();
-    // on the loop, so that no callback comes before all is in place
+    // Run on the loop, so that no callback arrives before everything is set up.
     node.loop()
         .execute(() -> {
           var binding = new ChannelBinding(node.membership(), node.lockspaces(), events, inbox);
@@ -398,8 +410,9 @@ final class ArrayJoin {
   }
 
   /**
-   * What an earlier incarnation of this node wrote too late may lie over what the others have
-   * written since about their slots and the set of members: they know better.
+   * Asks the other nodes to rewrite their metadata. Late writes of an earlier incarnation of this
+   * node may have overwritten newer data about their slots and the set of members, and their state
+   * is authoritative.
    */
   private void putRight(ArrayPort port, Slots.Seen seen, Token.Held held) throws IOException {
     boolean metadata = port.late().filter(LateEffects::metadata).isPresent();
@@ -407,19 +420,23 @@ final class ArrayJoin {
     if (!metadata || first.isEmpty()) {
       return;
     }
-    if (held.interrupted()) { // nobody writes before that is settled, which the others do now
+    if (held
+        .interrupted()) { // No node may write until the interrupted change is recovered, which the
+                          // other nodes are doing now.
       throw new IOException(
-          name + ": a change of the members is being put right after a death; try again");
+          name
+              + ": a change of the members is being recovered after the death of a node; try again");
     }
     var _ = held.send(new ClusterMessage.Rewrite(first.get()));
     LOG.log(
         Level.WARNING,
-        "{0}: the other nodes wrote once more what late writes may have changed",
+        "{0}: the other nodes have rewritten the metadata that late writes may have changed",
         name);
   }
 
   /**
-   * Assembles the array; what others copy, or may have been copying when they died, is suspended.
+   * Assembles the array, and suspends writes to the ranges that other nodes are copying or may have
+   * been copying when they died.
    */
   private MirrorArray open(ClusterPort port, Slots.Seen seen) throws IOException {
     assembling = true;
@@ -427,7 +444,8 @@ final class ArrayJoin {
     try {
       mirror = MirrorArray.assemble(name, devices, options, port, node.env());
     } catch (ArrayException e) {
-      assembling = e.reason() != ArrayException.Reason.PROTECTED; // refused: nothing was written
+      // A refusal means that nothing was written.
+      assembling = e.reason() != ArrayException.Reason.PROTECTED;
       throw e;
     }
     assembled = Optional.of(mirror);

@@ -7,7 +7,8 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The node's lease for the members of one array, which keeps account of what was written too late.
+ * The node's I/O lease for the members of one array. It also records the writes that completed
+ * after the lease had expired.
  */
 final class ArrayLease implements IoLease {
   private final LeaseGate gate;
@@ -21,17 +22,20 @@ final class ArrayLease implements IoLease {
   }
 
   /**
-   * Nothing is written before this is known.
+   * Identifies the array. This must be called before anything is written.
    *
-   * @param claims where the claim blocks of each disk are: a node that reads a block that was
-   *     written late knows how far to trust it
+   * @param claims the location of the ownership records on each disk; late writes there are
+   *     harmless, because a node that reads such a record knows how far to trust it
    */
   void about(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
     harmless = Map.copyOf(claims);
   }
 
-  /** For callers that only read: nobody waits for a read to return, as it changes nothing. */
+  /**
+   * Returns a lease for callers that only read. Nothing waits for their reads to complete, because
+   * reads change nothing.
+   */
   IoLease ofLooks() {
     return new IoLease() {
       @Override
@@ -46,7 +50,7 @@ final class ArrayLease implements IoLease {
 
       @Override
       public void late(String device, SectorRange range) {
-        throw new IllegalStateException("a write of " + device + " by who only reads");
+        throw new IllegalStateException("a write to " + device + " under a read-only lease");
       }
     };
   }

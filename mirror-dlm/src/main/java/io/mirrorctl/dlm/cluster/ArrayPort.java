@@ -18,9 +18,15 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.Set;
 
-/** What a shared array asks of the other nodes. Called from the array's own threads, which wait. */
+/**
+ * The {@link ClusterPort} through which a clustered array coordinates with the other nodes. It is
+ * called from the array's own threads, which block.
+ */
 final class ArrayPort implements ClusterPort {
-  /** Of {@link #redo}, in the lockspace's settings: nodes that do not know of it have none. */
+  /**
+   * The name of the lockspace setting for {@link #redo}. Nodes that do not support the redo area
+   * omit it.
+   */
   static final String REDO = "atomic writes";
 
   private final Lockspace lockspace;
@@ -40,8 +46,10 @@ final class ArrayPort implements ClusterPort {
   private volatile Optional<LateEffects> late = Optional.empty();
 
   /**
-   * @param takeover puts right what nodes have left, as far as that can be now
-   * @param rangeBytes of a range that has a lock of its own, if there are such
+   * Creates the port.
+   *
+   * @param takeover recovers what departed nodes have left behind, as far as that is possible now
+   * @param rangeBytes the size of each locked range, or empty if the array does not use range locks
    */
   ArrayPort(
       Lockspace lockspace,
@@ -84,7 +92,10 @@ final class ArrayPort implements ClusterPort {
     return true;
   }
 
-  /** Without the token, this includes the slots of nodes that are about to use the array. */
+  /**
+   * Returns the slots of the other nodes. Unless this node holds the token, the result includes the
+   * slots of nodes that are about to use the array.
+   */
   @Override
   public Set<Integer> otherSlots() {
     Set<Integer> known = token.known();
@@ -156,7 +167,10 @@ final class ArrayPort implements ClusterPort {
     }
   }
 
-  /** What nodes that begin to use the array have to agree upon about its redo area or checksums. */
+  /**
+   * Returns the lockspace setting for the redo area or the checksums, on which all nodes that start
+   * the array must agree.
+   */
   static Optional<String> text(RedoUse use) {
     return switch (use) {
       case NONE -> Optional.empty();
@@ -220,7 +234,7 @@ final class ArrayPort implements ClusterPort {
     return slots.incarnation(of);
   }
 
-  /** Before the array is assembled. */
+  /** Sets the effects of late writes. Must be called before the array is assembled. */
   void late(LateEffects effects) {
     late = Optional.of(effects);
   }

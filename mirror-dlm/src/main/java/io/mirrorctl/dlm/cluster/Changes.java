@@ -30,12 +30,16 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * Changes of the set of members, on all nodes or on none: hold, settle, resume
- * (docs/protocols/array.md, A change of members). A node that begins one and cannot end it halts:
- * the others see a death, and put right what it left.
+ * Coordinates changes to the set of members, so that they take effect on all nodes or on none. The
+ * phases are hold, settle and resume (docs/protocols/array.md, A change of members). A node that
+ * starts a change and cannot finish it halts; the other nodes treat that as a death and recover the
+ * unfinished change.
  */
 final class Changes {
-  /** As long as other nodes have for an answer: nobody may keep the token for hanging I/O. */
+  /**
+   * The timeout for member I/O during a change, which equals the time that other nodes have to
+   * reply. No node may keep the token because its I/O hangs.
+   */
   private static final Duration LIMIT = ArrayJoin.ANSWER_LIMIT;
 
   private final Token token;
@@ -46,7 +50,9 @@ final class Changes {
   private final Consumer<String> halt;
 
   /**
-   * @param halt ends this node's part in the cluster at once
+   * Creates the coordinator.
+   *
+   * @param halt halts this node immediately
    */
   Changes(
       Token token,
@@ -67,7 +73,10 @@ final class Changes {
     T run() throws IOException;
   }
 
-  /** Does what only this node's own member I/O can hold up. */
+  /**
+   * Runs work that only this node's own member I/O can delay, and halts the node if the work times
+   * out.
+   */
   private <T> T limited(String what, Task<T> work) throws IOException {
     Future<?> limit =
         env.after(
@@ -121,7 +130,10 @@ final class Changes {
     }
   }
 
-  /** Before a change: this node still has the array, and no dead node's change is half done. */
+  /**
+   * Prepares a change: checks that this node still uses the array, and recovers any change that a
+   * dead node left unfinished.
+   */
   private void prepare(Token.Held held) throws IOException {
     paths.checkNotLost();
     if (inbox.control().isPresent()) {
@@ -129,10 +141,13 @@ final class Changes {
     }
   }
 
-  /** Whether all nodes have the incoming disks, and let go of the members that leave. */
+  /**
+   * Returns whether all nodes can access the incoming disks and agree to remove the departing
+   * members.
+   */
   private boolean isPossible(Token.Held held, SetChange change) throws IOException {
     List<Incoming> incoming =
-        limited("looking at an incoming disk", () -> List.copyOf(change.incoming()));
+        limited("probing an incoming disk", () -> List.copyOf(change.incoming()));
     if (change.isDone()) {
       return false;
     }
@@ -158,7 +173,7 @@ final class Changes {
     return resized.isEmpty() || isPossible(held, change, resized.get());
   }
 
-  /** Whether all nodes can give the array another size. */
+  /** Returns whether all nodes can resize the array. */
   private static boolean isPossible(Token.Held held, SetChange change, BitmapGeometry next)
       throws IOException {
     Optional<Delivery.Refused> refused =
@@ -187,7 +202,7 @@ final class Changes {
     return held.propose(new NewDisk(member.device(), member.number()));
   }
 
-  /** Runs it under the token; limited, as it may do I/O. */
+  /** Runs the work while holding the token. A timeout applies, because the work may perform I/O. */
   void exclusively(Work work) throws IOException {
     try (Token.Held held = token.takeAlone()) {
       prepare(held);
@@ -195,7 +210,10 @@ final class Changes {
     }
   }
 
-  /** False if a member has failed meanwhile that no other node was asked about. */
+  /**
+   * Performs the change. Returns false if a member has failed meanwhile about which the other nodes
+   * have not been asked.
+   */
   private boolean make(Token.Held held, SetChange change) throws IOException {
     runLimited("holding I/O", change::hold);
     if (!change.suspects().isEmpty()) {
@@ -214,7 +232,7 @@ final class Changes {
       return true;
     } finally {
       if (!made) {
-        halt.accept("a change of the members of the array could not be made");
+        halt.accept("a change to the members of the array could not be completed");
       }
       change.resume();
     }
@@ -234,9 +252,9 @@ final class Changes {
   }
 
   /**
-   * Returns when the other nodes have nothing under way. A node that reports an unresponsive member
-   * may still have requests in flight there. That node is asked again, as the member may have to
-   * stay.
+   * Holds I/O on the other nodes and returns when they have no requests in flight. A node that
+   * reports an unresponsive member may still have requests in flight there. That node is asked
+   * again, because the member may have to stay in the array.
    */
   private static void holdOthers(
       Token.Held held, Supplier<Hold> message, Consumer<MemberReport> listener) throws IOException {
@@ -249,28 +267,34 @@ final class Changes {
     }
   }
 
-  /** Members that are to be failed and turn out to be the last ones have to answer all nodes. */
+  /**
+   * Agrees on the set of members. If the members to be failed turn out to be the last in-sync
+   * members, they are kept and must respond to all nodes.
+   */
   private Committed agree(Token.Held held, ArrayControl array, Set<Integer> failing)
       throws IOException {
     var _ = hold(array, failing, true);
-    Optional<Committed> agreed = limited("agreeing upon the members", () -> array.agree(failing));
+    Optional<Committed> agreed = limited("agreeing on the members", () -> array.agree(failing));
     if (agreed.isPresent()) {
       return agreed.get();
     }
     if (failing.isEmpty()) {
-      throw new IOException("no member with all data is reached");
+      throw new IOException("no in-sync member is reachable");
     }
     holdOthers(held, () -> hold(Change.REGROUPED, 0, Set.of()), _ -> {});
     return agree(held, array, Set.of());
   }
 
-  /** Returns which further members have failed here. */
+  /** Holds I/O on this node and returns the additional members that have failed here. */
   private Set<Integer> hold(ArrayControl array, Set<Integer> failing, boolean again)
       throws IOException {
     return limited("holding I/O", () -> array.hold(failing, again).failing());
   }
 
-  /** These members, if the array has others; else they have to answer. */
+  /**
+   * Returns the given members if the array can run without them. Otherwise returns an empty set,
+   * and the members must respond.
+   */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();
   }
@@ -279,7 +303,7 @@ final class Changes {
    * Records the change in ZooKeeper, has all nodes adopt it, and then finalizes the superblocks.
    * I/O is held, so no write is acknowledged before the cluster knows which disks lack it.
    *
-   * @return the events that they show in the end
+   * @return the final event count of the superblocks
    */
   private long tell(Token.Held held, Committed first, Task<Optional<Committed>> conclude)
       throws IOException {
@@ -289,12 +313,12 @@ final class Changes {
       told = next.get();
       registry.record(told.inSync());
       var _ = held.send(new MetadataUpdated(told.events(), told.source()));
-      next = limited("ending a change of the members", conclude);
+      next = limited("finalizing a change of the members", conclude);
     }
     return told.events();
   }
 
-  /** Puts right what a node left that died in the middle of a change, if one did. */
+  /** Recovers the unfinished change of a node that died in the middle of it, if there is one. */
   void settleIfInterrupted(Token.Held held) throws IOException {
     ReentrantLock alone = held.changing();
     alone.lock();
@@ -325,7 +349,7 @@ final class Changes {
       settled = true;
     } finally {
       if (!settled) {
-        halt.accept("what a dead node left half done could not be put right");
+        halt.accept("the unfinished change of a dead node could not be recovered");
       }
       array.resume();
     }

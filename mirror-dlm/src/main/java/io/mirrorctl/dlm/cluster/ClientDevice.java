@@ -26,8 +26,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * A shared array as its clients see it: its end is known before the array's, so that none of their
- * requests waits for another node while this one keeps the others waiting.
+ * The block device through which clients access a clustered array. It stops accepting requests
+ * before the array stops, so that no client request waits for another node while this node keeps
+ * the other nodes waiting.
  */
 final class ClientDevice implements BlockDevice {
   private final BlockDevice device;
@@ -37,12 +38,14 @@ final class ClientDevice implements BlockDevice {
   private final Condition ended = lock.newCondition();
   private int underWay;
 
-  /** Why requests fail. Changed under the lock, once. */
+  /** The reason why requests fail. It is set once, under the lock. */
   private volatile Optional<String> closed = Optional.empty();
 
   /**
-   * @param ranges orders requests with those of other nodes
-   * @param outlook of what has failed here
+   * Creates the device.
+   *
+   * @param ranges serializes requests with those of other nodes
+   * @param outlook determines where and when a request that has failed here can be retried
    */
   ClientDevice(
       BlockDevice device,
@@ -88,7 +91,7 @@ final class ClientDevice implements BlockDevice {
     } finally {
       end();
     }
-    Outlook found = Await.done(outlookOf(failure), "finding out why a request has failed");
+    Outlook found = Await.done(outlookOf(failure), "determining why a request has failed");
     throw found == Outlook.NOBODY ? failure : told(failure, found, flushes);
   }
 
@@ -103,10 +106,10 @@ final class ClientDevice implements BlockDevice {
   }
 
   /**
-   * As clients hear of it, if somebody may do the request.
+   * Returns the exception that clients receive if a retry of the request may succeed.
    *
-   * @param flushes an array reports lost writes in one flush only, so that flush must not be
-   *     retried
+   * @param flushes whether the request is a flush; an array reports lost writes in only one flush,
+   *     so that flush must not be retried
    */
   private static DeviceException told(IOException failure, Outlook outlook, boolean flushes) {
     return switch (outlook) {
@@ -123,7 +126,7 @@ final class ClientDevice implements BlockDevice {
     return new DeviceException(kind, failure.getMessage(), failure);
   }
 
-  /** Counts a request in; false if none is served any more. */
+  /** Counts a request as in flight. Returns false if the device no longer serves requests. */
   private boolean begin() {
     lock.lock();
     try {
@@ -148,7 +151,10 @@ final class ClientDevice implements BlockDevice {
     }
   }
 
-  /** From now on requests fail, saying so; returns when those under way have ended. */
+  /**
+   * Fails all further requests with the given reason, and waits until the requests in flight have
+   * ended.
+   */
   void drain(String reason) {
     lock.lock();
     try {
@@ -266,7 +272,10 @@ final class ClientDevice implements BlockDevice {
             true);
   }
 
-  /** Known at once, also while a failed flush still waits for the look at the disks. */
+  /**
+   * Returns the number of times that writes were lost. The count is current even while a failed
+   * flush is still waiting for the disks to be probed.
+   */
   @Override
   public long losses() {
     return device.losses();
@@ -287,7 +296,7 @@ final class ClientDevice implements BlockDevice {
     return asked(() -> device.extents(offset, length), false);
   }
 
-  /** Does nothing: the array is stopped by its node. */
+  /** Does nothing, because the array is stopped by its node. */
   @Override
   public void close() {}
 }

@@ -30,18 +30,23 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 
 /**
- * An array that this node has in use together with other nodes, from {@link ClusterNode#assemble}.
+ * An array that this node uses together with other nodes, as returned by {@link
+ * ClusterNode#assemble}.
  *
- * <p>A conductor: the engine is {@link MirrorArray}, what it asks of the cluster goes through a
- * {@link ClusterPort}, what the cluster asks of it through its {@link ArrayControl}.
+ * <p>This class only coordinates; {@link MirrorArray} does the mirroring. The array calls the
+ * cluster through a {@link ClusterPort}, and the cluster calls the array through its {@link
+ * ArrayControl}.
  *
- * <p>Threading: any thread but callbacks of the cluster. When the node halts, the array does: its
- * requests fail, and it is of no use any more.
+ * <p>Threading: may be called from any thread except the cluster's callbacks. When the node halts,
+ * so does the array: its requests fail, and it cannot be used again.
  */
 public final class ClusterArray implements Mirror {
   private static final System.Logger LOG = DlmLogger.of(ClusterArray.class);
 
-  /** What keeps a node from stopping longer than that makes it leave as one that died. */
+  /**
+   * The timeout for stopping the array. A node that takes longer leaves the cluster as if it had
+   * died.
+   */
   private static final Duration STOP_LIMIT = Duration.ofMinutes(2);
 
   /** How long a stopping node waits for the permit to store its checksums. */
@@ -49,7 +54,7 @@ public final class ClusterArray implements Mirror {
 
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
-  /** What an array is made of; see {@link ArrayJoin}. */
+  /** The components of a clustered array; see {@link ArrayJoin}. */
   record Parts(
       MirrorArray array,
       ArrayControl control,
@@ -78,14 +83,20 @@ public final class ClusterArray implements Mirror {
   private volatile Optional<String> owing = Optional.empty();
   private volatile Optional<String> halted = Optional.empty();
 
-  /** Complete when this node is out: others may do what has failed here. */
+  /**
+   * Completes when this node has stopped using the array, so that other nodes may retry the
+   * requests that have failed here.
+   */
   private final CompletableFuture<Outlook> out = new CompletableFuture<>();
 
   private final CompletableFuture<PathLost> lost = new CompletableFuture<>();
 
   /**
-   * @param margin how long the storage may take for a request after its node was given up
-   * @param halt ends the node's part in the cluster at once
+   * Creates the array from its components.
+   *
+   * @param margin how long the storage may take to complete a request after its node has been
+   *     declared dead
+   * @param halt halts this node immediately
    */
   ClusterArray(Parts parts, Duration margin, Env env, Consumer<String> halt) {
     this.margin = margin;
@@ -96,8 +107,8 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Of a request that has failed. Once this node gives up the array, it is known when all member
-   * I/O has returned, or at the halt.
+   * Determines whether a failed request can be retried. If this node is abandoning the array, the
+   * result is known once all member I/O has returned or the node halts.
    */
   private CompletableFuture<Outlook> outlook() {
     CompletableFuture<Outlook> looked = halted.isPresent() ? out : parts.looks().look();
@@ -107,12 +118,12 @@ public final class ClusterArray implements Mirror {
             : CompletableFuture.completedFuture(found));
   }
 
-  /** The name under which this node knows the array. */
+  /** Returns the name of the array on this node. */
   public String name() {
     return parts.array().name();
   }
 
-  /** This node's slot. */
+  /** Returns this node's slot. */
   public int slot() {
     return lockspace().slot();
   }
@@ -127,64 +138,66 @@ public final class ClusterArray implements Mirror {
     return parts.sync();
   }
 
-  /** The array as clients of this node see it; closing it does nothing. */
+  /** Returns the block device for the clients of this node. Closing it has no effect. */
   @Override
   public BlockDevice device() {
     return device;
   }
 
-  /** The lockspace in which the nodes that have the array in use meet. */
+  /** Returns the lockspace of the nodes that use the array. */
   public Lockspace lockspace() {
     return parts.channel().lockspace();
   }
 
-  /** Whether another node has it in use, too, as far as this one knows. */
+  /** Returns whether another node is also using the array, as far as this node knows. */
   public boolean isInUseElsewhere() {
     return !parts.slots().members().isEmpty();
   }
 
   /**
-   * The node that copies between the members at the moment, or compares them, as ZooKeeper has it.
+   * Returns the node that is currently copying between the members or comparing them, according to
+   * ZooKeeper.
    */
   public CompletableFuture<Optional<Copier>> copier() {
     return lockspace().table(ResyncTurns.RESOURCE).thenApply(Copier::in);
   }
 
   /**
-   * Returns when the {@link #lockspace} shows which nodes use the array, without those that had
-   * stopped it before this call. If nobody else has, what they left is taken over, unless that
-   * fails; else that may have to wait for one of the others.
+   * Waits until the {@link #lockspace} shows which nodes use the array, excluding those that
+   * stopped it before this call. If no other node uses the array, the slots of departed nodes are
+   * taken over first, unless that fails. Otherwise the takeover may have to wait for one of the
+   * other nodes.
    */
   public void catchUp() throws IOException {
-    var _ = Await.done(lockspace().catchUp(), "asking who has " + name() + " in use");
+    var _ = Await.done(lockspace().catchUp(), "querying which nodes have " + name() + " in use");
     if (parts.slots().members().isEmpty()) {
       parts.takeover().finish();
     }
   }
 
   /**
-   * Adds a disk on all nodes, as {@link Members#add(BlockDevice, boolean, SearchTime)}.
+   * Adds a disk on all nodes, like {@link Members#add(BlockDevice, boolean, SearchTime)}.
    *
-   * @param disk open for use with other nodes
+   * @param disk the disk, opened for shared access
    */
   public void add(BlockDevice disk, boolean force, SearchTime patience) throws IOException {
     parts.incoming().admit(disk, leased -> members().add(leased, force, patience));
   }
 
   /**
-   * Takes a disk back on all nodes, as {@link Members#reAdd(BlockDevice, SearchTime)}.
+   * Re-adds a disk on all nodes, like {@link Members#reAdd(BlockDevice, SearchTime)}.
    *
-   * @param disk open for use with other nodes
+   * @param disk the disk, opened for shared access
    */
   public void reAdd(BlockDevice disk, SearchTime patience) throws IOException {
     parts.incoming().admit(disk, leased -> members().reAdd(leased, patience));
   }
 
   /**
-   * Replaces a member on all nodes, as {@link Members#replace(String, BlockDevice, boolean,
+   * Replaces a member on all nodes, like {@link Members#replace(String, BlockDevice, boolean,
    * SearchTime)}.
    *
-   * @param with open for use with other nodes
+   * @param with the new disk, opened for shared access
    */
   public void replace(String old, BlockDevice with, boolean force, SearchTime patience)
       throws IOException {
@@ -206,40 +219,45 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Why the array is of no use any more, if it is: its node is no member of the cluster, or has
-   * given the array up.
+   * Returns the reason why the array can no longer be used, if any: its node is no longer a member
+   * of the cluster, or has abandoned the array.
    */
   public Optional<String> halted() {
     return halted;
   }
 
-  /** Why this node's last attempt to take over what a dead one left failed, if it did. */
+  /**
+   * Returns the reason why this node's last attempt to take over from a dead node failed, if it
+   * failed.
+   */
   public Optional<String> takeoverTrouble() {
     return parts.takeover().trouble();
   }
 
   /**
-   * Whether it has ended here with all that its clients had written on stable storage, or on disks
-   * that others go on with and that had lost nothing until then.
+   * Returns whether the array has stopped on this node without losing client writes. That is the
+   * case if all writes are on stable storage, or on disks that other nodes continue to use and that
+   * had lost nothing until then.
    */
   public boolean hasKeptAll() {
     return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
   }
 
   /**
-   * Complete if this node has given the array up, as it does not reach a member that others do:
-   * requests fail then, and it is still to be {@link #stop stopped}.
+   * Returns a future that completes if this node abandons the array because it cannot reach a
+   * member that other nodes can. Requests fail from then on, and the array must still be {@link
+   * #stop stopped}.
    */
   public CompletableFuture<PathLost> lost() {
     return lost.copy();
   }
 
   /**
-   * Stops the array on this node: requests under way end, new ones fail, what is dirty is handed to
-   * the other nodes.
+   * Stops the array on this node. Requests in flight end, new requests fail, and dirty chunks are
+   * handed over to the other nodes.
    *
-   * @throws IOException if the node halted before or meanwhile, or members failed; it is stopped
-   *     all the same
+   * @throws IOException if the node halted before or during the call, or members failed; the array
+   *     is stopped regardless
    */
   public void stop() throws IOException {
     stopping.lock();
@@ -271,7 +289,7 @@ public final class ClusterArray implements Mirror {
     }
   }
 
-  /** As {@link #stop}. */
+  /** Stops the array; see {@link #stop}. */
   @Override
   public void close() throws IOException {
     stop();
@@ -292,17 +310,17 @@ public final class ClusterArray implements Mirror {
               && parts.array().status().dirtyChunks() == 0
               && !parts.array().checksums().hasMarks();
       parts.inbox().close();
-      if (clean) { // else the slot counts as in use until it waits for its takeover
+      if (clean) { // Otherwise the slot counts as in use until it is marked for takeover.
         parts.slots().tell(SlotBlock.EMPTY);
       }
     } finally {
-      var _ = closeArray(); // if the token could not be had
+      var _ = closeArray(); // This covers the case that the token could not be acquired.
     }
     LeaveOutcome outcome =
         leaveLockspace(clean ? Lockspace.Leaving.CLEAN : Lockspace.Leaving.NEEDS_TAKEOVER);
     LOG.log(
         Level.INFO,
-        "{0}: slot {1} is given up, {2}",
+        "{0}: released slot {1}, {2}",
         name(),
         slot(),
         clean ? "clean" : "with bits set");
@@ -320,23 +338,24 @@ public final class ClusterArray implements Mirror {
     }
   }
 
-  /** Requests of clients have ended, and so has all else that sets bits or copies. */
+  /** Waits for client requests to end, and stops everything else that sets bits or copies data. */
   private void quiesce(String reason) {
     device.drain(reason);
     parts.turns().stop();
     parts.sync().close();
-    parts.takeover().stop(); // bits that came in later would be in nobody's slot
+    parts.takeover().stop(); // Bits that were taken over later would be in no node's slot.
   }
 
   private LeaveOutcome leaveLockspace(Lockspace.Leaving how) throws IOException {
     awaitWrites();
-    Await.done(parts.channel().channel().close(), "leaving the exchange of messages");
-    return Await.done(lockspace().leave(how), "giving up the slot");
+    Await.done(parts.channel().channel().close(), "closing the broadcast channel");
+    return Await.done(lockspace().leave(how), "releasing the slot");
   }
 
   /**
-   * What this node has sent to a disk that failed could land there when the disk is back: as long
-   * as the node has its slot, it is asked before. An interrupt is kept for later.
+   * Waits until failed disks have completed this node's outstanding writes, which could take effect
+   * when such a disk returns. As long as this node keeps its slot, it is consulted before the disk
+   * is used again. The interrupt status is preserved.
    */
   private void awaitWrites() {
     owing = parts.control().stillOut();
@@ -361,7 +380,10 @@ public final class ClusterArray implements Mirror {
     }
   }
 
-  /** The failed disk for whose answers to old writes {@link #stop} waits at the moment, if any. */
+  /**
+   * Returns the failed disk, if any, whose outstanding writes {@link #stop} is currently waiting
+   * for.
+   */
   public Optional<String> owing() {
     return owing;
   }
@@ -369,14 +391,14 @@ public final class ClusterArray implements Mirror {
   private void checkLeft(LeaveOutcome outcome) throws IOException {
     if (!(outcome instanceof LeaveOutcome.Done)) {
       throw new IOException(
-          "slot %d of %s was not given up: %s".formatted(slot(), name(), outcome));
+          "slot %d of %s was not released: %s".formatted(slot(), name(), outcome));
     }
   }
 
   /**
-   * This node does not use the array any more, and begins to stop it; all its I/O has ended when
-   * this returns. By a thread with the token, or while its I/O is held for another node: so the
-   * others can neither miss it nor wait for it.
+   * Abandons the array on this node and begins to stop it. All its I/O has ended when this method
+   * returns. The caller must hold the token, or I/O must be held for another node, so that the
+   * other nodes can neither miss this event nor wait for it.
    */
   void giveUp(DiskPaths.Loss loss) {
     Optional<String> disk =
@@ -390,20 +412,26 @@ public final class ClusterArray implements Mirror {
         new PathLost(
             disk, loss.reachedBy().map(this::nodeOf).orElse(OptionalInt.empty()), loss.cause());
     String text = why.text(Integer::toString);
-    LOG.log(Level.WARNING, "{0}: given up, slot {1}: {2}", name(), slot(), text);
+    LOG.log(
+        Level.WARNING,
+        "{0}: this node has given up the array, slot {1}: {2}",
+        name(),
+        slot(),
+        text);
     if (halted.isEmpty()) {
       halted = Optional.of(text);
     }
     parts.control().halt("given up: " + text);
-    parts.ranges().ifPresent(ranges -> ranges.end(name() + " is given up: " + text));
+    parts.ranges().ifPresent(ranges -> ranges.end(name() + " was given up by this node: " + text));
     Future<?> limit =
         env.after(
-            ArrayJoin.ANSWER_LIMIT, () -> halt.accept(name() + ": member I/O does not return"));
+            ArrayJoin.ANSWER_LIMIT, () -> halt.accept(name() + ": member I/O does not complete"));
     parts.control().rest();
-    parts.control().flush(); // as far as it still reaches disks
+    parts.control().flush(); // Flush the disks that are still reachable.
     limit.cancel(false);
     if (!parts.control().withLeftWrites().isEmpty()) {
-      halt.accept(name() + ": old writes could come to a disk that the others go on with");
+      halt.accept(
+          name() + ": old writes could still reach a disk that the other nodes continue to use");
     }
     parts.inbox().close();
     lost.complete(why);
@@ -423,7 +451,7 @@ public final class ClusterArray implements Mirror {
         : OptionalInt.empty();
   }
 
-  /** Leaves the array as one that died would: others take over what is in the slot. */
+  /** Leaves the array as a dead node would, so that other nodes take over the slot. */
   private void drop() throws IOException {
     quiesce("is given up: " + halted.orElseThrow());
     closeLogged();
@@ -432,8 +460,9 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Requests whose path broke may still be carried out: as long as after a lease. A disk server
-   * whose disk takes longer can undo newer writes by them.
+   * Waits for the I/O margin, as after the expiry of a lease, because requests on a broken path may
+   * still be executed. If a disk server's disk takes longer than that, those requests can overwrite
+   * newer writes.
    */
   private void awaitMargin() {
     try {
@@ -459,22 +488,22 @@ public final class ClusterArray implements Mirror {
     }
   }
 
-  /** A slot has been taken over. */
+  /** Called when a slot has been taken over. */
   void takenOver() {
     parts.ranges().ifPresent(CoherentRanges::takenOver);
   }
 
-  /** What the array asks of the cluster. */
+  /** Returns the port through which the array calls the cluster. */
   ClusterPort port() {
     return parts.port();
   }
 
-  /** Runs when the array is stopped. */
+  /** Sets the task that runs when the array is stopped. */
   void onStop(Runnable task) {
     onStop = task;
   }
 
-  /** All I/O fails from now on. */
+  /** Halts the array, so that all further I/O fails. */
   void halt(String reason) {
     if (halted.isEmpty()) {
       halted = Optional.of(reason);
@@ -486,7 +515,10 @@ public final class ClusterArray implements Mirror {
     parts.ranges().ifPresent(ranges -> ranges.end(reason));
   }
 
-  /** After a halt; complete when all I/O has returned and the members are closed. */
+  /**
+   * Closes the array after a halt. The future completes when all I/O has returned and the members
+   * are closed.
+   */
   CompletableFuture<Void> ended() {
     return CompletableFuture.runAsync(
         () -> {

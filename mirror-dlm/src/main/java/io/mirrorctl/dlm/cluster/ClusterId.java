@@ -15,19 +15,19 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The number by which a cluster's nodes know each other on the disks: the first one writes it into
- * the store, so nodes that ask other servers, or servers that have forgotten, have another one.
- * Blocks.
+ * The UUID by which the nodes of a cluster recognize each other on the disks. The first node writes
+ * it to the store, so nodes that use different ZooKeeper servers, or servers that have lost their
+ * data, get a different UUID. The methods block.
  */
 final class ClusterId {
   static final String PATH = "/ensemble";
 
   private static final String HEADER = "mirrorctl-ensemble 1";
-  private static final String WHAT = "the number of the cluster's ensemble";
+  private static final String WHAT = "the ID of the cluster's ensemble";
 
   private ClusterId() {}
 
-  /** Reads it, or makes it if there is none. */
+  /** Reads the cluster's UUID, and creates it if it does not exist. */
   static UUID of(Store store, Env env) throws IOException {
     while (true) {
       Optional<Entry> entry = Await.done(store.read(PATH), WHAT);
@@ -50,7 +50,7 @@ final class ClusterId {
           throw e;
         }
       }
-      // read it in any case, no matter which node created it or how this commit ended
+      // Read the entry in any case, regardless of which node created it or how this commit ended.
     }
   }
 

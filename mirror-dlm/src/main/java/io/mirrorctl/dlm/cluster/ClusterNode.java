@@ -44,70 +44,76 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
- * One node of a cluster, with the arrays that it has in use together with others. One instance is
- * one incarnation: when it has halted, another one is made, and the arrays are assembled anew.
+ * One node of a cluster, with the arrays that it uses together with other nodes. Each instance is
+ * one incarnation. After a halt, a new instance is created and the arrays are assembled again.
  *
- * <p>Threading: any thread but callbacks; methods block.
+ * <p>Threading: may be called from any thread except callbacks; the methods block.
  */
 public final class ClusterNode implements AutoCloseable {
   private static final System.Logger LOG = DlmLogger.of(ClusterNode.class);
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
-  /** Hears what happens to the node; called on its loop, must not block. */
+  /** Receives the node's events. It is called on the node's loop and must not block. */
   public interface Listener {
-    /** Another node is up. */
+    /** Called when another node is up. */
     default void nodeUp(Incarnation node) {}
 
     /**
-     * Another node is down.
+     * Called when another node is down.
      *
-     * @param clean it left, else it died or was ejected
+     * @param clean true if the node left, false if it died or was ejected
      */
     default void nodeDown(Incarnation node, boolean clean) {}
 
-    /** Another node is dead, and nothing comes of it, as nobody says that it is fenced. */
+    /**
+     * Called when another node is dead but the takeover cannot proceed, because its fencing has not
+     * been confirmed.
+     */
     default void unfenced(Incarnation node, String why) {}
 
-    /** I/O is held, or runs again. */
+    /** Called when I/O is held or resumed. */
     default void ioHeld(Optional<HoldCause> cause) {}
 
     /**
-     * This incarnation is over, not by {@link ClusterNode#leave}: requests fail from now on. The
-     * last call.
+     * Called when this incarnation has ended other than by {@link ClusterNode#leave}. Requests fail
+     * from now on. No further call follows.
      */
     default void halted(String reason) {}
 
-    /** The same, with the kind of reason. */
+    /** Works like {@link #halted(String)}, with a code that classifies the reason. */
     default void halted(HaltCode code, String reason) {
       halted(reason);
     }
 
-    /** This incarnation fell out of the cluster while it joined. The last call. */
+    /**
+     * Called when this incarnation lost its membership while it was joining. No further call
+     * follows.
+     */
     default void fellOut(HaltCode code, String reason) {}
   }
 
   /**
-   * What outlives the incarnations of a node.
+   * The state of a node that outlives its incarnations.
    *
-   * @param cluster name of its cluster, for people
-   * @param node its name, for people
-   * @param late what they wrote too late
-   * @param past when they could write no more
+   * @param cluster the human-readable name of the cluster
+   * @param node the human-readable name of the node
+   * @param late the late writes of earlier incarnations
+   * @param past the times after which earlier incarnations could no longer write
    */
   public record Self(String cluster, String node, LateWrites late, PastLives past) {
 
-    /** Of a node that cannot vouch for earlier incarnations. */
+    /** Creates the state of a node that cannot vouch for its earlier incarnations. */
     public Self(String cluster, String node, LateWrites late) {
       this(cluster, node, late, new PastLives());
     }
   }
 
   /**
-   * The parties that decide when nodes are lost.
+   * The components that decide what happens when nodes are lost.
    *
-   * @param arbiter whether this node goes on without them
-   * @param fence asked about a dead node when the disks of this one's arrays refuse it, as far as
-   *     they can
+   * @param arbiter decides whether this node continues without them
+   * @param fence called for a dead node after the disks of this node's arrays have fenced it, as
+   *     far as they can
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
     /** Every node that has a session continues once the lease of the dead nodes has expired. */
@@ -133,15 +139,15 @@ public final class ClusterNode implements AutoCloseable {
   private final LeaseGate gate;
   private final DisksFirst disksFirst;
 
-  /** Of the arrays that are in use. */
+  /** The fences of the arrays that are in use. */
   private final Set<ArrayFence> fences = new CopyOnWriteArraySet<>();
 
-  /** Of the last view that was reported. */
+  /** The epoch of the last reported view. */
   private volatile long epoch;
 
   private volatile Optional<ClaimOwner> owner = Optional.empty();
 
-  /** What follows is guarded by the list. */
+  /** The arrays in use. This list's monitor also guards the following field. */
   private final List<ClusterArray> arrays = new ArrayList<>();
 
   private Optional<String> ended = Optional.empty();
@@ -187,10 +193,11 @@ public final class ClusterNode implements AutoCloseable {
   /**
    * Joins the cluster.
    *
-   * @param self its names are recorded on the disks, for nodes that this cluster does not reach
-   * @param servers gives, for the loop on which its sessions are to work, what begins them
-   * @param paths what it does about members that it alone does not reach
-   * @throws IOException if it cannot, saying why
+   * @param self the node's state; its names are recorded on the disks, for nodes that this cluster
+   *     cannot reach
+   * @param servers returns the connector that opens sessions on the given loop
+   * @param paths the policy for members that only this node cannot reach
+   * @throws IOException if the node cannot join; the message says why
    */
   public static ClusterNode join(
       Self self,
@@ -221,7 +228,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   private void identify() throws IOException {
-    epoch = Await.done(membership.clusterInfo(), "asking for the view").epoch();
+    epoch = Await.done(membership.clusterInfo(), "querying the cluster view").epoch();
     owner =
         Optional.of(
             ClaimOwner.ofCluster(
@@ -231,39 +238,41 @@ public final class ClusterNode implements AutoCloseable {
                 membership.standing().incarnation()));
   }
 
-  /** The cluster's services: which nodes are up, eject, diagnostics. */
+  /** Returns the cluster's membership services: node status, ejection and diagnostics. */
   public Membership membership() {
     return membership;
   }
 
-  /** Which life of which node this is. */
+  /** Returns this node's number and incarnation. */
   public Incarnation self() {
     Standing standing = membership.standing();
     return new Incarnation(standing.node(), standing.incarnation());
   }
 
-  /** The number by which the nodes of this cluster know each other on disks. */
+  /** Returns the UUID by which the nodes of this cluster recognize each other on the disks. */
   public UUID ensemble() {
     return owner.orElseThrow().ensemble();
   }
 
   /**
-   * What lockspaces and records of this node need, beside those of its arrays. Lockspaces must be
-   * notified of every change of the view, and must be left before the node leaves.
+   * Returns the context for lockspaces and records of this node other than those of its arrays.
+   * Lockspaces must be notified of every change of the view, and must be left before the node
+   * leaves.
    */
   public Lockspace.Node lockspaces() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
   }
 
   /**
-   * How long no other node can go on without this one, if nothing more is heard of the cluster;
-   * zero from the moment on in which its I/O ends.
+   * Returns the remaining lease time, during which no other node can continue without this node
+   * even if contact with the cluster is lost. The result is zero once this node's I/O has been
+   * stopped.
    */
   public Duration lease() {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
   }
 
-  /** Whether nothing that dead nodes left in an array is still to be taken over. */
+  /** Returns whether all slots that dead nodes left in an array have been taken over. */
   public boolean hasTakenOver(ClusterArray array) {
     Standing standing = membership.standing();
     return array.lockspace().view().slots().stream()
@@ -275,14 +284,14 @@ public final class ClusterNode implements AutoCloseable {
             });
   }
 
-  /** Why this incarnation is over, if it is. */
+  /** Returns the reason why this incarnation has ended, if it has. */
   public Optional<String> ended() {
     synchronized (arrays) {
       return ended;
     }
   }
 
-  /** The arrays that this node has in use. */
+  /** Returns the arrays that this node is using. */
   public List<ClusterArray> arrays() {
     synchronized (arrays) {
       return List.copyOf(arrays);
@@ -290,30 +299,31 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Writes that came back when the lease was over for good: they may have taken effect when others
-   * did not expect it any more. The first hundred.
+   * Returns the first hundred writes that completed after the lease had permanently expired. They
+   * may have taken effect when other nodes no longer expected them.
    */
   public List<LateRange> lateWrites() {
     return gate.lateWrites();
   }
 
   /**
-   * Complete when this incarnation is over and nothing that it has sent to disks can take effect
-   * any more, also on those that did not answer.
+   * Returns a future that completes when this incarnation has ended and none of its requests can
+   * take effect any more, even on disks that did not respond.
    */
   public CompletableFuture<Void> silent() {
     return gate.silent().copy();
   }
 
   /**
-   * Takes an array into use, together with the nodes that have it already.
+   * Starts an array on this node, joining the nodes that already use it.
    *
-   * @param name under which this node knows it
-   * @param devices its members, open; they belong to the array, and are closed with it or when this
-   *     fails
-   * @param coherence the same on all nodes that have it in use
-   * @param finder looks for disks that other nodes add
-   * @throws IOException if that is not possible, saying why: for instance if no slot is free
+   * @param name the name of the array on this node
+   * @param devices the open members; they belong to the array, and are closed with it or when this
+   *     method fails
+   * @param coherence the coherence mode, which must be the same on all nodes that use the array
+   * @param finder locates disks that other nodes add
+   * @throws IOException if the array cannot be started, for example because no slot is free; the
+   *     message says why
    */
   public ClusterArray assemble(
       String name,
@@ -345,7 +355,7 @@ public final class ClusterNode implements AutoCloseable {
   /**
    * Stops all arrays and leaves the cluster.
    *
-   * @throws IOException if something was not left as it should; the node is out all the same
+   * @throws IOException if the departure was not clean; the node is out of the cluster regardless
    */
   public void leave() throws IOException {
     Optional<IOException> failure = depart(membership::leave, "leaving the cluster");
@@ -356,19 +366,23 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Prepares for the machine going down: stops all arrays and takes part in no regroup any more.
-   * The others list this node as stopping until {@link #close}, which they take for a leave.
+   * Prepares for a shutdown of the host: stops all arrays and stops participating in regroups. The
+   * other nodes list this node as stopping until {@link #close}, which they treat as a clean
+   * departure.
    *
-   * @throws IOException if something was not stopped as it should
+   * @throws IOException if something was not stopped cleanly
    */
   public void shutdown() throws IOException {
-    Optional<IOException> failure = depart(membership::shutdown, "stopping in the cluster");
+    Optional<IOException> failure =
+        depart(membership::shutdown, "announcing the shutdown to the cluster");
     if (failure.isPresent()) {
       throw failure.get();
     }
   }
 
-  /** Gives what was not done as it should. */
+  /**
+   * Stops all arrays and then calls the membership service. Returns the failure, if there was one.
+   */
   private Optional<IOException> depart(
       Supplier<CompletableFuture<ServiceResult>> service, String what) throws IOException {
     Optional<IOException> failure = Optional.empty();
@@ -386,8 +400,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Ends at once, without leaving: the others take it for a death. Does nothing after {@link
-   * #leave}.
+   * Terminates the node immediately without leaving the cluster, which the other nodes treat as a
+   * death. Has no effect after {@link #leave}.
    */
   @Override
   public void close() {
@@ -396,7 +410,7 @@ public final class ClusterNode implements AutoCloseable {
     Loop.Timer _ = loop.after(settings.lastTasks(), loop::close);
   }
 
-  // for the arrays
+  // Methods for the arrays.
 
   public MemberSettings settings() {
     return settings;
@@ -414,22 +428,22 @@ public final class ClusterNode implements AutoCloseable {
     return loop;
   }
 
-  /** Dead nodes are fenced there from now on. */
+  /** Registers the fence of an array, so that dead nodes are fenced on its disks from now on. */
   void guard(ArrayFence fence) {
     fences.add(fence);
   }
 
-  /** Not any more. */
+  /** Unregisters the fence of an array. */
   void unguard(ArrayFence fence) {
     fences.remove(fence);
   }
 
-  /** What earlier incarnations of this node wrote too late. */
+  /** Returns the late writes of this node's earlier incarnations. */
   LateWrites late() {
     return self.late();
   }
 
-  /** In whose name the node has arrays in use. */
+  /** Returns the identity under which this node records its ownership of arrays. */
   ClusterPort.Claimant claimant() {
     ClaimOwner joined = owner.orElseThrow();
     return new ClusterPort.Claimant() {
@@ -456,7 +470,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   private Optional<ClusterPort.Renewal> renewalOf(long incarnation) throws IOException {
-    Diagnostics known = Await.done(membership.diagnostics(), "asking who lives");
+    Diagnostics known = Await.done(membership.diagnostics(), "querying which nodes are alive");
     return known.peers().stream()
         .filter(peer -> peer.node().number() == incarnation && peer.waiting().isEmpty())
         .map(Diagnostics.Peer::sinceRenewal)
@@ -465,7 +479,7 @@ public final class ClusterNode implements AutoCloseable {
         .findFirst();
   }
 
-  /** From now on the array is halted with the node. */
+  /** Registers an array, so that it halts when the node halts. */
   void add(ClusterArray array, ArrayFence fence) throws IOException {
     array.onStop(() -> {
       unguard(fence);
@@ -485,13 +499,13 @@ public final class ClusterNode implements AutoCloseable {
     }
   }
 
-  /** This node cannot go on: its I/O ends at once, and it leaves as one that died. */
+  /** Halts this node. Its I/O stops immediately, and it leaves the cluster as if it had died. */
   void halt(String reason) {
     var _ = end(reason);
     membership.halt(reason);
   }
 
-  /** No I/O from now on. */
+  /** Stops all further I/O and returns the halted arrays. */
   private List<ClusterArray> end(String reason) {
     gate.end(reason);
     List<ClusterArray> all;
@@ -510,7 +524,7 @@ public final class ClusterNode implements AutoCloseable {
     return CompletableFuture.allOf(arrays.stream().map(task).toArray(CompletableFuture<?>[]::new));
   }
 
-  /** Receives the membership's events; on the loop. */
+  /** Receives the membership's events on the loop. */
   private final class Above implements MembershipListener {
     @Override
     public void nodeUp(Incarnation node, long told) {
@@ -521,7 +535,8 @@ public final class ClusterNode implements AutoCloseable {
     @Override
     public void nodeDown(Incarnation node, boolean clean, long told) {
       epoch = told;
-      disksFirst.died(node); // also if it left: its last requests' outcome may be unknown
+      // Fence it even if it left cleanly, because the outcome of its last requests may be unknown.
+      disksFirst.died(node);
       listener.nodeDown(node, clean);
     }
 
@@ -536,7 +551,10 @@ public final class ClusterNode implements AutoCloseable {
       return gate.hold();
     }
 
-    /** I/O is held: none runs again before a disk that can refuses the dead. */
+    /**
+     * Schedules the fencing of the dead nodes while I/O is held. No I/O resumes on a disk that
+     * supports fencing until that disk rejects the dead nodes.
+     */
     @Override
     public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long told) {
       Map<Integer, Long> victims =

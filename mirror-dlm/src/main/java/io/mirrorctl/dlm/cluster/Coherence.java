@@ -1,17 +1,20 @@
 package io.mirrorctl.dlm.cluster;
 
-/** Which party orders requests of different nodes for the same block. All nodes have to agree. */
+/**
+ * Specifies what serializes requests from different nodes to the same block. All nodes must use the
+ * same mode.
+ */
 public enum Coherence {
   /**
-   * The clients, as on any disk that several hosts have: if two nodes write a block at the same
-   * time the members may differ there, until one of them writes it again.
+   * The clients serialize their requests, as on any shared disk. If two nodes write a block
+   * concurrently, the members may differ there until the block is written again.
    */
   CLIENTS,
   /**
-   * Locks on ranges of the array: requests of all nodes take effect one after the other, each
-   * between its begin and its answer. Requests of one node to several blocks are ordered only block
-   * by block among themselves. Costs a commit or two whenever another node than the last one writes
-   * in a range, or reads where another one has written.
+   * Locks on ranges of the array serialize the requests of all nodes, and each request takes effect
+   * between its start and its response. Multi-block requests of the same node are ordered relative
+   * to each other only block by block. The cost is one or two commits whenever a different node
+   * writes to a range, or reads a range that another node has written.
    */
   RANGE_LOCKS
 }

@@ -24,28 +24,29 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 
 /**
- * This node's lock on one range of an array: PR while the node reads there, PW while it writes,
- * kept until another node asks for it.
+ * This node's lock on one range of an array. It is held in mode PR while the node reads and PW
+ * while it writes, and is kept until another node requests it.
  *
- * <p>Contract: between {@link #enter} and {@link #exit} no other node is inside for a write, and
- * none at all if this one is inside for a write. Threads that were waiting when the lock was
- * granted enter before it is given away again. A thread that arrives while another node waits lets
- * that node go first.
+ * <p>Contract: between {@link #enter} and {@link #exit}, no other node is writing in the range, and
+ * if this node is writing, no other node is in the range at all. Threads that were waiting when the
+ * lock was granted enter before it is released again. A thread that arrives while another node is
+ * waiting lets that node go first.
  *
- * <p>A lock that was granted while a dead node may have left an atomic write unfinished lets nobody
- * in until that is put right. Meanwhile it is given up if another node asks for it.
+ * <p>If the lock is granted while a dead node may have left an atomic write unfinished, no thread
+ * enters until that write has been recovered. Meanwhile the lock is released if another node
+ * requests it.
  *
- * <p>A lock is never raised but given up and asked for anew: two nodes that both read and both want
- * to write would wait for each other, and conversions pass requests that wait, so that a third node
- * might wait for ever.
+ * <p>The lock is never upgraded; it is released and requested again. Otherwise two reading nodes
+ * that both want to write would deadlock, and because conversions overtake waiting requests, a
+ * third node could starve.
  *
- * <p>Threading: any thread but the loop's.
+ * <p>Threading: may be called from any thread except the loop's.
  */
 final class CoherentRange {
-  /** Handing a range over costs as much as carrying out so many small requests for another node. */
+  /** The cost of handing a range over, measured in small requests executed for another node. */
   private static final int MOST_POINTS = 64;
 
-  /** Sending so many bytes to another node costs as much as one more request. */
+  /** The number of bytes whose transfer to another node costs as much as one more request. */
   private static final int BYTES_PER_POINT = 16 << 10;
 
   private final ReentrantLock guard = new ReentrantLock();
@@ -55,24 +56,29 @@ final class CoherentRange {
   private final Queue<Waiter> waiters = new ArrayDeque<>();
   private Optional<Lock> lock = Optional.empty();
 
-  /** NL without a lock. */
+  /** The mode in which the lock is held; NL if there is no lock. */
   private LockMode held = LockMode.NL;
 
-  /** Whether what lies in the range may be half of an atomic write. */
+  /** Whether the range may contain a partially completed atomic write. */
   private boolean half;
 
-  /** What the request under way asks for. */
+  /** The mode of the lock request in progress. */
   private Optional<LockMode> requested = Optional.empty();
 
-  /** The highest mode that another node waits for in front of this one's. */
+  /** The highest mode for which another node is waiting ahead of this node. */
   private Optional<LockMode> asked = Optional.empty();
 
   private int inside;
 
-  /** Of requests for another node since this one had the range, less its own; not below 0. */
+  /**
+   * The cost of the requests executed for other nodes since this node acquired the range, minus
+   * that of its own requests; never negative.
+   */
   private long points;
 
-  /** Whether the next request here takes the range, rather than another node carries it out. */
+  /**
+   * Whether the next local request acquires the range instead of being forwarded to another node.
+   */
   private boolean takesNext;
 
   private Optional<String> ended = Optional.empty();
@@ -87,9 +93,10 @@ final class CoherentRange {
   }
 
   /**
-   * @param locks makes a lock on the range's resource; there is one at a time
-   * @param unfinished whether a dead node may have left an atomic write that is still to be
-   *     finished
+   * Creates an unlocked range.
+   *
+   * @param locks creates a lock on the range's resource; only one lock exists at a time
+   * @param unfinished returns whether a dead node may have left an atomic write unfinished
    */
   CoherentRange(Function<BlockingCallback, Lock> locks, BooleanSupplier unfinished) {
     this.locks = locks;
@@ -97,13 +104,16 @@ final class CoherentRange {
   }
 
   /**
-   * Waits until this node may be in the range.
+   * Waits until this node may access the range.
    *
    * @param mode PR or PW
    * @param bytes the length of the request
    */
   void enter(LockMode mode, long bytes) throws DeviceException, InterruptedIOException {
-    checkArgument(mode == LockMode.PR || mode == LockMode.PW, "%s is no mode of a request", mode);
+    checkArgument(
+        mode == LockMode.PR || mode == LockMode.PW,
+        "%s is not a valid lock mode for a request",
+        mode);
     guard.lock();
     try {
       checkNotEnded();
@@ -120,7 +130,10 @@ final class CoherentRange {
     }
   }
 
-  /** The same if nothing has to be waited for; {@link #exit} follows if it returns true. */
+  /**
+   * Enters the range if that is possible without waiting. If this method returns true, the caller
+   * must call {@link #exit}.
+   */
   boolean tryEnter(LockMode mode, long bytes) {
     guard.lock();
     try {
@@ -164,7 +177,8 @@ final class CoherentRange {
       if (ended.isPresent() || !isOpenFor(mode)) {
         return Visit.REFUSED;
       }
-      points += 2 * pointsOf(bytes); // half of them go when it is let in
+      // Half of these points are deducted when the request is admitted.
+      points += 2 * pointsOf(bytes);
       return points > MOST_POINTS ? Visit.LAST : Visit.SERVED;
     } finally {
       guard.unlock();
@@ -181,7 +195,7 @@ final class CoherentRange {
     }
   }
 
-  /** Guard held. */
+  /** Returns whether a request can enter immediately. The caller must hold the guard. */
   private boolean isOpenFor(LockMode mode) {
     return requested.isEmpty() && asked.isEmpty() && waiters.isEmpty() && covers(mode) && !half;
   }
@@ -213,7 +227,7 @@ final class CoherentRange {
   void exit() {
     guard.lock();
     try {
-      Invariant.check(inside > 0, "a range was left twice");
+      Invariant.check(inside > 0, "a range was released twice");
       inside--;
       next();
     } finally {
@@ -221,7 +235,7 @@ final class CoherentRange {
     }
   }
 
-  /** From now on, waiting and new requests fail. */
+  /** Fails all waiting and future requests. */
   void end(String reason) {
     guard.lock();
     try {
@@ -242,7 +256,7 @@ final class CoherentRange {
     return held == LockMode.PW || held == mode;
   }
 
-  /** A slot has been taken over. */
+  /** Called when a slot has been taken over. */
   void takenOver() {
     guard.lock();
     try {
@@ -253,7 +267,7 @@ final class CoherentRange {
     }
   }
 
-  /** On the loop. */
+  /** Handles a blocking callback. Runs on the loop. */
   private void blocking(LockMode wanted) {
     guard.lock();
     try {
@@ -267,12 +281,15 @@ final class CoherentRange {
     }
   }
 
-  /** Begins what is due now. Guard held. */
+  /**
+   * Starts the lock operation or admits the waiters that are due next. The caller must hold the
+   * guard.
+   */
   private void next() {
     if (requested.isPresent()) {
       return;
     }
-    if (asked.isPresent()) { // also when this node has ended with the range
+    if (asked.isPresent()) { // This applies even after this node has stopped using the range.
       if (inside == 0) {
         boolean mayRead = held == LockMode.PW && asked.get().isCompatibleWith(LockMode.PR);
         request(mayRead ? LockMode.PR : LockMode.NL);
@@ -318,8 +335,8 @@ final class CoherentRange {
     guard.lock();
     try {
       if (!(outcome instanceof LockOutcome.Granted || outcome instanceof LockOutcome.Released)) {
-        end( // and nothing more is asked for, as nobody knows what this node has
-            "a range of the array cannot be had in %s: %s"
+        end( // No further lock request is sent, because it is unknown which mode this node holds.
+            "a range of the array cannot be locked in mode %s: %s"
                 .formatted(mode, failure == null ? outcome : failure));
         return;
       }

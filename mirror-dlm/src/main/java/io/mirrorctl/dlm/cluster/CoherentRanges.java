@@ -16,16 +16,19 @@ import java.util.function.LongSupplier;
 import java.util.stream.LongStream;
 
 /**
- * Orders the requests of all nodes to one array, range by range ({@link Coherence#RANGE_LOCKS}): a
- * request holds the locks of all ranges that it touches, taken in rising order.
+ * The range locks that serialize the requests of all nodes to one array ({@link
+ * Coherence#RANGE_LOCKS}). A request holds the locks of all ranges that it touches, and acquires
+ * them in ascending order.
  *
- * <p>The locks say nothing about whether the node may do I/O at all: that is asked at its members,
- * by its lease. They end with the incarnation, as all its locks do.
+ * <p>The locks do not determine whether the node may perform I/O at all; its lease is checked at
+ * the members. Like all locks of a node, they end with its incarnation.
  *
- * <p>Threading: any thread but the loop's.
+ * <p>Threading: may be called from any thread except the loop's.
  */
 final class CoherentRanges implements SharedRanges {
-  /** So many at most, whatever the array's size: each is a record that stays. */
+  /**
+   * The maximum number of ranges for any array size, because each range needs a persistent record.
+   */
   private static final int MOST = 1024;
 
   private static final long LEAST_BYTES = 1 << 20;
@@ -38,17 +41,18 @@ final class CoherentRanges implements SharedRanges {
   private final ConcurrentMap<Long, CoherentRange> ranges = new ConcurrentHashMap<>();
   private volatile Optional<String> ended = Optional.empty();
 
-  /** A request. */
+  /** An I/O request that runs under the range locks. */
   @FunctionalInterface
   interface Request {
     void run() throws IOException;
   }
 
   /**
+   * Creates the range locks of an array.
+   *
    * @param arrayBytes returns the array's size
-   * @param unfinished whether a dead node may have left an atomic write that is still to be
-   *     finished
-   * @param halt ends this node's part in the cluster at once
+   * @param unfinished returns whether a dead node may have left an atomic write unfinished
+   * @param halt halts this node immediately
    */
   CoherentRanges(
       Lockspace lockspace,
@@ -63,7 +67,9 @@ final class CoherentRanges implements SharedRanges {
     this.halt = halt;
   }
 
-  /** The bytes of a range of an array of this size: a power of two. */
+  /**
+   * Returns the range size in bytes for an array of the given size. The result is a power of two.
+   */
   static long rangeBytes(long arrayBytes) {
     long bytes = LEAST_BYTES;
     while (bytes * MOST < arrayBytes) {
@@ -73,15 +79,15 @@ final class CoherentRanges implements SharedRanges {
   }
 
   /**
-   * Runs a request between those of other nodes.
+   * Runs a request, serialized with the requests of other nodes.
    *
-   * @param mode {@link LockMode#PR} if it sees whole what others have written, {@link LockMode#PW}
-   *     if others see its effect whole
+   * @param mode {@link LockMode#PR} if the request must see the writes of other nodes atomically,
+   *     {@link LockMode#PW} if other nodes must see its effect atomically
    */
   void ordered(LockMode mode, long offset, long length, Request request) throws IOException {
     boolean insideArray = offset >= 0 && length > 0 && length <= arrayBytes.getAsLong() - offset;
     if (!insideArray) {
-      request.run(); // it is refused there, or does nothing
+      request.run(); // The array rejects the request, or the request has no effect.
       return;
     }
     long first = offset / rangeBytes;
@@ -94,7 +100,8 @@ final class CoherentRanges implements SharedRanges {
       }
       request.run();
     } catch (UnfinishedWriteException e) {
-      stays = true; // until the locks end with this node, and another one has finished the write
+      // Keep the locks until they end with this node; another node then finishes the write.
+      stays = true;
       halt.accept(e.getMessage());
       throw e;
     } finally {
@@ -105,9 +112,9 @@ final class CoherentRanges implements SharedRanges {
   }
 
   /**
-   * Lets a request in between those of other nodes, if nothing has to be waited for.
+   * Acquires the locks for a request if that is possible without waiting.
    *
-   * @return to be run when the request has ended; empty if it was not let in
+   * @return the action to run when the request has ended, or empty if the locks were not acquired
    */
   Optional<Runnable> tryEnter(LockMode mode, long offset, long length) {
     boolean insideArray = offset >= 0 && length > 0 && length <= arrayBytes.getAsLong() - offset;
@@ -178,12 +185,14 @@ final class CoherentRanges implements SharedRanges {
     return range;
   }
 
-  /** A slot has been taken over: threads that wait for the takeover may continue. */
+  /**
+   * Called when a slot has been taken over, so that threads waiting for the takeover can continue.
+   */
   void takenOver() {
     ranges.values().forEach(CoherentRange::takenOver);
   }
 
-  /** Requests that wait, and all to come, fail with {@link IoFailure#CLOSED}. */
+  /** Fails all waiting and future requests with {@link IoFailure#CLOSED}. */
   void end(String reason) {
     ended = Optional.of(reason);
     ranges.values().forEach(range -> range.end(reason));

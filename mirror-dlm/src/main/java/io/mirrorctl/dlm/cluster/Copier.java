@@ -9,30 +9,30 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The node that copies between the members, or is next to do so.
+ * The node that is copying between the members, or is next in line to do so.
  *
- * @param slot its slot
+ * @param slot the node's slot
  */
 public record Copier(int slot, Work work) {
-  /** The note of a node that compares; nodes of earlier releases leave none. */
+  /** The lock note of a node that compares the members. Nodes of earlier releases leave no note. */
   static final Bytes CHECKS = Bytes.utf8("check");
 
-  /** The note of a node that makes checksums. */
+  /** The lock note of a node that computes checksums. */
   static final Bytes FILLS = Bytes.utf8("checksums");
 
-  /** What a node does in its turn. */
+  /** The kind of work that a node does while it holds the resync lock. */
   public enum Work {
     COPY,
     CHECK,
-    /** It makes checksums. */
+    /** The node computes checksums. */
     FILL
   }
 
   /**
-   * Finds it in the lock that a node holds meanwhile. Repairs of read errors do not count, and a
-   * node that makes checksums counts only if no other work waits.
+   * Finds the copying node from the lock that it holds. Repairs of read errors do not count, and a
+   * node that computes checksums counts only if no other work is waiting.
    *
-   * @param table with the lock {@link ResyncTurns#RESOURCE}
+   * @param table a lock table that contains {@link ResyncTurns#RESOURCE}
    */
   static Optional<Copier> in(LockTable table) {
     return table.resources().stream()
@@ -50,7 +50,7 @@ public record Copier(int slot, Work work) {
             .map(LockTable.Waiting::owner));
   }
 
-  /** A node that waits holds NL, with the note of its request. */
+  /** Returns the work of a lock owner. A waiting node holds NL with the note of its request. */
   private static Work work(LockTable.Resource lock, Owner owner) {
     Bytes note =
         lock.held().stream()

@@ -5,41 +5,46 @@ import java.io.IOException;
 import java.util.UUID;
 
 /**
- * Finds a disk on this host that another node adds to an array. Called on threads that may block,
- * but while the whole array waits; asked again after a while if it does not find it.
+ * Locates on this host a disk that another node is adding to an array. It is called on threads that
+ * may block, but the whole array waits meanwhile. If the disk is not found, the call is repeated
+ * after a delay.
  */
 @FunctionalInterface
 public interface DiskFinder {
 
   /**
-   * A disk that is about to become a member; it has a superblock of the array already.
+   * A disk that is about to become a member. It already has a superblock of the array.
    *
    * @param array the name of the array on this node
-   * @param device UUID of the disk, as in its superblock
-   * @param disk under what name the node knows it that adds it, which may mean nothing here
+   * @param device the UUID of the disk, as recorded in its superblock
+   * @param disk the name of the disk on the node that adds it, which may be meaningless on this
+   *     host
    */
   record Announcement(String array, UUID device, String disk) {}
 
-  /** What came of the search. */
+  /** The result of a search. */
   sealed interface Result {}
 
   /**
-   * It is here.
+   * The disk was found.
    *
-   * @param disk open for use with other nodes; the array closes it
+   * @param disk the disk, opened for shared access; the array closes it
    */
   record Found(BlockDevice disk) implements Result {}
 
-  /** It is not, so far. */
+  /** The disk has not been found yet. */
   record NotFound() implements Result {}
 
-  /** It will not be: the disk is not to be added. */
+  /** The disk will not be found, so it must not be added. */
   record Missing() implements Result {}
 
-  /** Looks for a disk. */
+  /** Searches for a disk. */
   Result find(Announcement announcement) throws IOException;
 
-  /** Finds nothing: disks are added only to arrays that no other node has in use. */
+  /**
+   * Returns a finder that finds nothing, so disks can be added only to arrays that no other node is
+   * using.
+   */
   static DiskFinder none() {
     return _ -> new NotFound();
   }

@@ -25,39 +25,46 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 
 /**
- * Finds out whether a member that fails here has failed for all, or only this node has lost its
- * path to it; then this node gives up the array, and the others go on with the member
- * (docs/protocols/array.md, A lost path). The last node of an array asks nobody and so never
- * leaves.
+ * A check that determines whether a member that fails on this node has failed for all nodes, or
+ * whether only this node has lost its path to it. In the latter case this node stops using the
+ * array, and the other nodes continue with the member (docs/protocols/array.md, A lost path). The
+ * last node of an array has no other node to ask, and therefore never leaves.
  *
- * <p>Not covered: a member that answers the probes, and first fails while this node writes
- * superblocks. It is failed for all.
+ * <p>Not covered: a member that answers the probes and first fails while this node writes
+ * superblocks. Such a member is failed for all nodes.
  *
- * <p>Threading: any thread but the loop's; methods block, but not for much longer than the limit.
+ * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
+ * much longer than the probe timeout.
  */
 final class DiskPaths {
-  /** The reason with which a node that reaches a member refuses to fail that member. */
+  /** The reason with which a node that can reach a member refuses to fail that member. */
   static final String REACHED = "reached";
 
   private static final System.Logger LOG = DlmLogger.of(DiskPaths.class);
 
-  /** Notified that the array must be given up; the caller holds the token, or has its I/O held. */
+  /**
+   * A listener that is notified when this node must stop using the array. The caller holds the
+   * token, or its I/O is suspended.
+   */
   interface Listener {
     void lost(Loss loss);
   }
 
   /**
-   * A member that another node reaches.
+   * The loss of the path to a member that another node can reach.
    *
-   * @param number of the member; empty if it is not a single one
-   * @param reachedBy slot of the node that does; empty if nobody was asked
+   * @param number the number of the member; empty if the loss does not concern a single member
+   * @param reachedBy the slot of the node that can reach the member; empty if no node was asked
    */
   record Loss(Optional<Integer> number, Optional<Integer> reachedBy, String cause) {}
 
   private final PathPolicy policy;
   private final Probes probes;
 
-  /** Members that this node has just not reached, and why; as long as a change waits for them. */
+  /**
+   * The members that this node has just failed to reach, with the causes. They are kept while a
+   * change is pending for them.
+   */
   private final ConcurrentMap<Integer, String> unreached = new ConcurrentHashMap<>();
 
   private final Object lock = new Object();
@@ -69,12 +76,12 @@ final class DiskPaths {
     this.probes = new Probes(policy.limit(), env);
   }
 
-  /** Whether anything is looked at. */
+  /** Returns whether paths are checked at all. */
   boolean areChecked() {
     return policy.leaves();
   }
 
-  /** Hears of the loss, also if it came before. */
+  /** Sets the listener, which is also notified of a loss that has already occurred. */
   void listen(Listener next) {
     Optional<Loss> before;
     synchronized (lock) {
@@ -84,7 +91,7 @@ final class DiskPaths {
     before.ifPresent(next::lost);
   }
 
-  /** Looks for itself which of these members this node reaches, before it has the token. */
+  /** Probes which of the given members this node can reach, before it acquires the token. */
   void look(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
     if (array.isEmpty() || suspects.isEmpty()) {
       return;
@@ -93,36 +100,39 @@ final class DiskPaths {
         .forEach((number, reach) -> cause(reach, true).ifPresent(c -> unreached.put(number, c)));
   }
 
-  /** Whether this node reaches the members that receive writes. */
+  /** Probes whether this node can reach each member that receives writes. */
   Map<Integer, Reach> reach(ArrayControl array) throws IOException {
     return reach(array, array.receiving());
   }
 
-  /** What {@link #look} has found and no change has come of yet. */
+  /**
+   * Returns the members that {@link #look} found unreachable and for which no change has been made
+   * yet.
+   */
   Set<Integer> unreached() {
     return Set.copyOf(unreached.keySet());
   }
 
-  /** Whether this node gives up the array, or has. */
+  /** Returns whether this node is abandoning the array or has abandoned it. */
   boolean isLost() {
     synchronized (lock) {
       return loss.isPresent();
     }
   }
 
-  /** A node that has given up the array changes nothing any more. */
+  /** Throws if this node has abandoned the array, because it must then make no further changes. */
   void checkNotLost() throws IOException {
     if (isLost()) {
-      throw new IOException("this node has given the array up");
+      throw new IOException("this node has given up the array");
     }
   }
 
-  /** What {@link #look} has found means nothing any more. */
+  /** Discards the results of {@link #look} for the given members. */
   void forget(Set<Integer> suspects) {
     unreached.keySet().removeAll(suspects);
   }
 
-  /** For another node. */
+  /** Returns whether this node can reach a member, in response to another node's query. */
   boolean isReached(ArrayControl array, int number) {
     if (unreached.containsKey(number) || isWaitingForConnection(array, number)) {
       return false;
@@ -131,16 +141,17 @@ final class DiskPaths {
       return Await.done(probes.reach(array, number), "reaching member " + number)
           instanceof Reach.Reached;
     } catch (IOException e) {
-      throw new IllegalStateException(e); // a probe has an answer, whatever happens
+      throw new IllegalStateException(e); // A probe always produces a result.
     }
   }
 
   /**
-   * Asks the others about the suspects that this node does not reach, and about members that it
-   * finds unreachable by the way.
+   * Asks the other nodes about the suspects that this node cannot reach, and about any other
+   * members that it finds unreachable in the process.
    *
-   * @return those that no node reaches
-   * @throws IOException if one of them reaches such a member: the array is given up here
+   * @return the members that no node can reach
+   * @throws IOException if another node can reach such a member, in which case this node abandons
+   *     the array
    */
   @CanIgnoreReturnValue
   Set<Integer> check(Token.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
@@ -150,7 +161,7 @@ final class DiskPaths {
     }
     if (array.isEmpty()) {
       if (!suspects.isEmpty()) {
-        throw new IOException("a member failed while the array was being taken into use");
+        throw new IOException("a member failed while the array was being assembled");
       }
       return Set.of();
     }
@@ -178,7 +189,10 @@ final class DiskPaths {
     return reachedByNobody;
   }
 
-  /** A probe would add nothing to what the waiting requests show, and would prolong their stall. */
+  /**
+   * Returns whether requests are waiting for the connection to a member. A probe would then reveal
+   * nothing new, and would prolong their stall.
+   */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
     return array.sessions(number).flatMap(RemoteSessions::lost).isPresent()
         && array.isSilent(number);
@@ -191,44 +205,46 @@ final class DiskPaths {
         .collect(toImmutableSet());
   }
 
-  /** Whether anybody reaches the member. */
+  /** Asks the other nodes about a member, and returns whether any node can reach it. */
   private boolean ask(
       Token.Held held, ArrayControl array, int number, String cause, boolean suspect)
       throws IOException {
     LOG.log(
         Level.WARNING,
-        "member {0} is not reached from here, the other nodes are asked: {1}",
+        "member {0} is unreachable from this node; asking the other nodes: {1}",
         number,
         cause);
     Optional<Delivery.Refused> refused = held.propose(new ClusterMessage.Probe(number));
     if (refused.isPresent() && refused.get().reason().equals(REACHED)) {
       if (!suspect && reach(array, Set.of(number)).get(number) instanceof Reach.Reached) {
-        LOG.log(Level.INFO, "member {0} is reached again: it was away for a moment", number);
+        LOG.log(Level.INFO, "member {0} is reachable again after a brief outage", number);
         return true;
       }
       if (!suspect && !array.receiving().contains(number)) {
-        return true; // it is being failed for all, which the probe has noticed
+        return true; // The member is being failed for all nodes, which the probe has detected.
       }
       if (suspect && array.isBack(number)) {
-        LOG.log(Level.INFO, "member {0} answers again: it was away for a while", number);
+        LOG.log(Level.INFO, "member {0} responds again after an outage", number);
         return true;
       }
       if (array.withLeftWrites().contains(number) && array.canDoWithout(Set.of(number))) {
         LOG.log(
             Level.WARNING,
-            "member {0} cannot be left to the others: writes from here are still out",
+            "this node cannot leave member {0} to the other nodes: its own writes to"
+                + " the member are still in flight",
             number);
         return true;
       }
       lose(new Loss(Optional.of(number), Optional.of(refused.get().slot()), cause));
       throw new DeviceException(
           IoFailure.GONE,
-          "member %d is reached by another node and not by this one: %s".formatted(number, cause));
+          "member %d is reachable from another node but not from this one: %s"
+              .formatted(number, cause));
     }
     return false;
   }
 
-  /** This node gives up the array. */
+  /** Makes this node abandon the array. */
   void lose(Loss found) {
     Optional<Listener> told;
     synchronized (lock) {
@@ -242,7 +258,8 @@ final class DiskPaths {
   }
 
   /**
-   * Time may run out for a disk that is only slow: that counts if something else speaks against it.
+   * Returns why a member counts as unreachable, if it does. A disk that is merely slow can time
+   * out, so a timeout counts only if there is other evidence against the disk.
    */
   private static Optional<String> cause(Reach reach, boolean doubtful) {
     return switch (reach) {

@@ -12,8 +12,8 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Fences a node at the disks that this one shares with others, and asks the operator's agent then.
- * Threading: any thread.
+ * A fence agent that first fences a node at the disks that this node shares with others, and then
+ * calls the operator's fence agent. Threading: safe to call from any thread.
  */
 final class DisksFirst implements FenceAgent {
   private static final System.Logger LOG = DlmLogger.of(DisksFirst.class);
@@ -23,8 +23,11 @@ final class DisksFirst implements FenceAgent {
   private final Executor io;
 
   /**
-   * @param arrays those that this node has in use; looked at each time, also while they change
-   * @param agent asked when all disks have said yes
+   * Creates the agent.
+   *
+   * @param arrays the arrays that this node has in use; the collection is read on each call and may
+   *     change concurrently
+   * @param agent the agent that is called once all disks have confirmed the fence
    */
   DisksFirst(Collection<ArrayFence> arrays, FenceAgent agent, Executor io) {
     this.arrays = arrays;
@@ -47,20 +50,20 @@ final class DisksFirst implements FenceAgent {
   }
 
   /**
-   * A node has died, no matter which node reported it: this node's links fence it too, or owe the
-   * fence. Returns at once.
+   * Handles the death of a node, regardless of which node reported it. This node's disk connections
+   * fence the dead node too, or record that the fence is still due. Returns immediately.
    */
   void died(Incarnation victim) {
     try {
       io.execute(() -> {
         if (atDisks(victim) instanceof Answer.NotYet) {
-          LOG.log(Level.INFO, "{0}: its fence goes ahead of the next use of the disk", victim);
+          LOG.log(Level.INFO, "{0} will be fenced before the disk is next used", victim);
         }
       });
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       LOG.log(
           Level.WARNING,
-          "{0} is fenced with the takeover only, as there is no thread for it now",
+          "{0} will not be fenced until the takeover, because no thread is available now",
           victim);
     }
   }

@@ -24,10 +24,10 @@ import java.util.UUID;
  * DegradedStartProof} can conclude that a disk is current.
  *
  * @param dropped the disks that were in sync earlier, oldest first, each with the last event count
- *     at which it was
- * @param since the event count from which on the in-sync members have been the same
+ *     at which it was in sync
+ * @param since the event count since which the set of in-sync members has not changed
  * @param seal the number of joins that the {@link JoinLedger} lacked when the record was last known
- *     to be complete; empty if it may be incomplete
+ *     to be complete; empty if the record may be incomplete
  */
 record InSyncRecord(
     InSyncMembers members, ImmutableMap<UUID, Long> dropped, long since, OptionalLong seal) {
@@ -68,7 +68,7 @@ record InSyncRecord(
     return new InSyncRecord(members, dropped, since, value);
   }
 
-  /** Whether a node that last saw these members has witnessed the most recent change. */
+  /** Returns whether a node that last saw these members has witnessed the most recent change. */
   boolean isConfirmedBy(InSyncMembers copy) {
     return hasSameDisks(copy) && copy.events() >= since;
   }
@@ -77,15 +77,18 @@ record InSyncRecord(
     return members.disks().keySet().equals(other.disks().keySet());
   }
 
-  /** Whether this record has the same event count and the same members, under any names. */
+  /**
+   * Returns whether this record has the same event count and the same members, regardless of their
+   * names.
+   */
   boolean describes(InSyncMembers other) {
     return members.events() == other.events() && hasSameDisks(other);
   }
 
   /**
-   * Whether a start from these disks would serve old data. If no disk is missing and no recorded
-   * member has reached the recorded event count, either the recorded start failed or the whole
-   * array was restored. There is no better disk in that case, so the superblocks decide.
+   * Returns whether a start from these disks would serve old data. If no disk is missing and no
+   * recorded member has reached the recorded event count, either the recorded start failed or the
+   * whole array was restored. There is no better disk in that case, so the superblocks decide.
    */
   boolean forbids(AvailableDisks disks) {
     boolean obsolete =
@@ -98,7 +101,8 @@ record InSyncRecord(
   }
 
   /**
-   * Whether the array has continued without a disk that is in sync according to its superblock.
+   * Returns whether the array has continued without a disk that is in sync according to its own
+   * superblock.
    *
    * @param membersMissing whether the available superblocks list members that are not available
    */

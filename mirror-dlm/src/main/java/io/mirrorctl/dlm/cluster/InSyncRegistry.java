@@ -155,7 +155,10 @@ final class InSyncRegistry {
     }
   }
 
-  /** An unreadable record is replaced, because it would mislead any release that can read it. */
+  /**
+   * Decodes a record, treating an unreadable one as missing. It is then replaced, because it would
+   * mislead any release that can read it.
+   */
   private Optional<InSyncRecord> decodeLeniently(SharedRecord stored) {
     try {
       return Optional.of(InSyncRecord.decode(stored.text()));
@@ -169,7 +172,10 @@ final class InSyncRegistry {
     }
   }
 
-  /** Returns an entry with a damaged header as an empty text, so that it can be replaced. */
+  /**
+   * Reads the stored record. An entry with a damaged header is returned as an empty text, so that
+   * it can be replaced.
+   */
   private Optional<SharedRecord> read() throws IOException {
     String what = "reading the record of in-sync disks";
     try {

@@ -38,11 +38,11 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * Does what other nodes' messages, and their coming and going, ask of the array: one after the
- * other, on threads that may block.
+ * The handler that applies the messages of other nodes, and their arrivals and departures, to the
+ * array. It processes them one at a time, on threads that may block.
  *
- * <p>Known limit: if this node alone has lost a disk server, it cannot have the disk failed while
- * it owes an answer to another node. It waits for the server, and is ejected after 35 s.
+ * <p>Known limitation: if only this node has lost a disk server, it cannot have the disk failed
+ * while it owes another node an answer. It waits for the server, and is ejected after 35 s.
  */
 final class Inbox implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(Inbox.class);
@@ -53,36 +53,42 @@ final class Inbox implements MessageListener {
   private final Consumer<String> halt;
   private volatile Optional<ArrayControl> control = Optional.empty();
 
-  /** Also when it is closed. */
+  /** The assembled array, which is kept even after it has been closed. */
   private volatile Optional<ArrayControl> assembled = Optional.empty();
 
-  /** Touched in the sequence, as is what follows. */
+  /** Accessed only on the sequential executor, like the fields that follow. */
   private final PeerWindows peers = new PeerWindows();
 
   private final DiskNameParts diskName = new DiskNameParts();
 
-  /** Sequence of the last proposal that was passed to the array. */
+  /** The sequence number of the last proposal that was passed to the array. */
   private int proposal;
 
   /**
-   * The node that proposed it; if it leaves without having made the change, the change is dropped.
+   * The slot of the node that made that proposal. If the node leaves without making the change, the
+   * change is dropped.
    */
   private int proposer = -1;
 
-  /** The node that has this one's I/O held. */
+  /** The slot of the node that has suspended this node's I/O. */
   private int holder = -1;
 
-  /** This node is no member any more: it answers nothing, as its I/O may still be under way. */
+  /**
+   * Whether this node is no longer a member. It then answers nothing, because its I/O may still be
+   * in flight.
+   */
   private volatile boolean halted;
 
   /**
-   * Since the array was closed another node has made a change, by which all know that writes from
-   * here may have missed a member; touched in the sequence.
+   * Whether another node has made a change since the array was closed, through which all nodes know
+   * that writes from this node may have missed a member. Accessed only on the sequential executor.
    */
   private boolean told;
 
   /**
-   * @param halt ends this node's part in the cluster at once
+   * Creates the handler.
+   *
+   * @param halt ends this node's cluster membership immediately
    */
   Inbox(DiskPaths paths, IncomingDisks incoming, Env env, Consumer<String> halt) {
     this.paths = paths;
@@ -91,13 +97,16 @@ final class Inbox implements MessageListener {
     sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
-  /** The array is assembled. */
+  /** Starts applying messages to the array, which has been assembled. */
   void open(ArrayControl opened) {
     control = Optional.of(opened);
     assembled = control;
   }
 
-  /** The array is closed: what others do is not to be done here, but may have to wait. */
+  /**
+   * Stops applying messages because the array is closed. The changes of other nodes may still have
+   * to wait for this node.
+   */
   void close() {
     control = Optional.empty();
   }
@@ -111,12 +120,12 @@ final class Inbox implements MessageListener {
     return halted;
   }
 
-  /** What asks things of the array, while it is open. */
+  /** Returns the control interface of the array while it is open. */
   Optional<ArrayControl> control() {
     return control;
   }
 
-  /** Another node copies nothing any more. */
+  /** Records that another node is no longer copying anything. */
   void forget(int slot) {
     sequence.execute(() -> {
       peers.forget(slot);
@@ -222,7 +231,7 @@ final class Inbox implements MessageListener {
         try {
           array.rewrite(slot);
         } catch (IOException e) {
-          halt.accept("what the members tell cannot be written once more: " + e.getMessage());
+          halt.accept("cannot rewrite the metadata on the members: " + e.getMessage());
           return Answer.refused(e.getMessage());
         }
       }
@@ -254,21 +263,21 @@ final class Inbox implements MessageListener {
           ? Answer.refused(BitmapResize.tooSmall(tooSmall.getAsInt()))
           : new Answer.Accepted();
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "the array cannot get another size: {0}", e.getMessage());
-      return Answer.refused("it cannot follow, see its log");
+      LOG.log(Level.WARNING, "the array cannot be resized: {0}", e.getMessage());
+      return Answer.refused("it cannot apply the new size, see its log");
     }
   }
 
   /**
-   * A fact cannot be refused. Nothing is in flight, as I/O is held: a node that gives up the array
-   * here has done what was asked.
+   * Handles a fact that cannot be applied. A fact cannot be refused. However, I/O is suspended and
+   * nothing is in flight, so a node that abandons the array at this point has complied with it.
    */
   private Answer cannotFollow(String reason) {
     if (paths.areChecked()) {
       paths.lose(new DiskPaths.Loss(Optional.empty(), Optional.empty(), reason));
       return new Answer.Accepted();
     }
-    halt.accept("a change of the members cannot be followed: " + reason);
+    halt.accept("cannot apply a change to the array's members: " + reason);
     return Answer.refused(reason);
   }
 
@@ -280,18 +289,21 @@ final class Inbox implements MessageListener {
     return numbers.stream().boxed().collect(Collectors.toSet());
   }
 
-  /** A name that comes in several messages. By one thread at a time. */
+  /**
+   * A buffer for a disk name that arrives in several messages. It may be used by one thread at a
+   * time.
+   */
   private static final class DiskNameParts {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
 
     void add(DiskName part) {
       if (part.part() == 0) {
-        bytes.reset(); // of one whose sender died
+        bytes.reset(); // Discard any partial name whose sender died.
       }
       bytes.writeBytes(part.text().toArray());
     }
 
-    /** The name, to be used once. */
+    /** Returns the name and clears the buffer. */
     String take() {
       String name = bytes.toString(StandardCharsets.UTF_8);
       bytes.reset();
@@ -300,17 +312,20 @@ final class Inbox implements MessageListener {
   }
 
   /**
-   * Where other nodes copy, by their messages. A message has a mask of the window announced last
-   * only: an earlier window keeps the mask it was announced with. For a node that joined later and
-   * missed that mask, the whole window counts.
+   * The ranges in which other nodes are copying, according to their messages. A message carries a
+   * mask only for the most recently announced window; an earlier window keeps the mask with which
+   * it was announced. A node that joined later and missed that mask uses the whole window.
    *
-   * <p>Threading: one thread at a time.
+   * <p>Threading: may be used by one thread at a time.
    */
   static final class PeerWindows {
-    /** By slot: the parts of each window. */
+    /** The parts of each window, by slot. */
     private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
 
-    /** The node of this slot has announced these windows; returns exactly where it copies. */
+    /**
+     * Records the windows that the node in the given slot has announced, and returns the exact
+     * ranges that it is copying.
+     */
     List<SectorRange> told(int slot, ResyncWindows windows) {
       Map<SectorRange, List<SectorRange>> before = known.getOrDefault(slot, Map.of());
       Map<SectorRange, List<SectorRange>> now = new HashMap<>();
@@ -324,7 +339,7 @@ final class Inbox implements MessageListener {
       return parts;
     }
 
-    /** The node of this slot copies nothing, or the slot is nobody's. */
+    /** Records that the node in the given slot is not copying, or that the slot is free. */
     void forget(int slot) {
       known.remove(slot);
     }

@@ -21,19 +21,20 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * Disks on their way into an array that this node has in use: they are used under its lease, and
- * refuse the dead nodes before they are used at all. Threading: any thread but the loop's; blocks.
+ * The admission of new disks into an array that this node has in use. The disks are accessed under
+ * the node's lease, and dead nodes are fenced on them before their first use. Threading: may be
+ * called from any thread except the event loop; methods block.
  */
 final class IncomingDisks {
   private static final System.Logger LOG = DlmLogger.of(IncomingDisks.class);
 
-  /** Why a disk that a node has written to does not come back yet. */
+  /** The reason why a disk to which a node has written cannot be re-added yet. */
   static final String STILL_OUT = "old writes to it have not returned";
 
-  /** As long as the whole array waits for a search. */
+  /** How long the whole array waits for a disk search. */
   private static final Duration LIMIT = Duration.ofSeconds(1);
 
-  /** As long as the adding node may ask again for what a search has found. */
+  /** How long the result of a search is kept, so that the adding node can ask again. */
   private static final Duration KEPT = Duration.ofMinutes(1);
 
   private final String array;
@@ -41,14 +42,16 @@ final class IncomingDisks {
   private final IoLease lease;
   private final DiskFinder finder;
 
-  /** Searches that took too long, by what they look for. */
+  /** The searches that have exceeded the timeout, by the UUID of the disk that they look for. */
   private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> underWay =
       new ConcurrentHashMap<>();
 
   private volatile ArrayFence fence;
 
   /**
-   * @param array its name on this node
+   * Creates the admission for one array.
+   *
+   * @param array the name of the array on this node
    */
   IncomingDisks(String array, IoLease lease, DiskFinder finder, Env env) {
     this.array = array;
@@ -57,12 +60,15 @@ final class IncomingDisks {
     this.finder = finder;
   }
 
-  /** To be called before the first incoming disk. */
+  /** Sets the array's fence. Must be called before the first disk is admitted. */
   void fencedBy(ArrayFence guard) {
     fence = guard;
   }
 
-  /** The disk under the lease; once it is closed, dead nodes are no longer fenced on it. */
+  /**
+   * Wraps the disk so that it is accessed under the lease. Once it is closed, dead nodes are no
+   * longer fenced on it.
+   */
   LeasedDevice leased(BlockDevice disk) {
     return new LeasedDevice(
         disk,
@@ -74,12 +80,12 @@ final class IncomingDisks {
         });
   }
 
-  /** What is done with a disk; it is the array's when this returns. */
+  /** An action that takes over a disk. The disk belongs to the array when the action returns. */
   interface Taker {
     void take(LeasedDevice disk) throws IOException;
   }
 
-  /** Hands a disk over; if the taker throws it is the caller's as before. */
+  /** Hands a disk over to the array. If the action throws, the disk still belongs to the caller. */
   void admit(BlockDevice disk, Taker taker) throws IOException {
     LeasedDevice leased = leased(disk);
     fence.admit(leased);
@@ -94,7 +100,10 @@ final class IncomingDisks {
     }
   }
 
-  /** The answer to the node that is about to make this disk a member. */
+  /**
+   * Finds the disk that another node is about to make a member, and returns the answer for that
+   * node.
+   */
   Answer find(ArrayControl control, UUID device, int number, String disk) {
     try {
       if (control.reach(number, device)) {
@@ -109,15 +118,15 @@ final class IncomingDisks {
         case DiskFinder.Missing() -> Answer.refused("the disk is missing there");
       };
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "{0}: member {1} cannot come in: {2}", array, number, e.getMessage());
+      LOG.log(Level.WARNING, "{0}: member {1} cannot be added: {2}", array, number, e.getMessage());
       return Answer.refused(
           e.getCause() instanceof WritesOutException ? STILL_OUT : "cannot use member " + number);
     }
   }
 
   /**
-   * All nodes wait meanwhile, and not for long: a search that takes longer goes on, and the node
-   * that asks again gets what it has found.
+   * Searches for a disk. All nodes wait in the meantime, so the wait is short. A search that takes
+   * longer continues in the background, and the adding node gets its result when it asks again.
    */
   private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
     UUID device = announcement.device();
@@ -135,7 +144,7 @@ final class IncomingDisks {
         underWay.remove(device, search);
       }
     }
-    if (search.isDone()) { // the thread that takes it out has what it found
+    if (search.isDone()) { // The thread that removes the search from the map owns its result.
       return underWay.remove(device, search)
           ? Await.done(search, "looking for " + announcement.disk())
           : new DiskFinder.NotFound();
@@ -144,7 +153,7 @@ final class IncomingDisks {
     return found;
   }
 
-  /** The adding node has not asked again. */
+  /** Discards a search for which the adding node has not asked again. */
   private void drop(UUID device, CompletableFuture<DiskFinder.Result> search) {
     if (underWay.remove(device, search)) {
       Background.onSuccess(search, this::close);

@@ -9,25 +9,26 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * Which writes of a node's earlier incarnations came back when their lease was over, by array: to
- * be put right when the node takes the array into use again (docs/protocols/fencing.md). Outlives
- * incarnations, not the process.
+ * A record, by array, of the writes of a node's earlier incarnations that completed after their
+ * lease had expired. The affected ranges are repaired when the node starts using the array again
+ * (docs/protocols/fencing.md). The record outlives incarnations, but not the process.
  *
- * <p>Not put right:
+ * <p>The following are not repaired:
  *
  * <ul>
- *   <li>writes of a node that does not come back, or whose process has ended
- *   <li>newer data that a late write destroyed on all members, or on the one from which another
- *       node copies first, as it fills a disk or takes over a slot
- *   <li>late superblocks that the node learns of when all others have left: they may undo a change
- *       that was made in between
- *   <li>a late bitmap page in a slot that another node has by now, if that node checks the disk
- *       first. The page makes it look like an old snapshot, so it is failed and has to be re-added
- *   <li>a late write to a place of the redo area. Its data go over newer ones if the next node in
- *       that slot dies before its first atomic write.
+ *   <li>writes of a node that does not return, or whose process has exited
+ *   <li>newer data that a late write destroyed on all members, or on the member from which another
+ *       node copies first while it rebuilds a disk or takes over a slot
+ *   <li>late superblock writes that the node learns of after all other nodes have left; they may
+ *       undo a change that was made in between
+ *   <li>a late bitmap page in a slot that now belongs to another node, if that node checks the disk
+ *       first. The page makes the disk look like an old snapshot, so it is failed and has to be
+ *       re-added.
+ *   <li>a late write to the redo area. Its data overwrites newer data if the next node in that slot
+ *       dies before its first atomic write.
  * </ul>
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class LateWrites {
   private static final int MOST = 1000;
@@ -37,7 +38,7 @@ public final class LateWrites {
   synchronized void add(UUID array, String disk, SectorRange sectors) {
     List<LateRange> late = byArray.computeIfAbsent(array, _ -> new ArrayList<>());
     var range = new LateRange(disk, sectors);
-    if (late.size() == MOST) { // too many to tell them apart
+    if (late.size() == MOST) { // There are too many ranges to track individually.
       late.clear();
       late.add(LateRange.EVERYTHING);
     }
@@ -50,7 +51,7 @@ public final class LateWrites {
     return List.copyOf(byArray.getOrDefault(array, List.of()));
   }
 
-  /** These are put right. */
+  /** Removes the ranges that have been repaired. */
   synchronized void settled(UUID array, List<LateRange> done) {
     List<LateRange> late = byArray.get(array);
     if (late != null) {

@@ -18,15 +18,17 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The permission of one incarnation of a node to do member I/O: while its lease is over I/O waits,
- * and when the incarnation is over it fails.
+ * A gate that permits one incarnation of a node to do member I/O. I/O waits while the lease has
+ * expired, and fails once the incarnation has ended.
  *
- * <p>Threading: any thread; without a lock as long as the lease is valid.
+ * <p>Threading: safe to call from any thread. No lock is taken while the lease is valid.
  */
 final class LeaseGate implements IoLease {
   private static final System.Logger LOG = DlmLogger.of(LeaseGate.class);
 
-  /** A renewal wakes the waiting threads; if that is ever missed, this timeout wakes them. */
+  /**
+   * A renewal wakes the waiting threads. If that wakeup is ever missed, this timeout wakes them.
+   */
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
   private static final int MOST_LATE = 100;
@@ -37,16 +39,17 @@ final class LeaseGate implements IoLease {
   private final Condition changed = lock.newCondition();
   private final List<LateRange> late = new ArrayList<>();
 
-  /** Requests of all arrays that were submitted and have not returned. */
+  /** The number of requests, across all arrays, that have been submitted and have not completed. */
   private final AtomicInteger underWay = new AtomicInteger();
 
-  /** Requests to disks that do not answer, which may still take effect there. */
+  /** The number of abandoned requests to unresponsive disks, which may still take effect. */
   private final AtomicInteger leftBehind = new AtomicInteger();
 
   private final CompletableFuture<Void> silent = new CompletableFuture<>();
 
   /**
-   * Completed and dropped by the thread that finds that nothing is under way; guarded by the lock.
+   * The futures that wait for the requests to drain. The thread that finds no request in flight
+   * completes and removes them. Guarded by the lock.
    */
   private final List<CompletableFuture<Void>> drained = new ArrayList<>();
 
@@ -54,7 +57,9 @@ final class LeaseGate implements IoLease {
   private volatile String ended;
 
   /**
-   * @param isValid whether the lease is
+   * Creates an open gate.
+   *
+   * @param isValid returns whether the lease is valid
    */
   LeaseGate(BooleanSupplier isValid, Env env) {
     this.isValid = isValid;
@@ -73,7 +78,7 @@ final class LeaseGate implements IoLease {
   public void submit() throws DeviceException {
     underWay.incrementAndGet();
     while (held || ended != null || !isValid.getAsBoolean()) {
-      returned(); // nobody waits with a request counted
+      returned(); // A waiting request must not be counted as in flight.
       awaitOpen();
       underWay.incrementAndGet();
     }
@@ -114,8 +119,9 @@ final class LeaseGate implements IoLease {
   }
 
   /**
-   * After {@link #end(String)}; complete when nothing that was submitted can take effect any more,
-   * also on disks that do not answer: they may come back.
+   * Returns a future that completes, after {@link #end(String)}, when no submitted request can
+   * still take effect. This includes requests to unresponsive disks, because those disks may
+   * recover.
    */
   CompletableFuture<Void> silent() {
     tellSilent();
@@ -123,22 +129,22 @@ final class LeaseGate implements IoLease {
   }
 
   private void tellSilent() {
-    // in this order, as an abandoned request is counted there first
+    // Check in this order, because an abandoned request is first counted as in flight.
     if (ended != null && underWay.get() == 0 && leftBehind.get() == 0) {
       silent.complete(null);
     }
   }
 
   /**
-   * No request is submitted until {@link #resume}; complete when none is in flight, except
-   * abandoned ones.
+   * Blocks new requests until {@link #resume}. The future completes when no request is in flight,
+   * except for abandoned requests.
    */
   CompletableFuture<Void> hold() {
     held = true;
     return drained();
   }
 
-  /** Requests are submitted again, if the lease is valid. */
+  /** Allows requests to be submitted again, provided that the lease is valid. */
   void resume() {
     lock.lock();
     try {
@@ -149,7 +155,10 @@ final class LeaseGate implements IoLease {
     }
   }
 
-  /** After {@link #hold} or {@link #end(String)}; complete when no request is under way. */
+  /**
+   * Returns a future that completes when no request is in flight. Call this after {@link #hold} or
+   * {@link #end(String)}.
+   */
   CompletableFuture<Void> drained() {
     var result = new CompletableFuture<Void>();
     lock.lock();
@@ -215,7 +224,7 @@ final class LeaseGate implements IoLease {
     }
   }
 
-  /** No I/O is permitted from now on; the first reason counts. */
+  /** Forbids all further I/O. Only the first reason is kept. */
   void end(String reason) {
     lock.lock();
     try {
@@ -232,7 +241,7 @@ final class LeaseGate implements IoLease {
   public void late(String device, SectorRange range) {
     LOG.log(
         Level.WARNING,
-        "{0}: a write of sectors {1} came back after the end of the lease",
+        "{0}: a write of sectors {1} completed after the lease had expired",
         device,
         range);
     synchronized (late) {
@@ -242,7 +251,7 @@ final class LeaseGate implements IoLease {
     }
   }
 
-  /** The first of the writes that came back too late. */
+  /** Returns the earliest of the writes that completed after the lease had expired. */
   List<LateRange> lateWrites() {
     synchronized (late) {
       return List.copyOf(late);

@@ -28,18 +28,19 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Gives up the array within seconds when requests wait for a disk server that only other nodes
- * reach (docs/protocols/array.md, A lost path).
+ * A handler that makes this node abandon the array within seconds when requests are waiting for a
+ * disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
  *
- * <p>Invariant P4: the requests keep waiting, with their ranges and without an answer to their
- * clients, until another node has had the server cut their session. So none of them lands after it
- * has failed.
+ * <p>Invariant P4: the requests keep waiting, holding their ranges and without a response to their
+ * clients, until another node has made the server terminate their session. As a result, no request
+ * takes effect after it has been reported as failed.
  *
- * <p>If no node reaches the server, {@link #confirmUnreachable} lets the disk be failed. Requests
- * wait until the member counts as silent if the server's name is unknown here, if the server or a
- * node is of an earlier release, or if the node with the token waits for these requests.
+ * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed.
+ * Requests wait until the member counts as unresponsive in three cases: the server's name is
+ * unknown on this node, the server or a node runs an earlier release, or the node that holds the
+ * token is waiting for these requests.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class LostWays {
   private static final System.Logger LOG = DlmLogger.of(LostWays.class);
@@ -47,10 +48,10 @@ final class LostWays {
   /** The reason with which a node refuses a {@link Cut} that it has carried out. */
   private static final String CUT = "cut";
 
-  /** Between two questions. */
+  /** The minimum interval between two queries to the other nodes. */
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
-  /** A session that is cut, and the slot of a node that reaches its member. */
+  /** A session that has been terminated, and the slot of a node that can reach its member. */
   private record Confirmed(int number, RemoteSessions sessions, LostSession session, int slot) {}
 
   private final Slots slots;
@@ -71,16 +72,24 @@ final class LostWays {
     this.env = env;
   }
 
-  /** Does what another node asks for. Blocks for some seconds at most. */
+  /**
+   * Terminates the session that another node has lost, and returns the answer for that node. Blocks
+   * for at most a few seconds.
+   */
   static Answer answer(Cut cut, ArrayControl array, DiskPaths paths) {
     Optional<RemoteSessions> sessions = array.sessions(cut.number());
     if (sessions.isEmpty() || !array.canDoWithout(lostHere(array))) {
-      return new Answer.Accepted(); // the asking node may be the only one that reaches all data
+      // The requesting node may be the only one that can reach all data.
+      return new Answer.Accepted();
     }
     try {
       sessions.get().cut(cut.session());
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "no session with member {0} is cut: {1}", cut.number(), e.getMessage());
+      LOG.log(
+          Level.DEBUG,
+          "cannot terminate a session with member {0}: {1}",
+          cut.number(),
+          e.getMessage());
       return new Answer.Accepted();
     }
     return paths.isReached(array, cut.number()) ? Answer.refused(CUT) : new Answer.Accepted();
@@ -96,7 +105,7 @@ final class LostWays {
     return Timeouts.unreachableDisk(store.sessionTimeout());
   }
 
-  /** Runs an action unless another node reaches the member. It does not block. */
+  /** Runs an action unless another node can reach the member. This method does not block. */
   void confirmUnreachable(int number, Runnable confirmed) {
     if (paths.isLost()) {
       return;
@@ -124,7 +133,7 @@ final class LostWays {
     }
   }
 
-  /** Asks the other nodes, unless that has just been done. Returns at once. */
+  /** Queries the other nodes, unless that has just been done. Returns immediately. */
   void look() {
     if (paths.areChecked() && busy.compareAndSet(false, true)) {
       env.ioWhenPossible(this::run);
@@ -137,7 +146,7 @@ final class LostWays {
         askWithToken();
       }
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "asking about a disk server: {0}", e.getMessage());
+      LOG.log(Level.DEBUG, "cannot ask the other nodes about a disk server: {0}", e.getMessage());
     } finally {
       Future<?> _ = env.after(PAUSE, () -> busy.set(false));
     }
@@ -153,7 +162,10 @@ final class LostWays {
     }
   }
 
-  /** A node halts if it has to repeat a message of a dead sender that it cannot read. */
+  /**
+   * Returns whether all other nodes understand the Cut message. A node halts if it has to redeliver
+   * a dead sender's message that it cannot read.
+   */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
       if (!Await.done(Roll.knowsCut(store, other), "reading the entry of " + other)) {
@@ -163,7 +175,10 @@ final class LostWays {
     return true;
   }
 
-  /** Empty if a member remains for which this node would wait while it gives up the array. */
+  /**
+   * Has the other nodes terminate all lost sessions. Returns an empty list if a member remains for
+   * which this node would have to wait while it abandons the array.
+   */
   private static List<Confirmed> cutAll(Token.Held held, ArrayControl array) throws IOException {
     List<Confirmed> all = new ArrayList<>();
     for (int number : array.receiving()) {

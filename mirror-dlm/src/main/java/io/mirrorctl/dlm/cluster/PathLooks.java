@@ -16,19 +16,22 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Finds out why no in-sync member could do what a client asked here: if it is this node that has
- * lost its paths, it gives up the array. If the members hang here, that takes until all requests
- * have returned, and the node halts after 35 s.
+ * A diagnosis that determines why no in-sync member could execute a client's request on this node.
+ * If this node has lost its paths, it abandons the array. If the members hang on this node,
+ * abandoning the array has to wait until all requests have returned, and the node halts after 35 s.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class PathLooks {
   private static final System.Logger LOG = DlmLogger.of(PathLooks.class);
 
-  /** What a look has found that did not reach each member is good for so long. */
+  /** How long the result of a probe that did not reach every member remains valid. */
   private static final Duration KNOWN = Duration.ofSeconds(2);
 
-  /** An answer of the others may be long in coming, if one of them is dead and not fenced yet. */
+  /**
+   * The timeout for the answer of the other nodes, which can take long if one of them is dead and
+   * not fenced yet.
+   */
   private static final Duration LIMIT = Duration.ofSeconds(15);
 
   private static final long REPEATED_MILLIS = Duration.ofMinutes(1).toMillis();
@@ -41,19 +44,22 @@ final class PathLooks {
   private final DiskPaths paths;
   private final Env env;
 
-  /** The look that has not begun; guarded by this. */
+  /** The probe that has not started yet. Guarded by this. */
   private Optional<CompletableFuture<Outlook>> next = Optional.empty();
 
-  /** Whether one is under way; guarded by this. */
+  /** Whether a probe is in progress. Guarded by this. */
   private boolean busy;
 
-  /** The answer to what fails now, if it is known; guarded by this. */
+  /** The cached outlook for requests that fail now, if it is known. Guarded by this. */
   private Optional<Outlook> known = Optional.empty();
 
-  /** When requests were first to be repeated as disks were back, of late; guarded by this. */
+  /**
+   * The start of the current period in which clients are asked to retry because disks have
+   * returned. Guarded by this.
+   */
   private long repeatedSince;
 
-  /** When they last were; guarded by this. */
+  /** The last time at which clients were asked to retry. Guarded by this. */
   private long repeatedLast;
 
   PathLooks(Slots slots, Token token, Inbox inbox, DiskPaths paths, Env env) {
@@ -65,12 +71,12 @@ final class PathLooks {
     this.repeatedLast = env.millis() - REPEATED_MILLIS;
   }
 
-  /** Whether this node gives up the array, or has. */
+  /** Returns whether this node is abandoning the array or has abandoned it. */
   boolean isLost() {
     return paths.isLost();
   }
 
-  /** Returns the outlook for what failed before this call. */
+  /** Returns the outlook for the requests that failed before this call. */
   CompletableFuture<Outlook> look() {
     if (!paths.areChecked() || isLost()) {
       return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);
@@ -98,20 +104,20 @@ final class PathLooks {
     return look;
   }
 
-  /** Until the others answer, nobody waits for them any more. */
+  /** Stops further callers from waiting for the other nodes until those nodes have answered. */
   private synchronized void overdue() {
     if (busy) {
       known = Optional.of(Outlook.AGAIN);
     }
   }
 
-  /** Lock held. */
+  /** Starts a probe. The caller must hold the lock. */
   private void begin() {
     busy = true;
     try {
       env.io().execute(this::run);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      LOG.log(Level.WARNING, "looking at the members: {0}", noThread.toString());
+      LOG.log(Level.WARNING, "cannot probe the members: {0}", noThread.toString());
       busy = false;
       take().complete(Outlook.AGAIN);
     }
@@ -129,7 +135,7 @@ final class PathLooks {
     try {
       found = lookAtMembers();
     } catch (IOException | RuntimeException | OutOfMemoryError e) {
-      LOG.log(Level.WARNING, "looking at the members: {0}", e.toString());
+      LOG.log(Level.WARNING, "cannot probe the members: {0}", e.toString());
       found = Optional.of(Outlook.AGAIN);
     } finally {
       Optional<Outlook> told = isLost() ? Optional.of(Outlook.ELSEWHERE) : found;
@@ -138,7 +144,9 @@ final class PathLooks {
     }
   }
 
-  /** Answers with the look that is not needed any more, if there is one. */
+  /**
+   * Records the end of a probe, and returns the queued probe if the result makes it unnecessary.
+   */
   private synchronized Optional<CompletableFuture<Outlook>> ended(Optional<Outlook> told) {
     busy = false;
     known = told;
@@ -156,7 +164,9 @@ final class PathLooks {
     known = Optional.empty();
   }
 
-  /** Empty if each is reached at once. */
+  /**
+   * Probes the members. Returns an empty result if every member is reached on the first attempt.
+   */
   private Optional<Outlook> lookAtMembers() throws IOException {
     Optional<ArrayControl> array = inbox.control();
     Map<Integer, Reach> found = array.isEmpty() ? Map.of() : paths.reach(array.get());
@@ -175,9 +185,9 @@ final class PathLooks {
   }
 
   /**
-   * Whether clients are to repeat what failed while disks were away for a moment. A request that is
-   * the reason for that would be repeated for ever: it fails after a minute. What fails a minute
-   * after the last that was to be repeated has another reason.
+   * Returns whether clients should retry requests that failed during a brief disk outage. A request
+   * that itself causes the outage would be retried forever, so it fails after a minute. A failure
+   * that occurs a minute after the last retry is assumed to have a different cause.
    */
   private synchronized boolean mayRepeat() {
     long now = env.millis();
@@ -192,9 +202,9 @@ final class PathLooks {
   }
 
   /**
-   * Asks the others.
+   * Asks the other nodes, and returns the members that no node can reach.
    *
-   * @param unreached the answer if there are none any more
+   * @param unreached the result if there are no other nodes any more
    */
   private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
     try (Token.Held held = token.takeAlone()) {
@@ -202,15 +212,20 @@ final class PathLooks {
     }
   }
 
-  /** Which nodes may be able to do what has failed on this node. */
+  /**
+   * The assessment of which nodes may be able to execute a request that has failed on this node.
+   */
   enum Outlook {
-    /** Nobody: the disks have answered, and refuse it. */
+    /** No node can, because the disks have responded and rejected the request. */
     NOBODY,
-    /** Any node, when the disks are back: none of those with all data is reached now. */
+    /** Any node can once the disks are back. No disk with all the data is currently reachable. */
     LATER,
-    /** This node or another: the paths were lost for a moment, or it could not be found out. */
+    /**
+     * This node or another node can. The paths were lost briefly, or the cause could not be
+     * determined.
+     */
     AGAIN,
-    /** Another node, which goes on with the array; this one does not. */
+    /** Another node can, because it continues to use the array while this node does not. */
     ELSEWHERE
   }
 }

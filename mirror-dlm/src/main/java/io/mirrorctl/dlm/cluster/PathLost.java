@@ -5,22 +5,23 @@ import java.util.OptionalInt;
 import java.util.function.IntFunction;
 
 /**
- * Why a node has given up an array that others go on with.
+ * The reason why a node has abandoned an array that other nodes continue to use.
  *
- * @param disk the member that this node does not reach, if it is a single one
- * @param reachedBy number of the node that reaches it, if one was asked
- * @param reason for people: what failed here
+ * @param disk the member that this node cannot reach, if it is a single member
+ * @param reachedBy the number of the node that can reach the member, if one was asked
+ * @param reason a human-readable description of what failed on this node
  */
 public record PathLost(Optional<String> disk, OptionalInt reachedBy, String reason) {
 
   /**
-   * In one sentence.
+   * Returns the reason as one sentence.
    *
-   * @param names gives a node's name for its number
+   * @param names maps a node's number to its name
    */
   public String text(IntFunction<String> names) {
     String what =
-        disk.map(d -> "this node does not reach " + d).orElse("this node cannot follow the others");
+        disk.map(d -> "this node cannot reach " + d)
+            .orElse("this node cannot apply a change made by the other nodes");
     String who =
         reachedBy.isPresent() ? ", node " + names.apply(reachedBy.getAsInt()) + " does" : "";
     return what + who + ": " + reason;

@@ -6,24 +6,24 @@ import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
- * What a node does when a member of a shared array fails on it (docs/protocols/array.md, A lost
- * path).
+ * The policy for what a node does when a member of a clustered array fails on that node
+ * (docs/protocols/array.md, A lost path).
  *
- * @param leaves whether the other nodes are asked: where one of them reaches the member, this node
- *     gives up the array instead of failing the member for all
- * @param limit how long a node tries to reach a member before it says that it does not
+ * @param leaves whether the other nodes are asked; if one of them can reach the member, this node
+ *     stops using the array instead of failing the member for all nodes
+ * @param limit how long a node tries to reach a member before it reports it as unreachable
  */
 public record PathPolicy(boolean leaves, Duration limit) {
 
   private static final Duration LONGEST = Duration.ofSeconds(10);
 
-  /** The array is given up where another node reaches the member. */
+  /** The node stops using the array if another node can reach the member. */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
 
   /** The member is failed on all nodes, as md does. */
   public static final PathPolicy FAIL = new PathPolicy(false, Timeouts.PATH_PROBE);
 
-  /** The limit must leave the asked nodes time for their answer. */
+  /** Validates the limit, which must leave the queried nodes enough time to answer. */
   public PathPolicy {
     checkArgument(
         limit.isPositive() && limit.compareTo(LONGEST) <= 0,

@@ -11,10 +11,10 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * Tries the way to members, for so long and no longer: requests that hang are left to themselves,
- * and no second one is sent to the same member meanwhile.
+ * A prober that tests the paths to members within a time limit. A probe request that hangs is
+ * abandoned, and no second request is sent to the same member in the meantime.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class Probes {
 
@@ -31,7 +31,7 @@ final class Probes {
     this.env = env;
   }
 
-  /** Complete within the limit. */
+  /** Probes a member. The future completes within the time limit. */
   CompletableFuture<Reach> reach(ArrayControl array, int number) {
     CompletableFuture<Reach> answer =
         underWay.computeIfAbsent(number, _ -> begin(array, number)).copy();
@@ -82,19 +82,19 @@ final class Probes {
     }
   }
 
-  /** Whether this node reaches a member. */
+  /** The result of probing whether this node can reach a member. */
   sealed interface Reach {
     /**
-     * It does.
+     * The member was reached.
      *
-     * @param atOnce or only after it had failed
+     * @param atOnce whether the first attempt succeeded
      */
     record Reached(boolean atOnce) implements Reach {}
 
-    /** The member, or something on the way to it, says no, again and again. */
+    /** The member, or something on the path to it, failed repeatedly. */
     record Failed(String cause) implements Reach {}
 
-    /** No answer within the limit; the last request may still be on its way. */
+    /** There was no response within the time limit. The last request may still be in flight. */
     record Silent() implements Reach {}
   }
 }

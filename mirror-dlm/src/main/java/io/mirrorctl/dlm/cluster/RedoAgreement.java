@@ -7,7 +7,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import java.io.IOException;
 
 /**
- * Agrees with the other nodes on whether a shared array has a redo area.
+ * The agreement with the other nodes on whether a clustered array has a redo area.
  *
  * @param takeover recovers what other nodes have left behind, as far as that is currently possible
  */
@@ -17,17 +17,22 @@ record RedoAgreement(Lockspace lockspace, TakeoverCount deaths, Runnable takeove
    */
   void change(RedoUse use) throws IOException {
     if (!Await.done(
-        lockspace.agree(ArrayPort.REDO, ArrayPort.text(use)), "asking who has the array in use")) {
+        lockspace.agree(ArrayPort.REDO, ArrayPort.text(use)),
+        "checking which nodes have the array in use")) {
       throw ArrayException.failed(
-          "the place for atomic writes can be made or given back only while no other node has the"
-              + " array in use; stop it there first, and assemble it again afterwards");
+          "the redo area for atomic writes can be created or released only while no"
+              + " other node has the array in use; stop it there first, and assemble it again"
+              + " afterwards");
     }
     if (use == RedoUse.CHANGING && deaths.answer() < 0) {
-      takeover.run(); // also from a node that has just stopped the array with bits set
+      // This also takes over from a node that has just stopped the array with bits set.
+      takeover.run();
     }
-    if (use == RedoUse.CHANGING && deaths.answer() < 0) { // asked last, as nobody else can die now
+    if (use == RedoUse.CHANGING
+        && deaths.answer() < 0) { // Check this last, because no other node can die now.
       throw ArrayException.failed(
-          "what a dead node has left in the array is still being put right; try again");
+          "recovery of the writes that a dead node left incomplete is still in"
+              + " progress; try again");
     }
   }
 }

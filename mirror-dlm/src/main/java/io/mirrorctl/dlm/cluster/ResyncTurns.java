@@ -25,17 +25,18 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * This node's turns as the one that copies between members, and all know what is being copied
- * (docs/protocols/array.md, Copying). A resync holds the lock {@code resync} PW, a repair of a read
- * error EX: so the resyncing node learns that a repair waits from the mode that its lock blocks.
+ * The permits with which this node becomes the only node that copies between members, and announces
+ * to all nodes what it is copying (docs/protocols/array.md, Copying). A resync holds the lock
+ * {@code resync} in PW mode, and the repair of a read error holds it in EX mode. The resyncing node
+ * therefore learns that a repair is waiting from the mode of the request that its lock blocks.
  *
- * <p>Threading: any thread but the loop's.
+ * <p>Threading: may be called from any thread except the event loop.
  */
 final class ResyncTurns {
   private static final System.Logger LOG = DlmLogger.of(ResyncTurns.class);
   static final String RESOURCE = "resync";
 
-  /** Of a window: 1 GiB, so that a granule of its mask is not more than 4 MiB. */
+  /** The maximum size of a window: 1 GiB, so that a granule of its mask is at most 4 MiB. */
   private static final long MOST_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
 
   private enum Kind {
@@ -58,10 +59,13 @@ final class ResyncTurns {
   private final BroadcastChannel channel;
   private final Lock lock;
 
-  /** From NL all ask by conversions, which are served in their order and before new requests. */
+  /**
+   * The initial conversion to NL. From NL, all requests are conversions, which are served in order
+   * and before new requests.
+   */
   private final CompletableFuture<LockOutcome> first;
 
-  /** What follows is guarded by it. */
+  /** Guards the fields that follow. */
   private final ReentrantLock local = new ReentrantLock();
 
   private final Condition changed = local.newCondition();
@@ -69,10 +73,10 @@ final class ResyncTurns {
   private boolean resyncWaits;
   private boolean stopped;
 
-  /** Repairs of this node that wait for their turn. */
+  /** The number of repairs on this node that are waiting for a permit. */
   private final AtomicInteger repairs = new AtomicInteger();
 
-  /** A repair of another node waits. */
+  /** Whether a repair on another node is waiting. */
   private volatile boolean wanted;
 
   ResyncTurns(Lockspace lockspace, Slots slots, BroadcastChannel channel) {
@@ -82,17 +86,17 @@ final class ResyncTurns {
     this.first = lock.convert(LockMode.NL);
   }
 
-  /** Waits for a turn to resync or recover; repairs of this node go first. */
+  /** Waits for a permit to resync or rebuild. Repairs on this node take precedence. */
   Permit resync() throws IOException, InterruptedException {
     return turn(Kind.RESYNC);
   }
 
-  /** The same, to scrub. */
+  /** Waits for a permit to run a check. Repairs on this node take precedence. */
   Permit check() throws IOException, InterruptedException {
     return turn(Kind.CHECK);
   }
 
-  /** The same, to make checksums. */
+  /** Waits for a permit to compute checksums. Repairs on this node take precedence. */
   Permit fill() throws IOException, InterruptedException {
     return turn(Kind.FILL);
   }
@@ -114,7 +118,7 @@ final class ResyncTurns {
     return permit.get();
   }
 
-  /** Waits for a turn to repair. */
+  /** Waits for a permit to repair. */
   Permit repair() throws IOException, InterruptedException {
     local.lockInterruptibly();
     try {
@@ -137,7 +141,7 @@ final class ResyncTurns {
     return ask(Kind.REPAIR).orElseThrow(() -> new IOException("the array is being stopped"));
   }
 
-  /** Lock held. */
+  /** Claims the local turn. The caller must hold the lock. */
   private void take() throws IOException {
     if (stopped) {
       throw new IOException("the array is being stopped");
@@ -145,7 +149,7 @@ final class ResyncTurns {
     taken = true;
   }
 
-  /** Empty if it was taken back. */
+  /** Acquires the cluster lock. Returns an empty result if the request was cancelled. */
   private Optional<Permit> ask(Kind kind) throws IOException, InterruptedException {
     boolean begun = false;
     try {
@@ -160,7 +164,7 @@ final class ResyncTurns {
         if (outcome instanceof LockOutcome.Cancelled) {
           return Optional.empty();
         }
-        throw new IOException("no turn to copy: " + outcome);
+        throw new IOException("the resync lock was not granted: " + outcome);
       } catch (InterruptedException e) {
         lock.cancel();
         if (Await.done(asked, "waiting to copy") instanceof LockOutcome.Granted) {
@@ -202,7 +206,7 @@ final class ResyncTurns {
     }
   }
 
-  /** Turns that are waited for, and all to come, end in an exception. */
+  /** Makes all waiting and future requests for a permit fail with an exception. */
   void stop() {
     local.lock();
     try {
@@ -215,14 +219,17 @@ final class ResyncTurns {
   }
 
   private void rest() throws IOException {
-    LockOutcome _ = Await.done(lock.convert(LockMode.NL), "ending a turn to copy");
+    LockOutcome _ = Await.done(lock.convert(LockMode.NL), "releasing the resync lock");
   }
 
   private void tell(ClusterMessage message) throws IOException {
     var _ = Token.answers(message, channel.send(message).outcome());
   }
 
-  /** One turn; used by one thread at a time, and closed when no announcement is under way. */
+  /**
+   * One permit. It is used by one thread at a time, and is closed when no announcement is in
+   * progress.
+   */
   private final class Turn implements Permit {
     private final Kind kind;
     private boolean told;
@@ -271,8 +278,9 @@ final class ResyncTurns {
         finish();
         rest();
       } catch (IOException e) {
-        // only if this node's part in the array is over: the others go by that
-        LOG.log(Level.WARNING, "a turn to copy did not end as it should: {0}", e.getMessage());
+        // This happens only if this node's participation in the array has ended, which the other
+        // nodes detect.
+        LOG.log(Level.WARNING, "the resync lock was not released cleanly: {0}", e.getMessage());
       } finally {
         asked(true);
       }

@@ -13,15 +13,18 @@ import java.util.List;
 import java.util.Locale;
 
 /**
- * What a node that uses an array records in the value block of its slot's lock, for nodes that join
- * later; see docs/reference/formats.md.
+ * The state that a node that uses an array records in the value block of its slot's lock, for nodes
+ * that join later; see docs/reference/formats.md.
  *
  * @param active whether the node has the array in use
- * @param windows everything that it copies at the moment: at most two ranges of 1 to 2^32 - 1
- *     sectors
+ * @param windows all ranges that the node is currently copying: at most two, of 1 to 2^32 - 1
+ *     sectors each
  */
 record SlotBlock(boolean active, List<SectorRange> windows) {
-  /** Of nobody, or of a node that has not assembled the array yet: 64 zero bytes. */
+  /**
+   * The block of a free slot, or of a node that has not assembled the array yet. It consists of 64
+   * zero bytes.
+   */
   static final SlotBlock EMPTY = new SlotBlock(false, List.of());
 
   private static final int VERSION = 1;
@@ -33,14 +36,15 @@ record SlotBlock(boolean active, List<SectorRange> windows) {
 
   SlotBlock {
     windows = List.copyOf(windows);
-    checkArgument(active || windows.isEmpty(), "a slot that is not in use copies %s", windows);
+    checkArgument(
+        active || windows.isEmpty(), "an inactive slot has the resync windows %s", windows);
     if (!windows.isEmpty()) {
-      // checks number and lengths
+      // This validates the number of windows and their lengths.
       var _ = ResyncWindows.of(windows.toArray(SectorRange[]::new));
     }
   }
 
-  /** The name of a slot's lock. */
+  /** Returns the name of a slot's lock. */
   static String resource(int slot) {
     return String.format(Locale.ROOT, "bitmap%04d", slot);
   }
@@ -59,9 +63,9 @@ record SlotBlock(boolean active, List<SectorRange> windows) {
   }
 
   /**
-   * Reads a block.
+   * Decodes a block.
    *
-   * @throws IllegalArgumentException if it is none of ours; the message says what is wrong
+   * @throws IllegalArgumentException if the block is invalid; the message says what is wrong
    */
   static SlotBlock decode(Bytes bytes) {
     if (bytes.equals(ValueBlock.ZERO.content())) {
@@ -83,7 +87,7 @@ record SlotBlock(boolean active, List<SectorRange> windows) {
     }
     var block = new SlotBlock((b.get(AT_FLAGS) & ACTIVE) != 0, windows);
     int wrong = block.encode().buffer().mismatch(bytes.buffer());
-    checkArgument(wrong < 0, "byte %s is not as it should be", wrong);
+    checkArgument(wrong < 0, "byte %s has an unexpected value", wrong);
     return block;
   }
 }

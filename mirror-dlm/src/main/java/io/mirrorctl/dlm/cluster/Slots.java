@@ -21,10 +21,11 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The locks of the array's slots: each is held PW by the node of the slot for as long as it is a
- * member, and its value block shows what that node does.
+ * The locks of an array's slots. The node in a slot holds its lock in PW mode for as long as it is
+ * a member, and the lock's value block shows what that node is doing.
  *
- * <p>Threading: any thread but the loop's; methods that throw block.
+ * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
+ * exceptions block.
  */
 final class Slots implements Token.Others {
   private final Lockspace lockspace;
@@ -32,13 +33,13 @@ final class Slots implements Token.Others {
   private volatile Seen seen = new Seen(Map.of(), Set.of());
 
   /**
-   * What the slots of other nodes show.
+   * The state of the other nodes' slots.
    *
-   * @param blocks of slots that somebody has
-   * @param unknown slots of nodes that died: what they copied nobody can say
+   * @param blocks the value blocks of the occupied slots
+   * @param unknown the slots of nodes that died, for which it is unknown what they were copying
    */
   record Seen(Map<Integer, SlotBlock> blocks, Set<Integer> unknown) {
-    /** The slots of nodes that have the array in use. */
+    /** Returns the slots of the nodes that have the array in use. */
     Set<Integer> active() {
       var active = new TreeSet<Integer>();
       blocks.forEach((slot, block) -> {
@@ -60,7 +61,7 @@ final class Slots implements Token.Others {
     }
   }
 
-  /** Slots that somebody else has, as far as this node knows at the moment. */
+  /** Returns the slots that other nodes occupy, as far as this node currently knows. */
   Set<Integer> members() {
     return others().keySet();
   }
@@ -71,21 +72,24 @@ final class Slots implements Token.Others {
     return members;
   }
 
-  /** The nodes of the {@link #members}. */
+  /** Returns the nodes in the slots of {@link #members}. */
   List<Incarnation> nodes() {
     return others().values().stream()
         .map(member -> new Incarnation(member.node(), member.incarnation()))
         .toList();
   }
 
-  /** That of the node that has the slot, if one has it. */
+  /** Returns the incarnation of the node that occupies the slot, if any. */
   OptionalLong incarnation(int slot) {
     return lockspace.view().slots().get(slot) instanceof SlotState.Member member
         ? OptionalLong.of(member.incarnation())
         : OptionalLong.empty();
   }
 
-  /** Slots that wait for a takeover, with whose each was and the generation in which it began. */
+  /**
+   * Returns the slots that are waiting for a takeover, each with its former owner and the
+   * generation in which the wait began.
+   */
   Map<Integer, SlotState.NeedsTakeover> waiting() {
     return lockspace.view().slotsIn(SlotState.NeedsTakeover.class);
   }
@@ -96,7 +100,7 @@ final class Slots implements Token.Others {
     return seen.active();
   }
 
-  /** What this node read when it last got the token. */
+  /** Returns the state that this node read when it last acquired the token. */
   Seen seen() {
     return seen;
   }
@@ -128,19 +132,21 @@ final class Slots implements Token.Others {
       return SlotBlock.decode(value.content());
     } catch (IllegalArgumentException e) {
       throw new IOException(
-          "what the node of slot %d tells cannot be read (%s): it runs another version"
+          "the state of the node of slot %d cannot be read (%s): it runs another version"
               .formatted(slot, e.getMessage()),
           e);
     }
   }
 
-  /** Takes the lock of this node's slot; records that the node does not use the array yet. */
+  /**
+   * Acquires the lock of this node's slot, and records that the node is not using the array yet.
+   */
   void takeOwn() throws IOException {
     ask(LockRequest.to(LockMode.PW));
     tell(SlotBlock.EMPTY);
   }
 
-  /** Records what this node does. */
+  /** Records what this node is doing in the value block of its slot. */
   void tell(SlotBlock block) throws IOException {
     ask(LockRequest.to(LockMode.PW).writing(block.encode()));
   }

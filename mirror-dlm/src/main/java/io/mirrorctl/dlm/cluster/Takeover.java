@@ -21,15 +21,18 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Puts right what dead nodes leave: a change of the members half done, and their slots' bits
- * (docs/protocols/array.md, Deaths). Every survivor tries; the one that gets the token first does
- * the work, the others find it done. Under the token, so that no change of the members and no
- * joiner comes in between.
+ * The recovery of what dead nodes leave behind: an incomplete change of members, and the bits in
+ * their slots (docs/protocols/array.md, Deaths). Every survivor attempts the takeover. The first to
+ * acquire the token does the work, and the others find it already done. The work runs under the
+ * token, so that no change of members and no joining node can interfere.
  */
 final class Takeover {
   private static final System.Logger LOG = DlmLogger.of(Takeover.class);
 
-  /** A disk that fails just then is out of the array by the next attempt: clients wait for that. */
+  /**
+   * A disk that fails during a takeover is out of the array by the next attempt. The delays are
+   * short because clients wait for the takeover.
+   */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
   private final Lockspace lockspace;
@@ -46,7 +49,7 @@ final class Takeover {
   private boolean stopped;
   private Duration pause = BACKOFF.first();
 
-  /** Why the last attempt did not succeed. */
+  /** The reason why the last attempt failed. */
   private volatile Optional<String> trouble = Optional.empty();
 
   Takeover(
@@ -69,21 +72,26 @@ final class Takeover {
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
-  /** There may be something to put right. Returns at once. */
+  /**
+   * Starts a takeover in the background, in case there is anything to recover. Returns immediately.
+   */
   void start() {
     if (due.compareAndSet(false, true)) {
       sequence.execute(this::run);
     }
   }
 
-  /** Returns when everything is put right that nodes have left until now, or it cannot be yet. */
+  /**
+   * Recovers everything that nodes have left behind so far. Returns when that is done, or when it
+   * cannot be done yet.
+   */
   void finish() {
     if (!slots.waiting().isEmpty()) {
       run();
     }
   }
 
-  /** Nothing is taken over from now on; returns when nothing is being. */
+  /** Prevents further takeovers, and waits for a takeover in progress to end. */
   void stop() {
     lock.lock();
     try {
@@ -93,7 +101,7 @@ final class Takeover {
     }
   }
 
-  /** Why what is to be put right is not yet, as far as this node has tried. */
+  /** Returns why this node's last takeover attempt failed, if it did. */
   Optional<String> trouble() {
     return trouble;
   }
@@ -130,7 +138,7 @@ final class Takeover {
     if (!trouble.equals(why)) {
       LOG.log(
           Level.WARNING,
-          "{0}: a takeover is tried again: {1}",
+          "{0}: a takeover failed and will be retried: {1}",
           lockspace.name(),
           why.orElse("it failed"));
     }
@@ -142,7 +150,7 @@ final class Takeover {
   private void adoptAll(ArrayControl array) throws IOException {
     Map<Integer, SlotState.NeedsTakeover> waiting = slots.waiting();
     for (SlotState.NeedsTakeover gone : waiting.values()) {
-      // another survivor, which may use other disks, may have said that the node is dead
+      // The node may have been declared dead by another survivor, which may use other disks.
       fence.fence(gone);
     }
     for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : waiting.entrySet()) {
@@ -158,7 +166,10 @@ final class Takeover {
     }
   }
 
-  /** The bits of all slots that wait are this node's since it assembled the array. */
+  /**
+   * Frees all slots that are waiting for a takeover. This node adopted their bits when it assembled
+   * the array.
+   */
   void freeAll() throws IOException {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : slots.waiting().entrySet()) {
       free(gone.getKey(), gone.getValue().generation());

@@ -5,14 +5,17 @@ import io.mirrorctl.dlm.lock.SlotState;
 import java.util.Set;
 import java.util.TreeSet;
 
-/** Counts slots that begin to wait for a takeover. Touched on the loop; read by any thread. */
+/**
+ * A counter of the slots that have started to wait for a takeover. It is updated on the event loop
+ * and may be read by any thread.
+ */
 final class TakeoverCount {
   private final Set<Integer> waiting = new TreeSet<>();
   private boolean purging;
   private long count;
   private volatile long answer;
 
-  /** This node comes in. */
+  /** Initializes the counter when this node joins. */
   void start(LockspaceView view) {
     view.slotsIn(SlotState.NeedsTakeover.class).keySet().forEach(this::began);
   }
@@ -22,7 +25,7 @@ final class TakeoverCount {
     show();
   }
 
-  /** The slot begins to wait. */
+  /** Records that the slot has started to wait for a takeover. */
   void began(int slot) {
     count++;
     waiting.add(slot);
@@ -43,7 +46,7 @@ final class TakeoverCount {
     answer = purging || !waiting.isEmpty() ? -1 - count : count;
   }
 
-  /** As {@link io.mirrorctl.core.array.ClusterPort#deaths}. */
+  /** Returns the count as defined by {@link io.mirrorctl.core.array.ClusterPort#deaths}. */
   long answer() {
     return answer;
   }

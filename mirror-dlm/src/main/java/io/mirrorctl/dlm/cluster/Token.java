@@ -18,20 +18,24 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * This node's turns as the one in the cluster that changes things. While it has the token nobody
- * else changes the members, joins, leaves or takes over a slot, and no message comes in.
+ * This node's access to the token, which makes it the only node in the cluster that may change the
+ * array. While this node holds the token, no other node changes the members, joins, leaves or takes
+ * over a slot, and no message arrives.
  *
- * <p>Threads of this node that need the token at the same time have it together: what one of them
- * does under it may need a change of the members that another makes. Those that change members
- * exclude each other by {@link Held#changing}.
+ * <p>Threads of this node that need the token concurrently share it, because the work of one thread
+ * may depend on a change of members that another thread makes. Threads that change members exclude
+ * each other through {@link Held#changing}.
  *
- * <p>Threading: any thread but the loop's; all methods may block.
+ * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
 final class Token {
 
-  /** Reads what must be known under the token and cannot change meanwhile. */
+  /**
+   * A reader for the state that must be known under the token and that cannot change while the
+   * token is held.
+   */
   interface Others {
-    /** The slots of other nodes that have the array in use. */
+    /** Returns the slots of the other nodes that have the array in use. */
     Set<Integer> inUse() throws IOException;
   }
 
@@ -44,7 +48,10 @@ final class Token {
   private int users;
   private boolean busy;
 
-  /** The slots of other nodes in use; null while this node has not the token. */
+  /**
+   * The slots of the other nodes that have the array in use, or null while this node does not hold
+   * the token.
+   */
   private volatile Set<Integer> known;
 
   Token(BroadcastChannel channel, Others others) {
@@ -52,7 +59,7 @@ final class Token {
     this.others = others;
   }
 
-  /** Takes this node's place among the receivers of messages, and the token. */
+  /** Joins the receivers of messages and acquires the token. */
   Held join() throws IOException {
     return take(channel::join);
   }
@@ -62,7 +69,10 @@ final class Token {
     return take(channel::begin);
   }
 
-  /** As {@link #take}, and until it is closed no other thread of this node changes members. */
+  /**
+   * Acquires the token like {@link #take}, and also prevents other threads of this node from
+   * changing members until the result is closed.
+   */
   Held takeAlone() throws IOException {
     Held held = take();
     changing.lock();
@@ -70,7 +80,10 @@ final class Token {
     return held;
   }
 
-  /** The slots of other nodes in use if this node has the token, else null. */
+  /**
+   * Returns the slots of the other nodes that have the array in use, or null if this node does not
+   * hold the token.
+   */
   Set<Integer> known() {
     return known;
   }
@@ -114,11 +127,12 @@ final class Token {
   private static Transaction begin(Supplier<Pending<Begun>> begin) throws IOException {
     return switch (Await.done(begin.get().outcome(), "waiting for the token")) {
       case Begun.Open(var transaction) -> transaction;
-      case Begun.Not(var reason) -> throw new IOException("the cluster cannot be asked: " + reason);
+      case Begun.Not(var reason) ->
+          throw new IOException("cannot send a request to the other nodes: " + reason);
     };
   }
 
-  /** The token, until it is closed. */
+  /** A handle that holds the token until it is closed. */
   final class Held implements AutoCloseable {
     private final Transaction transaction;
     private boolean finishing;
@@ -128,17 +142,17 @@ final class Token {
       this.transaction = transaction;
     }
 
-    /** The lock that a thread holds while it changes members. */
+    /** Returns the lock that a thread holds while it changes members. */
     ReentrantLock changing() {
       return changing;
     }
 
-    /** The slots of other nodes that have the array in use. */
+    /** Returns the slots of the other nodes that have the array in use. */
     Set<Integer> others() {
       return known;
     }
 
-    /** Whether a node died in the middle of a change, and nobody has put it right since. */
+    /** Returns whether a node died in the middle of a change that no node has resolved since. */
     boolean interrupted() {
       return transaction.interrupted();
     }
@@ -148,18 +162,18 @@ final class Token {
     }
 
     /**
-     * Sends the message to all nodes; returns when all have done what it says.
+     * Sends the message to all nodes, and returns when all have applied it.
      *
-     * @return what the other nodes answer to a Hold
+     * @return the report with which the other nodes answered a Hold
      */
     MemberReport send(ClusterMessage message) throws IOException {
       return answers(message, transaction.send(message));
     }
 
     /**
-     * Asks all nodes.
+     * Sends a proposal to all nodes.
      *
-     * @return that one of them refused
+     * @return the refusal, if a node refused
      */
     Optional<Delivery.Refused> propose(ClusterMessage.Proposal message) throws IOException {
       CompletableFuture<Delivery> sent = transaction.send(message);
@@ -170,7 +184,7 @@ final class Token {
       return Optional.empty();
     }
 
-    /** Sends all nodes the last message before this is closed. */
+    /** Sends the last message to all nodes before this handle is closed. */
     void finish(ClusterMessage message) throws IOException {
       lock.lock();
       try {
@@ -199,7 +213,7 @@ final class Token {
         lock.unlock();
       }
       try {
-        Await.done(transaction.end(), "giving up the token");
+        Await.done(transaction.end(), "releasing the token");
       } finally {
         lock.lock();
         try {
@@ -214,14 +228,14 @@ final class Token {
   }
 
   /**
-   * What all other nodes have answered to a message.
+   * Waits for the answers of all other nodes to a message.
    *
-   * @throws IOException if one has not
+   * @throws IOException if a node refused the message or did not answer
    */
   static MemberReport answers(ClusterMessage message, CompletableFuture<Delivery> sent)
       throws IOException {
     String name = message.getClass().getSimpleName();
-    return switch (Await.done(sent, "telling the other nodes")) {
+    return switch (Await.done(sent, "notifying the other nodes")) {
       case Delivery.Delivered(var losses) -> losses;
       case Delivery.Refused(int slot, var reason) ->
           throw new IOException("the node of slot %d refused %s: %s".formatted(slot, name, reason));

@@ -1,5 +1,6 @@
 /**
- * Arrays that several nodes use at a time: what a node does for them, and with the others.
+ * Clustered arrays, which several nodes use concurrently: the work that a node does for them, and
+ * its coordination with the other nodes.
  *
  * <p>API: {@link PathPolicy}. The rest may change in any release.
  */

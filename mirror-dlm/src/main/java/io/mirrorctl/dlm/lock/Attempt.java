@@ -11,14 +11,20 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
-/** What one commit is to do for a run: worked out from the records as they are known. */
+/**
+ * The plan for one commit of a {@link Run}, computed from the lock records as this node currently
+ * knows them.
+ */
 final class Attempt {
   private final LockspaceMember member;
   private final Map<HeldLock, LockRecord> changed = new LinkedHashMap<>();
   private final Map<HeldLock, Run.Work> lastWork = new LinkedHashMap<>();
   private final List<Grant> grants = new ArrayList<>();
 
-  /** A commit checks its record, so that no refusal comes from what is only remembered. */
+  /**
+   * The lock whose request is refused. The commit checks the version of its record, so that a
+   * refusal is never based only on cached state.
+   */
   private Optional<HeldLock> refused = Optional.empty();
 
   private GrantQueue.Outcome last = GrantQueue.Outcome.GRANTED;
@@ -61,13 +67,15 @@ final class Attempt {
     return GrantQueue.apply(before, member.owner(), work.id(), op, member.wallMillis());
   }
 
-  /** Whether nobody waits, and the holder of the lock may have given it up. */
+  /** Returns whether the lock has no waiters and its holder may already have released it. */
   private boolean isWorthAsking(LockRecord record) {
     return RequestMark.mayBeUnused(record, member.owner())
         && record.entries().stream().allMatch(e -> e.state() instanceof LockRecord.State.Granted);
   }
 
-  /** What the owner reads with a grant that the record shows. */
+  /**
+   * Returns the grant that the record shows for this member, with the state that the owner sees.
+   */
   static Grant grant(LockRecord record, int version, LockspaceMember member) {
     Owner owner = member.owner();
     LockMode mode = record.of(owner).orElseThrow().state().heldMode().orElseThrow();
@@ -84,12 +92,12 @@ final class Attempt {
     return grants;
   }
 
-  /** Outcome of the last work that was tried. */
+  /** Returns the outcome of the last operation that was attempted. */
   GrantQueue.Outcome last() {
     return last;
   }
 
-  /** That of this node before it queued only to know whether the lock is in use. */
+  /** Returns this node's note from before it queued only to learn whether the lock is in use. */
   Bytes noteBefore() {
     return noteBefore;
   }
@@ -102,12 +110,15 @@ final class Attempt {
     return changed.containsKey(lock);
   }
 
-  /** Whether there is nothing to commit: the records show the outcome already. */
+  /** Returns whether there is nothing to commit, because the records already show the outcome. */
   boolean isDone() {
     return changed.isEmpty() && refused.isEmpty();
   }
 
-  /** Watches that the outcome will need, asked for before the commit so that nothing is missed. */
+  /**
+   * Requests the watches that the outcome will need. This happens before the commit, so that no
+   * change is missed.
+   */
   void wantWatches() {
     changed.forEach((lock, record) -> {
       LockRecord.State state =
@@ -122,7 +133,7 @@ final class Attempt {
           lock.isContended() && state.heldMode().filter(GrantQueue::isWriting).isPresent();
       boolean mayBeKept = record.of(member.owner()).filter(RequestMark::mayBeUnused).isPresent();
       LockMode held = state.heldMode().orElse(LockMode.NL);
-      // what is queued may be granted before this node hears of it
+      // A queued request may be granted before this node is notified.
       lock.changes(state.wantedMode().map(held::common).orElse(held));
       if (queues || mayBlock || mayBeWaitedFor || mayBeKept) {
         lock.watching().want();
@@ -130,7 +141,10 @@ final class Attempt {
     });
   }
 
-  /** The checks of our standing and of the view, then the records. */
+  /**
+   * Returns the commit's operations: the checks of this node's membership and of the view, followed
+   * by the records.
+   */
   List<Op> ops() {
     List<Op> ops = new ArrayList<>();
     ops.add(member.standing().check());
@@ -146,7 +160,7 @@ final class Attempt {
     return tracked.write(LockRecordCodec.encode(record));
   }
 
-  /** The commit was done. */
+  /** Records that the commit has succeeded. */
   void wrote() {
     changed.forEach((lock, record) -> {
       lock.wrote(record);
@@ -155,9 +169,9 @@ final class Attempt {
   }
 
   /**
-   * Whether the records, read again, show that this was done though its answer was lost. All of it
-   * is one commit, so any one record shows it; another commit of this owner cannot have come after
-   * it. One of checks alone leaves nothing to see, and is made again.
+   * Returns whether the reread records show that this commit succeeded although its response was
+   * lost. The commit is atomic, so any one record proves it, and no other commit of this owner can
+   * have followed it. A commit that consists only of checks leaves no evidence, and is repeated.
    */
   boolean isShown() {
     if (lastWork.isEmpty()) {

@@ -6,14 +6,17 @@ import java.util.HashSet;
 import java.util.Optional;
 import java.util.Set;
 
-/** Which owners block which others in a record. */
+/** Determines which owners block which other owners in a lock record. */
 final class Blocking {
   private Blocking() {}
 
-  /** A request that waits, and the mode it is for. */
+  /** A waiting request and the mode that it requests. */
   record Wanted(LockMode mode, Owner owner, long request) {}
 
-  /** The highest request that this owner's granted mode is in the way of; the first of several. */
+  /**
+   * Returns the strongest request that the given owner's granted mode blocks. If there are several,
+   * returns the first.
+   */
   static Optional<Wanted> by(Owner owner, LockRecord record) {
     Optional<LockMode> held = record.of(owner).flatMap(entry -> entry.state().heldMode());
     Wanted highest = null;
@@ -32,8 +35,8 @@ final class Blocking {
   }
 
   /**
-   * The owners that a queued entry waits for: those that hold an incompatible mode, and those ahead
-   * of it.
+   * Returns the owners for which a queued entry waits: those that hold an incompatible mode, and
+   * those that are ahead of it in the queue.
    */
   static Set<Owner> of(Entry waiting, LockRecord record) {
     LockMode wanted = waiting.state().wantedMode().orElseThrow();

@@ -14,28 +14,32 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * The rules of the DLM as functions of a record. Whatever makes a grant possible also makes it: no
- * record that comes out of here has a request that could be granted.
+ * The DLM's granting rules, implemented as functions of a lock record. Every operation that makes a
+ * grant possible also performs that grant, so no resulting record contains a request that could be
+ * granted.
  *
  * <p>Source: {@code _can_be_granted}, {@code conversion_deadlock_detect}, {@code
- * grant_pending_locks} and {@code __dlm_lvb_operations} of Linux's fs/dlm/lock.c; new requests for
+ * grant_pending_locks} and {@code __dlm_lvb_operations} in Linux's fs/dlm/lock.c. New requests for
  * NL never wait, as with {@code DLM_LKF_EXPEDITE}.
  */
 final class GrantQueue {
 
-  /** What became of an operation. */
+  /** The outcome of an operation. */
   enum Outcome {
     GRANTED,
     QUEUED,
     BUSY,
     DEADLOCK,
     CANCELLED,
-    /** There was nothing to cancel any more. */
+    /** The request to be cancelled was no longer queued. */
     NOT_QUEUED,
     RELEASED
   }
 
-  /** The record that follows, the same one if nothing changes, and the outcome for the owner. */
+  /**
+   * The resulting record, which is the same object if nothing changed, and the outcome for the
+   * owner.
+   */
   record Result(LockRecord record, Outcome outcome) {}
 
   private final LockRecord record;
@@ -51,11 +55,11 @@ final class GrantQueue {
   }
 
   /**
-   * Does the operation; one that stands in the record already, by its id, changes nothing and has
+   * Applies an operation. An operation whose ID is already in the record changes nothing, and has
    * the outcome that the record shows.
    *
-   * @param request id of the operation; rises with every one of the owner
-   * @param millis calendar time, for people to read
+   * @param request the operation's ID, which increases with every operation of the owner
+   * @param millis the calendar time; informational
    */
   static Result apply(LockRecord record, Owner owner, long request, LockOp op, long millis) {
     GrantQueue queue = new GrantQueue(record, millis);
@@ -71,7 +75,8 @@ final class GrantQueue {
   }
 
   /**
-   * Without the owners that are dead: what they wrote under PW or EX is no longer to be trusted.
+   * Returns the record without its dead owners. If a dead owner held PW or EX, the value block is
+   * marked as invalid.
    */
   static LockRecord purge(LockRecord record, Predicate<Owner> dead, long millis) {
     GrantQueue queue = new GrantQueue(record, millis);
@@ -87,12 +92,17 @@ final class GrantQueue {
     return queue.changed();
   }
 
-  /** Whether a conversion stores the value block that comes with it, by the DLM's table. */
+  /**
+   * Returns whether a conversion stores the value block that is passed with it, according to the
+   * DLM's table.
+   */
   static boolean writes(LockMode held, LockMode granted) {
     return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
   }
 
-  /** Whether unlocking from the mode stores the value block that comes with it. */
+  /**
+   * Returns whether unlocking from the given mode stores the value block that is passed with it.
+   */
   static boolean isWriting(LockMode held) {
     return held == LockMode.PW || held == LockMode.EX;
   }
@@ -127,7 +137,7 @@ final class GrantQueue {
 
   private Outcome convert(Entry before, long request, LockRequest asked) {
     Invariant.check(
-        before.state() instanceof Granted, "%s has a request under way: %s", asked, before);
+        before.state() instanceof Granted, "%s has a request in progress: %s", asked, before);
     LockMode held = ((Granted) before.state()).mode();
     LockMode wanted = asked.mode();
     if (suits(wanted, before.owner()) && !(asked.behind() && isAnyConverting())) {
@@ -185,7 +195,10 @@ final class GrantQueue {
     written.ifPresent(content -> value = new ValueBlock(content, true));
   }
 
-  /** Whether the mode goes with what all others hold, those that convert included. */
+  /**
+   * Returns whether the mode is compatible with the modes that all other owners hold, including
+   * owners that are converting.
+   */
   private boolean suits(LockMode wanted, Owner owner) {
     return entries.stream()
         .filter(entry -> !entry.owner().equals(owner))
@@ -193,7 +206,10 @@ final class GrantQueue {
         .allMatch(wanted::isCompatibleWith);
   }
 
-  /** A conversion queued after one that waits for it would never be served. */
+  /**
+   * Returns whether the held mode blocks a queued conversion. A conversion that is queued behind a
+   * conversion that it blocks would never be granted.
+   */
   private boolean holdsUpAConversion(LockMode held) {
     return entries.stream()
         .anyMatch(entry ->
@@ -212,7 +228,7 @@ final class GrantQueue {
     }
   }
 
-  /** Serves the queue from its front; returns whether it is empty now. */
+  /** Grants requests from the front of a queue, and returns whether the queue is now empty. */
   private boolean grantFromFront(Class<? extends State> queue) {
     for (int i = 0; i < entries.size(); i++) {
       Entry entry = entries.get(i);

@@ -11,7 +11,10 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** A lock and what this node knows of its resource. */
+/**
+ * The implementation of {@link Lock}, which holds this node's state of a lock and its cached copy
+ * of the resource's record.
+ */
 final class HeldLock implements Lock {
   private final LockspaceMember member;
   private final String resource;
@@ -21,7 +24,7 @@ final class HeldLock implements Lock {
   private final KeptGrant kept = new KeptGrant(this);
   private volatile Optional<LockMode> granted = Optional.empty();
 
-  /** What is held whether or not a commit that is under way has been done. */
+  /** The mode that is held regardless of whether the commit in flight has been applied. */
   private volatile Optional<LockMode> sure = Optional.empty();
 
   private Optional<LockMode> told = Optional.empty();
@@ -50,9 +53,10 @@ final class HeldLock implements Lock {
   public Optional<LockMode> granted() {
     Optional<LockMode> mode = sure;
     if (member.over().isPresent()) {
-      return Optional.empty(); // the commit that gives it up gives it to another node
+      // The commit that releases the lock may already have granted it to another node.
+      return Optional.empty();
     }
-    // asked last: a pause before the question counts
+    // Check the lease last, so that a stall before this point is detected.
     return hasLease() ? mode : Optional.empty();
   }
 
@@ -68,7 +72,10 @@ final class HeldLock implements Lock {
     return member.millis();
   }
 
-  /** The mode that was granted last, whatever the lease says, and whatever the node has kept. */
+  /**
+   * Returns the mode that was last granted, regardless of the lease and of any mode that the node
+   * has cached.
+   */
   Optional<LockMode> mode() {
     return granted;
   }
@@ -112,7 +119,8 @@ final class HeldLock implements Lock {
   }
 
   private StoreException over() {
-    return new StoreException("lock %s of lockspace %s is over".formatted(resource, member.name()));
+    return new StoreException(
+        "lock %s of lockspace %s is closed".formatted(resource, member.name()));
   }
 
   @Override
@@ -169,7 +177,7 @@ final class HeldLock implements Lock {
     return record;
   }
 
-  /** Reads the records of one or more locks at once, then goes on. */
+  /** Reads the records of one or more locks concurrently, and then runs the continuation. */
   static void readAll(List<HeldLock> locks, Runnable then) {
     int[] left = {locks.size()};
     for (HeldLock lock : locks) {
@@ -185,17 +193,20 @@ final class HeldLock implements Lock {
     return watching;
   }
 
-  /** What may be done with it without the loop. */
+  /** Returns the cached grant, through which the lock can be converted without the loop. */
   KeptGrant kept() {
     return kept;
   }
 
-  /** Whether the record shows EX, though the lock was given up. */
+  /** Returns whether the record still shows EX although the lock was released. */
   boolean isKept() {
     return granted.filter(LockMode.NL::equals).isPresent() && kept.isIn(record.content());
   }
 
-  /** The record as it would be if nothing had been kept: what the next request goes by. */
+  /**
+   * Returns the record as it would be if this node had not cached the lock. The next request is
+   * based on this record.
+   */
   LockRecord givenUp() {
     LockRecord now = record.content();
     return isKept()
@@ -209,14 +220,14 @@ final class HeldLock implements Lock {
         : now;
   }
 
-  /** This node's commit changed the record. */
+  /** Records that this node's commit has changed the record. */
   void wrote(LockRecord next) {
     LockRecord before = record.content();
     record.wrote(next);
     kept.wrote(before, next, record.version());
   }
 
-  /** Whether a commit is under way that writes what is really held. */
+  /** Sets whether a commit is in flight that writes the mode that is actually held. */
   void givesBack(boolean now) {
     givesBack = now;
     restWatch();
@@ -234,7 +245,7 @@ final class HeldLock implements Lock {
     return run.isPresent();
   }
 
-  /** Whether it must be notified when it blocks others. */
+  /** Returns whether the lock's owner must be notified when the lock blocks other owners. */
   boolean hasBlockingCallback() {
     return blocking.isPresent();
   }
@@ -244,7 +255,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * The mode is held from here on, as far as this node acts: by that request.
+   * Records that this node treats the mode as held from now on, as a result of the given request.
    *
    * @return the grant to report
    */
@@ -255,21 +266,25 @@ final class HeldLock implements Lock {
     return member.keptLocks().isBegun() ? kept.granted(request, grant, record.version()) : grant;
   }
 
-  /** Nobody waits, and what is granted next is not seen on the loop. */
+  /**
+   * Re-enables the blocking callback, because there are no waiters and the next grant will bypass
+   * the loop.
+   */
   void mayBeToldAgain() {
     told = Optional.empty();
   }
 
-  /** The mode is held from here on, the record being as it is. */
+  /** Records that the mode is held from now on, without a change to the record. */
   void uses(LockMode mode) {
     granted = Optional.of(mode);
     sure = granted;
   }
 
   /**
-   * Without a blocking callback a watch is of use only while the lock waits, and while it may be
-   * waited for: a holder that then reads that others are queued can release in one commit. In PW or
-   * EX there is one holder, so that a change wakes no herd.
+   * Drops the watch unless it is needed. Without a blocking callback, a watch is useful only while
+   * the lock waits or may be waited for; a holder that already knows that others are queued can
+   * release the lock in one commit. PW and EX have a single holder, so a change does not wake many
+   * nodes.
    */
   private void restWatch() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -281,15 +296,15 @@ final class HeldLock implements Lock {
     return granted.filter(GrantQueue::isWriting).isPresent();
   }
 
-  /** Whether others waited when it was last held in PW or EX. */
+  /** Returns whether other owners were waiting when the lock was last held in PW or EX. */
   boolean isContended() {
     return contended;
   }
 
   /**
-   * A commit is about to change its entry in the record as it is known.
+   * Records that a commit is about to change this lock's entry in the cached record.
    *
-   * @param next what is held then
+   * @param next the mode that is held after the commit
    */
   void changes(LockMode next) {
     sure = unlocking ? Optional.empty() : granted.map(next::common);
@@ -298,7 +313,7 @@ final class HeldLock implements Lock {
     }
   }
 
-  /** The run that had the lock is over. */
+  /** Records that the run that was using the lock has ended. */
   void finish() {
     run = Optional.empty();
     sure = unlocking ? Optional.empty() : granted;
@@ -329,7 +344,10 @@ final class HeldLock implements Lock {
     }
   }
 
-  /** Reads on if something is known to have changed that matters, or sees what is there. */
+  /**
+   * Rereads the record if it has changed and the change matters, or evaluates the record if it is
+   * current.
+   */
   void follow() {
     if (isCommitting() || closed) {
       return;
@@ -359,13 +377,16 @@ final class HeldLock implements Lock {
     return run.isPresent() && run.get().waitsFor(this);
   }
 
-  /** Changes were not reported, for example because the connection was lost. */
+  /**
+   * Rereads the record because changes may not have been reported, for example after the connection
+   * was lost.
+   */
   void seeAgain() {
     record.doubt();
     follow();
   }
 
-  /** Acts upon what the record shows, unless grants are frozen. */
+  /** Acts on the record's contents, unless grants are frozen. */
   void look() {
     if (closed || !record.isFresh() || !member.mayTell(record.content())) {
       return;

@@ -1,22 +1,24 @@
 package io.mirrorctl.dlm.lock;
 
-/** What became of {@link Lockspace#join}. */
+/** The result of {@link Lockspace#join}. */
 public sealed interface JoinOutcome {
 
-  /** This node is a member. */
+  /** This node is now a member. */
   record Joined(Lockspace lockspace) implements JoinOutcome {}
 
   /**
    * No slot is free.
    *
-   * @param members slots of members
-   * @param needTakeover slots that wait for a takeover
+   * @param members the number of slots that members occupy
+   * @param needTakeover the number of slots that are waiting for a takeover
    */
   record Full(int members, int needTakeover) implements JoinOutcome {}
 
-  /** A setting differs from that of the members; the value is empty where there is none. */
+  /** A setting differs from that of the members. A value is empty if the setting is absent. */
   record Mismatch(String parameter, String ours, String theirs) implements JoinOutcome {}
 
-  /** The session is lost, the incarnation overturned, or the store holds what it should not. */
+  /**
+   * The session was lost, this node's incarnation was revoked, or the store contains invalid data.
+   */
   record Halted(String reason) implements JoinOutcome {}
 }

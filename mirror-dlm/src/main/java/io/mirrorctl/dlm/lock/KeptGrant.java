@@ -6,15 +6,18 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * A lock's EX that its node may keep when it is given up. While this is open the record shows EX of
- * this node and no waiters, so any thread may take the lock and give it up again by itself: to the
- * other nodes it is held all the time.
+ * An EX grant that a node may cache after the lock has been released. While the cache is open, the
+ * record shows this node in EX and no waiters, so any thread may acquire and release the lock
+ * locally. To the other nodes, the lock appears to be held continuously.
  *
- * <p>Threading: {@link #convert}, {@link #leave} and {@link #isIdle} from anywhere, the rest on the
- * loop. The mode of the lock changes without the loop only while this is open.
+ * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
+ * methods run on the loop. The lock's mode changes outside the loop only while the cache is open.
  */
 final class KeptGrant {
-  /** A node that takes a lock again this soon after releasing it may keep it the next time. */
+  /**
+   * A node that reacquires a lock within this time after releasing it may cache the lock the next
+   * time.
+   */
   static final Duration SOON = Duration.ofSeconds(1);
 
   /** A value outside the range of versions. */
@@ -22,19 +25,23 @@ final class KeptGrant {
 
   private final HeldLock lock;
 
-  /** The request by which the lock was last granted. */
+  /** The ID of the request by which the lock was last granted. */
   private long request;
 
-  /** Version of the record in which this node gave EX up, and when. */
+  /** The version of the record in which this node released EX. The next field holds the time. */
   private long givenUp = NEVER;
 
   private long givenUpMillis;
 
-  /** Version of the record that this node's last grant or return made. */
+  /**
+   * The version of the record that this node's last grant, or last return of a cached grant,
+   * produced.
+   */
   private long version = NEVER;
 
   /**
-   * Version that this node's last commit made, if its answer came and it granted others nothing.
+   * The version that this node's last commit produced, if its response arrived and it granted
+   * nothing to other nodes.
    */
   private long written = NEVER;
 
@@ -52,7 +59,10 @@ final class KeptGrant {
     this.lock = lock;
   }
 
-  /** Takes the lock or gives it up; empty if that is a matter of its record. */
+  /**
+   * Acquires or releases the lock locally. Returns empty if the request has to go through the
+   * record.
+   */
   synchronized Optional<Grant> convert(LockRequest asked) {
     if (!open || !isPlain(asked) || number >= lastNumber || !lock.hasLease()) {
       return Optional.empty();
@@ -72,13 +82,16 @@ final class KeptGrant {
     return asked.value().isEmpty() && asked.note().size() == 0;
   }
 
-  /** The next request is a matter of the record: nothing happens without the loop until then. */
+  /**
+   * Closes the cache because the next request goes through the record. No local conversion is
+   * possible until that request has reached the loop.
+   */
   synchronized void leave() {
     left++;
     open = false;
   }
 
-  /** That request is on the loop. */
+  /** Records that the request announced by {@link #leave} has reached the loop. */
   synchronized void arrived() {
     left--;
   }
@@ -88,10 +101,11 @@ final class KeptGrant {
   }
 
   /**
-   * From now on the lock may be taken and given up without the loop.
+   * Opens the cache, so that the lock can be acquired and released without the loop.
    *
-   * @param last number that a grant may have: those of other nodes will be above it
-   * @return whether there is a number left
+   * @param last the highest number that a local grant may have; grants of other nodes will have
+   *     higher numbers
+   * @return whether any number is left
    */
   synchronized boolean open(long last, long ofGeneration, ValueBlock shown) {
     lastNumber = last;
@@ -101,7 +115,7 @@ final class KeptGrant {
     return number < last;
   }
 
-  /** Whether it has not been used since this was last asked. */
+  /** Returns whether the lock has not been used since this method was last called. */
   synchronized boolean isIdle() {
     boolean used = number != seen || !lock.mode().equals(Optional.of(LockMode.NL));
     seen = number;
@@ -109,11 +123,12 @@ final class KeptGrant {
   }
 
   /**
-   * The request was granted, and the grant is reported.
+   * Records that a request was granted and that the grant is about to be reported.
    *
-   * @param now version of the record
-   * @return the grant to report: if nobody has changed the record since this node's last grant, its
-   *     numbers go on from there, so that those up to the record's own are left for more
+   * @param now the version of the record
+   * @return the grant to report. If no other node has changed the record since this node's last
+   *     grant, the numbering continues from that grant, which leaves the numbers up to the record's
+   *     own number for local grants
    */
   synchronized Grant granted(long by, Grant grant, int now) {
     boolean byThisNode = now == written;
@@ -124,7 +139,7 @@ final class KeptGrant {
     return new Grant(grant.mode(), grant.value(), grant.generation(), number, grant.notes());
   }
 
-  /** Whether the record shows an EX that may be kept. */
+  /** Returns whether the record shows an EX grant that may be cached. */
   boolean isIn(LockRecord record) {
     return record
         .of(lock.owner())
@@ -132,7 +147,7 @@ final class KeptGrant {
         .isPresent();
   }
 
-  /** This node's commit changed the record. */
+  /** Records that this node's commit has changed the record. */
   void wrote(LockRecord before, LockRecord after, int made) {
     boolean held = isExclusive(before);
     boolean holds = isExclusive(after);
@@ -151,7 +166,7 @@ final class KeptGrant {
         .isPresent();
   }
 
-  /** Whether no other node holds anything that excludes anybody. */
+  /** Returns whether all other nodes hold at most NL. */
   private boolean isAlone(LockRecord record) {
     return record.entries().stream()
         .filter(entry -> !entry.owner().equals(lock.owner()))
@@ -162,17 +177,23 @@ final class KeptGrant {
     return givenUp == since && lock.millis() - givenUpMillis < SOON.toMillis();
   }
 
-  /** Whether this node had the lock last, a moment ago, and takes or has taken it again. */
+  /**
+   * Returns whether this node was the lock's last holder, released it recently, and is reacquiring
+   * it or has reacquired it.
+   */
   boolean isAgain() {
     return again;
   }
 
-  /** Whether it would be so if EX were granted now. */
+  /** Returns whether {@link #isAgain} would be true if EX were granted now. */
   boolean wouldBeAgain(LockRecord record, int now) {
     return isExclusive(record) ? again : isSoon(now);
   }
 
-  /** This node's commit gave it back, or says that it is in use. */
+  /**
+   * Records that this node's commit has returned the cached grant, or has marked the lock as in
+   * use.
+   */
   void gaveBack() {
     givenUp = NEVER;
     version = written;

@@ -9,13 +9,13 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Locks that stay with this node when they are given up, where it was asked to ({@link
- * Lockspace#keepLocks}). Their records go on showing EX, so nobody else can have them; a node that
- * wants one queues, as for any held lock, and this node then writes what it really holds. It does
- * so too when a lock was not taken for a while.
+ * The cache of locks that stay with this node after they are released, if caching was enabled
+ * ({@link Lockspace#keepLocks}). Their records keep showing EX, so no other node can acquire them.
+ * A node that wants such a lock queues as for any held lock, and this node then writes the mode
+ * that it actually holds. It also does so when a lock has not been acquired for a while.
  */
 final class KeptLocks {
-  /** More are not kept at once: each costs a watch. */
+  /** The maximum number of cached locks, each of which costs a watch. */
   static final int MOST = 1000;
 
   private final LockspaceMember member;
@@ -37,7 +37,7 @@ final class KeptLocks {
     return begun;
   }
 
-  /** Whether what is granted by this request may be kept. */
+  /** Returns whether the grant for the given request may be cached. */
   boolean mayKeep(HeldLock lock, LockRequest request) {
     Tracked<LockRecord> record = lock.record();
     return begun
@@ -45,7 +45,7 @@ final class KeptLocks {
         && lock.kept().wouldBeAgain(record.content(), record.version());
   }
 
-  /** Nothing is taken or given up without the loop until the records are looked at again. */
+  /** Disables local conversions until the records have been evaluated again. */
   void close() {
     kept.forEach(lock -> lock.kept().close());
   }
@@ -57,10 +57,10 @@ final class KeptLocks {
     begun = false;
   }
 
-  /** The record of a lock is known anew, or its request is over. */
+  /** Evaluates a lock after its record has been reread or its request has completed. */
   void look(HeldLock lock) {
     if (!begun || lock.isCommitting()) {
-      return; // what is being written may be that it is not held any more
+      return; // The commit in flight may release the lock.
     }
     KeptGrant grant = lock.kept();
     LockRecord record = lock.record().content();
@@ -79,7 +79,8 @@ final class KeptLocks {
     } else if (!mayOpen(lock, record)) {
       grant.close();
     } else if (!member.sweep().allKnowOfNumbers()) {
-      // a node of the first release takes a kept lock for one in use, and numbers its grants anew
+      // A node of the first release treats a cached lock as being in use, and restarts the
+      // numbering of its grants.
       grant.close();
       member.sweep().makeRoom();
       giveBackIfKept(lock);
@@ -92,7 +93,7 @@ final class KeptLocks {
     }
   }
 
-  /** The lock is over, or its record shows that it is not kept. */
+  /** Removes a lock that has been closed, or whose record shows that it is not cached. */
   void forget(HeldLock lock) {
     lock.kept().close();
     kept.remove(lock);
@@ -105,7 +106,7 @@ final class KeptLocks {
     }
   }
 
-  /** Whether somebody waits only to know whether the lock is in use. */
+  /** Returns whether another owner is queued only to learn whether the lock is in use. */
   private static boolean isAskedFor(LockRecord record) {
     return record.entries().stream()
         .anyMatch(entry ->
@@ -113,8 +114,9 @@ final class KeptLocks {
   }
 
   /**
-   * A value that was written is never kept back, and never made invalid by the death of a node that
-   * has given the lock up; nor is a note missed.
+   * Returns whether local conversions may be enabled. They are not if the record has a value or a
+   * note. A written value is therefore never withheld, and is never invalidated by the death of a
+   * node that has released the lock, and no note is missed.
    */
   private boolean mayOpen(HeldLock lock, LockRecord record) {
     boolean plain =
@@ -135,7 +137,7 @@ final class KeptLocks {
     }
   }
 
-  /** Gives back what was not used for a while. */
+  /** Returns the cached grants that have not been used for a while. */
   private void rest() {
     timer = Optional.empty();
     for (HeldLock lock : List.copyOf(kept)) {
@@ -181,7 +183,7 @@ final class KeptLocks {
     works.forEach(work -> work.lock().givesBack(true));
     member.commit(
         attempt.ops(),
-        "giving locks back",
+        "releasing cached locks",
         () -> {
           attempt.wrote();
           works.forEach(work -> work.lock().kept().gaveBack());

@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
-/** Gives up all locks of a member that leaves, some at a time. */
+/** The procedure that releases all locks of a member that is leaving the lockspace, in batches. */
 final class LeaveLockspace {
   private static final int BATCH = 32;
 

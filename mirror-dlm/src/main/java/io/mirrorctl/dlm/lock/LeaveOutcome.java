@@ -1,18 +1,18 @@
 package io.mirrorctl.dlm.lock;
 
-/** What became of {@link Lockspace#leave} or {@link Lockspace#takenOver}. */
+/** The result of {@link Lockspace#leave} or {@link Lockspace#takenOver}. */
 public sealed interface LeaveOutcome {
 
   /**
-   * The slot is what it was to become.
+   * The slot has reached the intended state.
    *
-   * @param generation in which this node saw it so
+   * @param generation the generation in which this node observed that state
    */
   record Done(long generation) implements LeaveOutcome {}
 
-  /** This node is no member any more: it has left before. */
+  /** This node is no longer a member, because it had already left. */
   record Left() implements LeaveOutcome {}
 
-  /** This node's part in the lockspace is over. */
+  /** This node has halted and no longer takes part in the lockspace. */
   record Halted(String reason) implements LeaveOutcome {}
 }

@@ -5,12 +5,12 @@ import java.util.stream.Stream;
 /**
  * The six lock modes of the Linux DLM, weakest first, with its compatibility matrix.
  *
- * <p>Source: the DLM's {@code __dlm_compat_matrix}; the table stands in the module's test.
+ * <p>Source: the DLM's {@code __dlm_compat_matrix}. The table is reproduced in the module's test.
  */
 public enum LockMode {
-  /** Null: holds the resource and its value block alive, conflicts with nothing. */
+  /** Null: keeps the resource and its value block alive, and conflicts with no mode. */
   NL(1 << 0, 0b111111),
-  /** Concurrent read: conflicts with EX alone. */
+  /** Concurrent read: conflicts only with EX. */
   CR(1 << 1, 0b011111),
   /** Concurrent write. */
   CW(1 << 2, 0b000111),
@@ -29,7 +29,7 @@ public enum LockMode {
     this.compatible = compatible;
   }
 
-  /** The strongest mode that both include. */
+  /** Returns the strongest mode that both modes include. */
   LockMode common(LockMode other) {
     int either = compatible | other.compatible;
     return Stream.of(values())
@@ -37,7 +37,10 @@ public enum LockMode {
         .reduce(NL, (_, stronger) -> stronger);
   }
 
-  /** Whether one owner may hold this mode while another holds {@code other}; symmetric. */
+  /**
+   * Returns whether one owner may hold this mode while another owner holds {@code other}. The
+   * relation is symmetric.
+   */
   public boolean isCompatibleWith(LockMode other) {
     return (compatible & other.bit) != 0;
   }

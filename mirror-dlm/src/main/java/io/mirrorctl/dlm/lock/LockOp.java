@@ -3,11 +3,11 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.Optional;
 
-/** What an owner does to a record. */
+/** An operation that an owner applies to a lock record. */
 sealed interface LockOp {
-  /** Asks for a mode, by a new request or a conversion. */
+  /** Requests a mode, either as a new request or as a conversion. */
   record Ask(LockRequest request) implements LockOp {
-    /** The same, queued if it cannot be granted at once. */
+    /** Returns a copy of this request that queues if it cannot be granted immediately. */
     Ask waiting() {
       return new Ask(
           new LockRequest(
@@ -15,16 +15,16 @@ sealed interface LockOp {
     }
   }
 
-  /** Cancels the queued request; a conversion's note stays at the entry. */
+  /** Cancels the queued request. The note of a conversion stays in the entry. */
   record Cancel() implements LockOp {}
 
   /**
-   * Takes back what queued only to know whether the lock is in use.
+   * Withdraws a request that was queued only to learn whether the lock is in use.
    *
-   * @param note that a conversion leaves: the one there was before
+   * @param note the note to restore after a conversion, which is the note from before the request
    */
   record Withdraw(Bytes note) implements LockOp {}
 
-  /** Gives everything up. */
+  /** Releases the lock and removes the owner's entry. */
   record Unlock(Optional<Bytes> value) implements LockOp {}
 }

@@ -14,9 +14,10 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Purges the locks of members that are gone: freezes the lockspace by a commit of its view,
- * rewrites the records in which they stand, thaws it. The member that freezes it continues at once;
- * another member takes over when the view stands still for too long. All of it may be done twice.
+ * Purges the locks of dead members. It freezes the lockspace by committing its view, rewrites the
+ * records that contain those members, and then thaws the lockspace. The member that freezes the
+ * lockspace continues immediately, and another member takes over if the view stays unchanged for
+ * too long. Every step is idempotent.
  */
 final class LockPurge {
   private static final int BATCH = 32;
@@ -30,10 +31,10 @@ final class LockPurge {
   private final ViewFollower follower;
   private Optional<Loop.Timer> timer = Optional.empty();
 
-  /** Version of the view that this node wrote to freeze the lockspace. */
+  /** The version of the view that this node wrote to freeze the lockspace. */
   private long frozenByUs = NONE;
 
-  /** Version of the view for which work is under way. */
+  /** The version of the view for which work is in progress. */
   private long working = NONE;
 
   LockPurge(LockspaceMember member, ViewFollower follower) {
@@ -47,7 +48,7 @@ final class LockPurge {
     working = NONE;
   }
 
-  /** Does what the view, as it is known now, asks for. */
+  /** Performs the step that the currently known view requires. */
   void step() {
     int version = follower.tracked().version();
     if (version == Tracked.ABSENT || version == working) {
@@ -120,7 +121,7 @@ final class LockPurge {
     ops.add(new Op.Check(follower.tracked().path(), version));
     for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
       if (read.getValue().isEmpty()) {
-        continue; // removed since another has thawed the lockspace
+        continue; // The record was removed after another member thawed the lockspace.
       }
       Entry entry = read.getValue().get();
       String path = member.paths().resource(read.getKey());
@@ -167,10 +168,10 @@ final class LockPurge {
   }
 
   /**
-   * Commits with the check of our standing in front.
+   * Commits the operations, preceded by the check of this node's membership.
    *
-   * @param ops the first is about the view
-   * @param again when it is not known whether it was done, or a record was not as it was read
+   * @param ops the operations, the first of which concerns the view
+   * @param again runs if the outcome is unknown, or a record has changed since it was read
    */
   private void commit(int version, List<Op> ops, Runnable done, Runnable again) {
     List<Op> all = new ArrayList<>();

@@ -5,17 +5,18 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * All there is about one lock resource; stored as one entry, so that it changes as one.
+ * The complete state of one lock resource. It is stored as a single entry, so that it changes
+ * atomically.
  *
- * @param generation of the lockspace's view in which it was written
- * @param entries one per owner; those that queue stand in the order of their queue
+ * @param generation the generation of the lockspace's view in which the record was written
+ * @param entries one entry per owner; queued entries appear in queue order
  */
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
-  /** After this many nodes have joined or gone, a holder's death is no longer reported. */
+  /** After this many nodes have joined or left, a holder's death is no longer reported. */
   static final long DEATH_IS_TOLD_GENERATIONS = 1024;
 
-  /** What a resource is that nobody has used. */
+  /** The record of a resource that has never been used. */
   static final LockRecord NEW = new LockRecord(0, ValueBlock.ZERO, List.of());
 
   LockRecord {
@@ -23,10 +24,11 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
   }
 
   /**
-   * One owner's part.
+   * The state of one owner.
    *
-   * @param request id of the owner's last request that changed it
-   * @param sinceMillis when it came to this state, by the clock of the node that committed it
+   * @param request the ID of the owner's last request that changed the entry
+   * @param sinceMillis the time at which the entry entered this state, according to the clock of
+   *     the node that committed it
    */
   record Entry(Owner owner, State state, long request, long sinceMillis, Bytes note) {
     Entry in(State next, long millis) {
@@ -34,18 +36,18 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
     }
   }
 
-  /** Where an entry stands. */
+  /** The state of an entry. */
   sealed interface State {
-    /** Holds a mode, wants no other. */
+    /** The owner holds a mode and is not waiting for another. */
     record Granted(LockMode mode) implements State {}
 
-    /** Holds a mode while it queues for another. */
+    /** The owner holds a mode and is queued for another. */
     record Converting(LockMode held, LockMode wanted) implements State {}
 
-    /** Holds nothing yet. */
+    /** The owner is queued and holds no mode yet. */
     record Waiting(LockMode wanted) implements State {}
 
-    /** The mode that is held meanwhile. */
+    /** Returns the mode that is currently held. */
     default Optional<LockMode> heldMode() {
       return switch (this) {
         case Granted(LockMode mode) -> Optional.of(mode);
@@ -54,7 +56,7 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
       };
     }
 
-    /** The mode that is queued for. */
+    /** Returns the mode for which the owner is queued. */
     default Optional<LockMode> wantedMode() {
       return switch (this) {
         case Granted _ -> Optional.empty();
@@ -74,10 +76,11 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
   }
 
   /**
-   * Whether the record says no more than a missing record would: nobody holds or waits, and nothing
-   * was ever written. A holder's death is reported to later holders for a long time.
+   * Returns whether the record is equivalent to a missing record, because it has no holders or
+   * waiters and no value was ever written. A record that reports a holder's death to later holders
+   * is kept for a long time.
    *
-   * @param now generation of the lockspace's view
+   * @param now the generation of the lockspace's view
    */
   boolean isUseless(long now) {
     return entries.isEmpty()

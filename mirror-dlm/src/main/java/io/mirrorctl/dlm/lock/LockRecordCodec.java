@@ -12,7 +12,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 
-/** The bytes of a lock record: docs/reference/formats.md. */
+/** The encoder and decoder of a lock record; see docs/reference/formats.md. */
 final class LockRecordCodec {
   static final int VERSION = 1;
   static final int HEADER_BYTES = 80;
@@ -24,7 +24,7 @@ final class LockRecordCodec {
   private static final int WAITING = 3;
   private static final int NO_MODE = 0xff;
 
-  /** By their stored numbers. */
+  /** The modes, indexed by their stored numbers. */
   private static final List<LockMode> MODES =
       List.of(LockMode.NL, LockMode.CR, LockMode.CW, LockMode.PR, LockMode.PW, LockMode.EX);
 
@@ -41,7 +41,8 @@ final class LockRecordCodec {
     out.putLong(record.generation());
     out.put(record.value().content().buffer());
     record.entries().forEach(entry -> encode(entry, out));
-    Invariant.check(!out.hasRemaining(), "%d bytes are left of a lock record", out.remaining());
+    Invariant.check(
+        !out.hasRemaining(), "%d bytes remain after encoding a lock record", out.remaining());
     return Bytes.of(out.flip());
   }
 
@@ -122,7 +123,7 @@ final class LockRecordCodec {
     }
   }
 
-  /** Invariant I8, looked at wherever a record is read. */
+  /** Checks invariant I8 whenever a record is read. */
   private static void checkModes(List<Entry> entries) throws MalformedRecordException {
     for (int i = 0; i < entries.size(); i++) {
       for (int j = 0; j < i; j++) {

@@ -18,21 +18,21 @@ import java.util.Queue;
 import java.util.Set;
 
 /**
- * Removes records that say nothing any more, where it was asked to ({@link
- * Lockspace#removeUnused}), and makes those anew whose version has nearly come to its end. Each
- * member looks after the records that it was the last to use, some time later and many in one
- * commit. The member in the first slot checks all records once, on behalf of members that could
- * not.
+ * The background cleaner of lock records. It deletes records that carry no information, if deletion
+ * was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is close to
+ * overflowing. Each member cleans the records that it was the last to use, after a delay and in
+ * batches. The member in the first slot checks all records once, on behalf of members that could
+ * not clean theirs.
  *
- * <p>Versions begin anew with a record. So each removal changes the view, which every commit of a
- * lock checks, and the {@link Numbers}, by which all members know that what they remember of
- * records may be of earlier ones. Nothing is removed while a member is there that does not know of
- * this ({@link Standing#awareness}). If one comes later, its numbers of grants may be lower than
- * earlier ones.
+ * <p>A recreated record's version starts again at 0. Each deletion therefore changes the view,
+ * which every commit of a lock checks, and the {@link Numbers}, from which all members learn that
+ * their cached records may belong to deleted records. Nothing is deleted while any member does not
+ * support this ({@link Standing#awareness}). If such a member joins later, its grant numbers may be
+ * lower than earlier numbers.
  *
- * <p>ZooKeeper compares only versions, so a commit cannot check in which of its lives a record is.
- * A mark that stays for a while after a record would make the accident rarer, and not exclude it: a
- * paused member may sleep longer.
+ * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
+ * original. A tombstone that outlives a record for a while would make the problem rarer but would
+ * not eliminate it, because a member may be paused for longer.
  */
 final class LockRecordSweep {
   private static final int BATCH = 256;
@@ -40,19 +40,28 @@ final class LockRecordSweep {
   /** A record is recreated after this many changes, so that grant numbers never wrap around. */
   static final int WORN = 1 << 30;
 
-  /** More names are not remembered: then all records are looked at. */
+  /** The maximum number of remembered resource names. Above it, all records are checked. */
   private static final int MOST_NAMES = 10_000;
 
-  /** So many numbers are left out where locks are kept, for grants that no commit counts. */
+  /**
+   * The size of the gap in grant numbers that is reserved for local grants of cached locks, which
+   * no commit counts.
+   */
   private static final long ROOM = 1L << 30;
 
-  /** The more members there are, the more rarely each of them makes all others look. */
+  /**
+   * The delay per member between two cleanups. Each cleanup makes all other members reread their
+   * records, so it runs less often with more members.
+   */
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
-  /** The same for room alone, which a program waits for. */
+  /**
+   * The delay per member between two reservations of grant numbers. It is shorter, because a
+   * program is waiting for the reservation.
+   */
   private static final Duration ROOM_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
-  /** Until it is seen again whether all members know of removals. */
+  /** The delay before checking again whether all members support deletions. */
   private static final Duration PAUSE_FOR_STRANGERS = Duration.ofMinutes(1);
 
   private final LockspaceMember member;
@@ -81,7 +90,7 @@ final class LockRecordSweep {
     }
   }
 
-  /** A record was written that may have become of no use. */
+  /** Notes that a record was written, which may have made it removable. */
   void wrote(String resource, LockRecord record, int version) {
     if (isUseless(record) || isWorn(version)) {
       if (unused.size() < MOST_NAMES) {
@@ -93,7 +102,7 @@ final class LockRecordSweep {
     }
   }
 
-  /** Only where removals are asked for. */
+  /** Returns whether deletion is enabled and the record can be deleted. */
   private boolean isUseless(LockRecord record) {
     return begun && record.isUseless(member.generation());
   }
@@ -102,14 +111,14 @@ final class LockRecordSweep {
     return version != Versions.NONE && Versions.changes(version) >= WORN;
   }
 
-  /** Whether all members are known to go by the {@link Numbers}. */
+  /** Returns whether all members are known to apply the {@link Numbers}. */
   boolean allKnowOfNumbers() {
     return members().stream().allMatch(other -> aware.contains(other.incarnation()));
   }
 
   /**
-   * Leaves out numbers as soon as may be: those between the last grant of each lock that is held
-   * and the next one of another node are its holder's then.
+   * Reserves a gap in the grant numbers as soon as possible. The holder of each lock can then use
+   * the numbers between its last grant and the next grant to another node.
    */
   void makeRoom() {
     if (!roomWanted && last.isEmpty()) {
@@ -137,7 +146,10 @@ final class LockRecordSweep {
     arm(Duration.ZERO);
   }
 
-  /** What this node was the last to use is removed now, if it can be, before it goes on. */
+  /**
+   * Deletes the records that this node was the last to use, if possible, and then runs the
+   * continuation.
+   */
   void finish(Runnable then) {
     stop();
     all = false;
@@ -242,7 +254,7 @@ final class LockRecordSweep {
     while (batch.size() < BATCH && !listed.isEmpty()) {
       batch.add(listed.remove());
     }
-    unused.addAll(batch); // until it is known what became of them
+    unused.addAll(batch); // Keep the names until their outcome is known.
     return batch;
   }
 
@@ -254,7 +266,7 @@ final class LockRecordSweep {
 
   private void remove(int version, Map<String, Optional<Entry>> reads) {
     if (follower.tracked().version() != version) {
-      work(); // what was read may be of records that were made anew since
+      work(); // The records that were read may have been recreated since.
       return;
     }
     List<Op> changes = new ArrayList<>();

@@ -7,8 +7,8 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The locks of a lockspace as they were read, resource by resource: for {@code locks} and {@code
- * why}.
+ * A snapshot of the locks in a lockspace, read one resource at a time, for the commands {@code
+ * locks} and {@code why}.
  */
 public record LockTable(LockspaceView view, List<Resource> resources) {
   public LockTable {
@@ -24,19 +24,20 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
   }
 
   /**
-   * A mode that is held, also while a conversion waits.
+   * A mode that is held, even while a conversion is waiting.
    *
-   * @param since the owner's request for it, or the grant if it had waited, by the clock of the
-   *     node that committed it
+   * @param since the time of the owner's request, or of the grant if the request had to wait,
+   *     according to the clock of the node that committed it
    */
   public record Held(Owner owner, LockMode mode, Instant since, Bytes note) {}
 
   /**
-   * A request that waits.
+   * A waiting request.
    *
-   * @param held what it is a conversion of
-   * @param since the request, by the clock of the owner's node
-   * @param behind the owners that hold an incompatible mode, and those ahead in the queue
+   * @param held the mode that is held, if the request is a conversion
+   * @param since the time of the request, according to the clock of the owner's node
+   * @param behind the owners that hold an incompatible mode, and the owners that are ahead in the
+   *     queue
    */
   public record Waiting(
       Owner owner, Optional<LockMode> held, LockMode wanted, Instant since, Set<Owner> behind) {

@@ -9,7 +9,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 
-/** Reads the locks of a lockspace one after the other. */
+/** Reads the {@link LockTable} of a lockspace, one resource at a time. */
 final class LockTableReader {
   private final Store store;
   private final LockspaceZnodes paths;
@@ -43,7 +43,7 @@ final class LockTableReader {
         .thenApply(view -> view.orElseThrow().toView());
   }
 
-  /** Empty if it was removed meanwhile. */
+  /** Reads one resource. The result is empty if its record has been deleted in the meantime. */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
     return Tracked.once(store, paths.resource(name), LockRecordCodec::decode)
         .thenApply(found -> found.map(record -> describe(name, record)));
@@ -69,7 +69,7 @@ final class LockTableReader {
     return new LockTable.Resource(name, record.value(), held, waiting);
   }
 
-  /** Conversions come before new requests. */
+  /** Returns the queued entries in order, with conversions before new requests. */
   private static Stream<Entry> inOrder(LockRecord record) {
     Stream<Entry> converting =
         record.entries().stream().filter(e -> e.state() instanceof LockRecord.State.Converting);

@@ -23,11 +23,11 @@ public interface Lockspace {
   /** The services that a lockspace needs, which all belong to one session and incarnation. */
   record Node(Store store, Loop loop, Env env, Standing standing) {}
 
-  /** How a member leaves. */
+  /** The way in which a member leaves. */
   enum Leaving {
-    /** Nothing is left to be done; the slot is free. */
+    /** No work remains, so the slot becomes free. */
     CLEAN,
-    /** The slot waits for a takeover, as after a death, but without purge and slot callback. */
+    /** The slot waits for a takeover, as after a death, but without a purge or a slot callback. */
     NEEDS_TAKEOVER
   }
 
@@ -44,7 +44,7 @@ public interface Lockspace {
 
   String name();
 
-  /** This node's slot. */
+  /** Returns this node's slot. */
   int slot();
 
   /** Returns whether this node has left the lockspace or halted. */
@@ -100,10 +100,11 @@ public interface Lockspace {
   CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed);
 
   /**
-   * Changes what the nodes that join from now on have to agree upon, unless others have joined.
+   * Changes a parameter on which nodes that join from now on must agree, unless other nodes have
+   * already joined.
    *
-   * @param text of the parameter; empty if there is to be none of this name
-   * @return whether it is so now
+   * @param text the parameter's value; empty to remove the parameter
+   * @return whether the parameter now has that value
    */
   default CompletableFuture<Boolean> agree(String parameter, Optional<String> text) {
     return CompletableFuture.failedFuture(new UnsupportedOperationException());

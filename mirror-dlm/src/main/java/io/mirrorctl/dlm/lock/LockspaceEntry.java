@@ -10,7 +10,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalInt;
 
-/** A node on its way into a lockspace. */
+/** The procedure by which a node joins a lockspace. */
 final class LockspaceEntry {
   private static final Duration PURGE_RETRY = Duration.ofMillis(50);
 
@@ -23,7 +23,9 @@ final class LockspaceEntry {
   private final boolean takesOver;
 
   /**
-   * @param takesOver whether slots that wait for a takeover are somebody's work
+   * Prepares a join.
+   *
+   * @param takesOver whether members take over the slots that are waiting for a takeover
    */
   LockspaceEntry(
       LockspaceMember member,
@@ -51,7 +53,10 @@ final class LockspaceEntry {
     new ViewChange(member, follower, this::next, this::done).start();
   }
 
-  /** The first node to join fixes the lockspace's settings for all that join later. */
+  /**
+   * Returns the reason why this node's settings are rejected, if any. The first node to join fixes
+   * the lockspace's settings for all later nodes.
+   */
   private Optional<JoinOutcome> refusal(ViewRecord now) {
     if (now.isDeserted(member::isGone)) {
       return Optional.empty();
@@ -72,7 +77,10 @@ final class LockspaceEntry {
                 name, ours.getOrDefault(name, ""), theirs.getOrDefault(name, "")));
   }
 
-  /** Nobody is refused for a member that has left without this node having heard of it. */
+  /**
+   * Returns the view that results from the join. A refusal is confirmed against the current view,
+   * so that no node is refused because of a member that has left without this node knowing.
+   */
   private Optional<ViewRecord> next(ViewRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
       return Optional.empty();
@@ -81,7 +89,7 @@ final class LockspaceEntry {
       return Optional.of(now);
     }
     if (!now.dead(member::isGone).isEmpty()) {
-      return Optional.empty(); // they are to be purged before
+      return Optional.empty(); // The dead members must be purged first.
     }
     ViewRecord settled = now.isDeserted(member::isGone) ? now.settingsOf(settings) : now;
     if (!takesOver && settled.lowestFree().isEmpty()) {
@@ -93,8 +101,9 @@ final class LockspaceEntry {
   }
 
   /**
-   * If no member could take a slot over and no slot is free, a slot that waits for a takeover: what
-   * its last member left is this node's own then.
+   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
+   * a takeover, no member exists to take them over, so this node gets slot 0 and inherits whatever
+   * its last member left.
    */
   private static OptionalInt place(ViewRecord now) {
     OptionalInt free = now.lowestFree();
@@ -111,7 +120,7 @@ final class LockspaceEntry {
       return;
     }
     if (slot.isEmpty() && !now.dead(member::isGone).isEmpty()) {
-      // their purge is on its way
+      // The purge of the dead members is in progress.
       var _ = member.loop().after(PURGE_RETRY, this::again);
       return;
     }
@@ -130,7 +139,7 @@ final class LockspaceEntry {
     member.joined(slot.getAsInt(), generation);
   }
 
-  /** Makes the lockspace, this node in its first slot. */
+  /** Creates the lockspace, with this node in its first slot. */
   private void found(ViewRecord first) {
     LockspaceZnodes paths = member.paths();
     List<Op> ops =
@@ -157,7 +166,7 @@ final class LockspaceEntry {
         this::again);
   }
 
-  /** Makes the parent of all lockspaces, if nobody was faster. */
+  /** Creates the parent of all lockspaces, unless another node has just done so. */
   private void parent() {
     member.answered(
         member

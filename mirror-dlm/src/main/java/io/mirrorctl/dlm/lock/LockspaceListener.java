@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * Is notified when members join or leave a lockspace. Every member receives the same events in the
- * same order, starting with the generation in which it joined. Between {@link #prep} and {@link
- * #done}, no grants or blocking callbacks are delivered, and new requests wait.
+ * A listener that is notified when members join or leave a lockspace. Every member receives the
+ * same events in the same order, starting with the generation in which it joined. Between {@link
+ * #prep} and {@link #done}, no grants or blocking callbacks are delivered, and new requests wait.
  *
  * <p>The order of events follows the DLM's {@code dlm_lockspace_ops}.
  */
@@ -40,17 +40,17 @@ public interface LockspaceListener {
   /** Reports that lock activity has resumed. */
   default void done(long generation) {}
 
-  /** A node joined. */
+  /** Reports that a node has joined. */
   default void joined(int slot, int node, long generation) {}
 
   /**
-   * A member left.
+   * Reports that a member has left.
    *
-   * @param needsTakeover whether its slot waits for a takeover; it is free otherwise
+   * @param needsTakeover whether its slot waits for a takeover; otherwise the slot is free
    */
   default void left(int slot, int node, boolean needsTakeover, long generation) {}
 
-  /** A slot that waited for a takeover is free. */
+  /** Reports that a slot that was waiting for a takeover is now free. */
   default void freed(int slot, long generation) {}
 
   /**

@@ -17,7 +17,10 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 import java.util.random.RandomGenerator;
 
-/** Conducts what happens in one lockspace on one node; all of it on the node's loop. */
+/**
+ * The implementation of {@link Lockspace}, which coordinates all activity of one lockspace on one
+ * node. All of that activity runs on the node's loop.
+ */
 final class LockspaceMember extends LoopTasks implements Lockspace {
 
   private enum State {
@@ -64,7 +67,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return joining;
   }
 
-  // what callers ask for
+  // Methods for callers.
 
   @Override
   public String name() {
@@ -113,7 +116,10 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return runs.ask(steps);
   }
 
-  /** What becomes of requests if this member's part is over. */
+  /**
+   * Returns the outcome that all requests get once this member has left or halted, or empty while
+   * it is active.
+   */
   Optional<LockOutcome> over() {
     return switch (state) {
       case JOINING, MEMBER -> Optional.empty();
@@ -125,7 +131,8 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   @Override
   public CompletableFuture<LeaveOutcome> leave(Leaving how) {
     CompletableFuture<LeaveOutcome> outcome = new CompletableFuture<>();
-    eachLock(lock -> lock.kept().leave()); // for good: nothing is granted after this call
+    // This is permanent, because nothing is granted after this call.
+    eachLock(lock -> lock.kept().leave());
     onLoopUnlessEnded(() -> {
       if (begin(outcome)) {
         state = State.LEAVING;
@@ -150,7 +157,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
                     : Optional.empty(),
             now -> {
               if (how == Leaving.CLEAN && waitsForTakeover(now)) {
-                overturned("%s was purged while it left".formatted(owner));
+                overturned("%s was purged while it was leaving".formatted(owner));
               } else {
                 stop(State.LEFT);
                 outcome.complete(new LeaveOutcome.Done(now.generation()));
@@ -186,7 +193,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   /**
    * Changes the view as a member.
    *
-   * @param next as in {@link ViewChange}
+   * @param next computes the new view, as in {@link ViewChange}
    * @param zeroed resources whose value blocks become zero and valid in the same commit
    */
   private CompletableFuture<LeaveOutcome> change(
@@ -234,7 +241,10 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return Optional.ofNullable(now.parameters().get(parameter)).equals(text);
   }
 
-  /** For what only answers at the end: the loop may be closed then. */
+  /**
+   * Runs a task on the loop, or directly once this member has ended, because the loop may then be
+   * closed. At that point the task only reports an outcome.
+   */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
       task.run();
@@ -301,7 +311,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
         : what.apply(new LockTableReader(node.store(), paths));
   }
 
-  // what the parts ask for
+  // Methods for the member's components.
 
   @Override
   Store store() {
@@ -348,12 +358,14 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return keptLocks;
   }
 
-  /** What a grant that the record shows in this version has for a number. */
+  /** Returns the number of a grant that is shown in the given version of a record. */
   long number(int version) {
     return follower.numbers().content() + Versions.changes(version);
   }
 
-  /** What is known of records may be of earlier ones. */
+  /**
+   * Rereads all records, because the cached copies may belong to records that have been deleted.
+   */
   void recordsWereRemoved() {
     eachLock(HeldLock::seeAgain);
   }
@@ -366,7 +378,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     follower.look();
   }
 
-  /** How many members stand before this one when work has to be taken over. */
+  /** Returns how many members precede this member when work has to be taken over. */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;
   }
@@ -388,7 +400,10 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return state == State.LEFT || state == State.HALTED;
   }
 
-  /** Whether a grant or a blocking callback of that record may be delivered. */
+  /**
+   * Returns whether a grant or a blocking callback that is based on the given record may be
+   * delivered.
+   */
   boolean mayTell(LockRecord record) {
     if (!isJoined() || !follower.isSettled()) {
       return false;
@@ -400,7 +415,10 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return true;
   }
 
-  /** Runs the task as soon as commits make sense: connected, the view known and not frozen. */
+  /**
+   * Runs a task as soon as commits are possible, which requires a connection and a view that is
+   * known and not frozen.
+   */
   void whenReady(Runnable task) {
     if (isReady()) {
       task.run();
@@ -409,7 +427,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     }
   }
 
-  /** Whether locks may be granted at this moment. */
+  /** Returns whether locks may currently be granted. */
   boolean isWorking() {
     return state == State.MEMBER && isReady();
   }
@@ -418,12 +436,12 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return !isEnded() && connected && follower.isSettled();
   }
 
-  /** The view was read. */
+  /** Publishes a view that has just been read. */
   void show(ViewRecord now) {
     view = now.toView();
   }
 
-  /** Something has changed that tasks and grants may have waited for. */
+  /** Resumes the tasks and grants that may have been waiting for a change. */
   void wake() {
     List<Runnable> tasks = List.copyOf(parked);
     parked.clear();
@@ -443,7 +461,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     }
   }
 
-  /** This node has the slot. */
+  /** Records that this node has joined in the given slot. */
   void joined(int slot, long generation) {
     owner = new Owner(slot, owner.incarnation());
     state = State.MEMBER;
@@ -478,11 +496,11 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
         eachLock(HeldLock::seeAgain);
         follower.look();
       }
-      case LOST -> end("session 0x%x is over".formatted(node.store().sessionId()));
+      case LOST -> end("session 0x%x has ended".formatted(node.store().sessionId()));
     }
   }
 
-  /** This incarnation is over. */
+  /** Halts this member because its incarnation has been revoked. */
   @Override
   void overturned(String found) {
     node.standing().overturned(found);
@@ -519,7 +537,8 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     keptLocks.stop();
     eachLock(HeldLock::close);
     synchronized (locks) {
-      locks.clear(); // the session remembers this member for as long as it lives
+      // The session keeps a reference to this member for as long as the session lasts.
+      locks.clear();
     }
     runs.end(over().orElseThrow());
   }

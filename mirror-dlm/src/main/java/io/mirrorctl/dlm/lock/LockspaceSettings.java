@@ -19,7 +19,7 @@ public record LockspaceSettings(int slots, Map<String, String> parameters) {
   /** The maximum number of parameters. */
   public static final int MAX_PARAMETERS = 64;
 
-  /** The longest name or text of a parameter, in bytes. */
+  /** The maximum length of a parameter's name or value, in bytes. */
   public static final int MAX_TEXT_BYTES = 255;
 
   public LockspaceSettings {

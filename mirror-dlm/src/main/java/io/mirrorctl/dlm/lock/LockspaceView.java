@@ -7,15 +7,17 @@ import java.util.TreeMap;
 /**
  * The members of a lockspace.
  *
- * @param generation rises by one with every change of the slots
- * @param slots by number; as many as the lockspace may have
+ * @param generation a counter that increases by one with every change of the slots
+ * @param slots the state of every slot that the lockspace can have, by number
  */
 public record LockspaceView(long generation, List<SlotState> slots) {
   public LockspaceView {
     slots = List.copyOf(slots);
   }
 
-  /** The slots that are in this state, by number, in a map of the caller's own. */
+  /**
+   * Returns the slots that are in the given state, by number, in a new map that the caller owns.
+   */
   public <S extends SlotState> SortedMap<Integer, S> slotsIn(Class<S> state) {
     var found = new TreeMap<Integer, S>();
     for (int slot = 0; slot < slots.size(); slot++) {

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.lock;
 import com.google.common.base.Preconditions;
 import java.util.regex.Pattern;
 
-/** Where the entries of one lockspace are: docs/reference/formats.md. */
+/** The ZooKeeper paths of one lockspace's entries; see docs/reference/formats.md. */
 record LockspaceZnodes(String lockspace) {
   static final String ALL = "/lockspaces";
 

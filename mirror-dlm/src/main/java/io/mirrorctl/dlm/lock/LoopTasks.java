@@ -18,7 +18,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.function.Function;
 
-/** What is done on a loop until it is over, and what becomes of errors there. */
+/**
+ * A base class for a component whose tasks run on a loop until the component has ended. It defines
+ * how errors in those tasks are handled.
+ */
 abstract class LoopTasks {
   private final Loop loop;
 
@@ -26,13 +29,13 @@ abstract class LoopTasks {
     this.loop = loop;
   }
 
-  /** Whether nothing more is to be done. */
+  /** Returns whether the component has ended and runs no more tasks. */
   abstract boolean isEnded();
 
-  /** Ends it: the store has failed, or holds what it should not. */
+  /** Ends the component because the store has failed or contains invalid data. */
   abstract void halt(String reason);
 
-  /** Ends it: the check of this node's standing did not stand. */
+  /** Ends the component because the check of this node's membership has failed. */
   abstract void overturned(String found);
 
   abstract Store store();
@@ -45,7 +48,10 @@ abstract class LoopTasks {
     loop.hop(task);
   }
 
-  /** Calls out to code that is not ours: what it throws goes to the loop, not to us. */
+  /**
+   * Runs a callback of foreign code. Any exception is rethrown on the loop rather than in the
+   * caller.
+   */
   final void tell(Runnable callback) {
     try {
       callback.run();
@@ -56,27 +62,30 @@ abstract class LoopTasks {
     }
   }
 
-  /** Runs what a future would otherwise swallow the errors of. */
+  /**
+   * Runs a task unless the component has ended, and reports exceptions that a future would
+   * otherwise swallow.
+   */
   final void guarded(Runnable task) {
     if (!isEnded()) {
       tell(task);
     }
   }
 
-  /** Goes on with the answer to a read, if this is not over by then. */
+  /** Continues with the result of a read, unless the component has ended by then. */
   final <T> void answered(CompletableFuture<T> future, Consumer<T> then) {
     answered(
         future,
         then,
         () -> {
-          throw new IllegalStateException("the outcome of a read is not known");
+          throw new IllegalStateException("the outcome of a read is unknown");
         });
   }
 
   /**
-   * Goes on with the answer to a commit, if this is not over by then.
+   * Continues with the result of a commit, unless the component has ended by then.
    *
-   * @param unknown if it is not known whether it was done
+   * @param unknown runs if it is unknown whether the commit was applied
    */
   final <T> void answered(CompletableFuture<T> future, Consumer<T> then, Runnable unknown) {
     Background.onCompletion(
@@ -94,12 +103,13 @@ abstract class LoopTasks {
   }
 
   /**
-   * Commits, and goes on with the answer if this is not over by then.
+   * Commits operations, and continues with the result unless the component has ended by then.
    *
-   * @param ops the first is the check of this node's standing
-   * @param what for the message if that does not stand, as in "leaving lockspace a"
-   * @param refused if another part does not stand
-   * @param unknown if it is not known whether it was done
+   * @param ops the operations, the first of which is the check of this node's membership
+   * @param what describes the commit in the message if that check fails, as in "leaving lockspace
+   *     a"
+   * @param refused called if another operation fails
+   * @param unknown runs if it is unknown whether the commit was applied
    */
   final void commit(
       List<Op> ops,
@@ -120,7 +130,10 @@ abstract class LoopTasks {
         unknown);
   }
 
-  /** Reads several entries at once, and goes on with them by name, in the same order. */
+  /**
+   * Reads several entries concurrently, and continues with a map of them by name, in the same
+   * order.
+   */
   final void readAll(
       List<String> names,
       Function<String, String> path,
@@ -132,7 +145,7 @@ abstract class LoopTasks {
         _ -> then.accept(Maps.transformValues(reads, CompletableFuture::join)));
   }
 
-  /** The store's own exception, not its underlying cause. */
+  /** Returns the store's own exception rather than its underlying cause. */
   private static Throwable why(Throwable failure) {
     return Throwables.getCausalChain(failure).stream()
         .filter(StoreException.class::isInstance)

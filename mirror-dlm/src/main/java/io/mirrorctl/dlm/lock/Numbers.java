@@ -6,8 +6,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * What is added to the version of a record to have the number of a grant. It rises when records are
- * removed or made anew, so that no number comes twice: docs/reference/formats.md.
+ * The encoder and decoder of the base that is added to a record's version to obtain a grant number.
+ * The base increases when records are deleted or recreated, so that no number is used twice; see
+ * docs/reference/formats.md.
  */
 final class Numbers {
   private static final int VERSION = 1;

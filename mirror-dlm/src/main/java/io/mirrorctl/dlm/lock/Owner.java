@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 /**
- * The owner of a lock: one slot's member of a lockspace.
+ * The owner of a lock, which is the lockspace member in one slot.
  *
- * @param slot in the lockspace, from 0
- * @param incarnation of the node in it, see {@link Standing#incarnation}
+ * @param slot the slot in the lockspace, counted from 0
+ * @param incarnation the incarnation of the node in that slot; see {@link Standing#incarnation}
  */
 public record Owner(int slot, long incarnation) {
   @Override

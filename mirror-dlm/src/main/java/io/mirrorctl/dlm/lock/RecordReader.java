@@ -6,7 +6,7 @@ import java.nio.ByteOrder;
 import java.nio.charset.CharacterCodingException;
 import java.nio.charset.StandardCharsets;
 
-/** Reads little-endian fields of which nothing is believed. */
+/** A reader of little-endian fields that validates all input. */
 final class RecordReader {
   private final ByteBuffer in;
 
@@ -30,12 +30,12 @@ final class RecordReader {
     return Short.toUnsignedInt(in.getShort());
   }
 
-  /** One of 0 to {@code limit}. */
+  /** Reads an unsigned byte in the range 0 to {@code limit}. */
   int u8(String field, int limit) throws MalformedRecordException {
     return within(field, u8(field), limit);
   }
 
-  /** One of 0 to {@code limit}. */
+  /** Reads an unsigned 16-bit number in the range 0 to {@code limit}. */
   int u16(String field, int limit) throws MalformedRecordException {
     return within(field, u16(field), limit);
   }
@@ -72,7 +72,7 @@ final class RecordReader {
     return Bytes.of(content);
   }
 
-  /** A length in one byte, then so many bytes of UTF-8. */
+  /** Reads a one-byte length, followed by that many bytes of UTF-8. */
   String text(String field) throws MalformedRecordException {
     byte[] content = bytes(field, u8(field)).toArray();
     try {
@@ -95,7 +95,8 @@ final class RecordReader {
   }
 
   /**
-   * What is stored is not what this version writes: another program's, a newer one's, or damaged.
+   * Signals that a stored record is not in this version's format, because it is damaged or was
+   * written by another program or a newer version.
    */
   static final class MalformedRecordException extends Exception {
     private static final long serialVersionUID = 1;

@@ -4,17 +4,17 @@ import io.mirrorctl.dlm.lock.LockRecord.Entry;
 import io.mirrorctl.dlm.lock.LockRecord.State;
 
 /**
- * What the number of a request says besides which one it is: two of its bits. Nodes that do not
- * know of them take them for part of the number.
+ * The two flag bits in a request's ID. Nodes that do not know these flags treat them as part of the
+ * ID.
  */
 final class RequestMark {
   /**
-   * An owner that got EX with this request may have given it up and kept it ({@link KeptLocks}):
-   * ask, then see.
+   * Indicates that an owner that was granted EX by this request may have released the lock and only
+   * cached it ({@link KeptLocks}). Another owner has to queue to find out.
    */
   private static final long MAY_BE_KEPT = 1L << 62;
 
-  /** Queues only until it is known that the lock is in use. */
+  /** Indicates that the request stays queued only until it is known that the lock is in use. */
   private static final long DOES_NOT_WAIT = 1L << 61;
 
   private RequestMark() {}
@@ -31,13 +31,13 @@ final class RequestMark {
     return (request & DOES_NOT_WAIT) != 0;
   }
 
-  /** Whether this entry holds EX, perhaps without using it. */
+  /** Returns whether the entry holds EX but may not be using it. */
   static boolean mayBeUnused(Entry entry) {
     return (entry.request() & MAY_BE_KEPT) != 0
         && entry.state().equals(new State.Granted(LockMode.EX));
   }
 
-  /** Whether another owner holds EX, perhaps without using it. */
+  /** Returns whether another owner holds EX but may not be using it. */
   static boolean mayBeUnused(LockRecord record, Owner asking) {
     return record.entries().stream()
         .anyMatch(entry -> !entry.owner().equals(asking) && mayBeUnused(entry));

@@ -14,26 +14,29 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Works of several locks on their way to their grants: worked out from the records as they are
- * known, committed, and worked out again when a record, the view, or the connection was not as
- * thought.
+ * A batch of lock operations that is retried until all are granted or one fails. The commit is
+ * computed from the cached records, and is recomputed whenever a record, the view or the connection
+ * turns out to have changed.
  */
 final class Run {
-  /** So many refusals in a row are chance; after more of them the nodes stop running in step. */
+  /**
+   * The number of consecutive refusals that are retried immediately. After more refusals, a random
+   * delay keeps the nodes from retrying in lockstep.
+   */
   private static final int REFUSALS_AT_ONCE = 8;
 
   private static final int MOST_WAIT_MILLIS = 16;
 
-  /** So long may a node take to say that it uses a lock which it may have given up. */
+  /** How long a node may take to report whether it is using a lock that it may only have cached. */
   private static final Duration ANSWER = Duration.ofMillis(500);
 
-  /** Full records of so many resources fit into one commit. */
+  /** The number of full lock records that fit into one commit. */
   static final int MOST_IN_ONE_COMMIT = 32;
 
   /**
-   * One operation of one lock.
+   * One operation on one lock.
    *
-   * @param id rises with every work of this member
+   * @param id an ID that increases with every operation of this member
    */
   record Work(HeldLock lock, LockOp op, long id) {}
 
@@ -48,7 +51,7 @@ final class Run {
   private LockOutcome whyCancelled = new LockOutcome.Cancelled();
   private Optional<LockOutcome> abandoned = Optional.empty();
 
-  /** Of this node, when what queues was asked. */
+  /** This node's note at the time when the queued request was made. */
   private Bytes noteBefore = Bytes.EMPTY;
 
   private int next;
@@ -75,7 +78,7 @@ final class Run {
     return committing.isPresent();
   }
 
-  /** Whether the lock's request queues, as far as is known. */
+  /** Returns whether the lock's request is queued, as far as this node knows. */
   boolean waitsFor(HeldLock lock) {
     return queued && works.get(next).lock() == lock;
   }
@@ -101,7 +104,10 @@ final class Run {
     }
   }
 
-  /** What queues only to know whether the lock is in use goes when that is known. */
+  /**
+   * Withdraws a request that was queued only to learn whether the lock is in use, once that is
+   * known.
+   */
   private void takeBackIfBusy(long asked) {
     if (queued
         && cancel.isEmpty()
@@ -116,7 +122,7 @@ final class Run {
     return works.getFirst().op() instanceof LockOp.Unlock;
   }
 
-  /** Ends the run, once what is under way is answered. */
+  /** Ends the run once any commit in flight has completed. */
   void abandon(LockOutcome with) {
     abandoned = Optional.of(with);
     if (committing.isEmpty()) {
@@ -262,7 +268,10 @@ final class Run {
     }
   }
 
-  /** A lock that was granted a mode may wait for the next one already, and then keeps its watch. */
+  /**
+   * Records new grants. A lock that was granted a mode may already be waiting for its next mode, in
+   * which case it keeps its watch.
+   */
   private void granted(List<Grant> now) {
     int first = next;
     next += now.size();
@@ -272,7 +281,7 @@ final class Run {
     }
   }
 
-  /** The record of a lock is known anew: was its request granted? */
+  /** Checks whether a lock's request was granted, after its record has been reread. */
   void look(HeldLock lock) {
     if (ended || committing.isPresent() || unresolved.isPresent() || !waitsFor(lock)) {
       return;
@@ -280,7 +289,7 @@ final class Run {
     Optional<Entry> entry = lock.record().content().of(member.owner());
     if (entry.isEmpty() || entry.get().request() != works.get(next).id()) {
       member.overturned(
-          "the request of %s for lock %s is gone from its record"
+          "the request of %s for lock %s has disappeared from its record"
               .formatted(member.owner(), lock.resource()));
     } else if (entry.get().state() instanceof State.Granted) {
       queued = false;

@@ -11,7 +11,7 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** The requests of a member that are under way. */
+/** The lock requests of a member that are in progress. */
 final class Runs {
   private final LockspaceMember member;
   private final Set<Run> runs = new LinkedHashSet<>();
@@ -22,12 +22,12 @@ final class Runs {
     this.member = member;
   }
 
-  /** Callable from any thread. */
+  /** Starts a run of the given steps. Any thread may call this method. */
   CompletableFuture<RunOutcome> ask(List<Step> steps) {
     return ask(List.copyOf(steps), false);
   }
 
-  /** The same for one lock, which may be kept when it is given up again. */
+  /** Starts a run for a single lock, which may be cached when it is later released. */
   CompletableFuture<RunOutcome> ask(HeldLock lock, LockRequest request) {
     return ask(List.of(new Step(lock, request)), true);
   }
@@ -35,7 +35,7 @@ final class Runs {
   private CompletableFuture<RunOutcome> ask(List<Step> steps, boolean mayKeep) {
     Optional<LockOutcome> over = member.over();
     if (over.isPresent()) {
-      return ended(over.get()); // the loop may be closed
+      return ended(over.get()); // The loop may be closed.
     }
     CompletableFuture<RunOutcome> outcome = new CompletableFuture<>();
     eachLock(steps, KeptGrant::leave);
@@ -75,7 +75,7 @@ final class Runs {
     return request.noQueue() ? RequestMark.doesNotWait(number) : number;
   }
 
-  /** The number of another request. */
+  /** Returns the ID for a new request. */
   long next() {
     return ++requests;
   }
@@ -100,7 +100,7 @@ final class Runs {
     seeWhetherIdle();
   }
 
-  /** Ends all, each when what it has under way is answered, and goes on then. */
+  /** Ends every run once its commit in flight has completed, and then runs the continuation. */
   void abandon(LockOutcome with, Runnable then) {
     List.copyOf(runs).forEach(run -> run.abandon(with));
     whenIdle = Optional.of(then);
@@ -115,12 +115,12 @@ final class Runs {
     }
   }
 
-  /** Ends all at once. */
+  /** Ends all runs immediately. */
   void end(LockOutcome with) {
     List.copyOf(runs).forEach(run -> run.end(with));
   }
 
-  /** The first thing that is wrong with the steps. */
+  /** Returns the first validation error in the steps, if any. */
   private Optional<RuntimeException> wrong(List<Step> steps) {
     Map<Lock, Optional<LockMode>> held = new HashMap<>();
     for (Step step : steps) {
@@ -145,21 +145,21 @@ final class Runs {
     if (!(step.lock() instanceof HeldLock lock) || !lock.isOf(member)) {
       return Optional.of(
           new IllegalArgumentException(
-              "lock %s is not of lockspace %s".formatted(resource, member.name())));
+              "lock %s does not belong to lockspace %s".formatted(resource, member.name())));
     }
     if (lock.isClosed()) {
       return Optional.of(new IllegalStateException("lock %s was unlocked".formatted(resource)));
     }
     if (lock.isBusy()) {
       return Optional.of(
-          new IllegalStateException("lock %s has a request under way".formatted(resource)));
+          new IllegalStateException("lock %s has a request in progress".formatted(resource)));
     }
     LockMode mode = step.request().mode();
     if (step.request().value().isPresent()
         && before.filter(from -> GrantQueue.writes(from, mode)).isEmpty()) {
       return Optional.of(
           new IllegalArgumentException(
-              "lock %s: from %s to %s no value block is written"
+              "lock %s: a conversion from %s to %s cannot write the value block"
                   .formatted(resource, before.map(LockMode::name).orElse("none"), mode)));
     }
     return Optional.empty();

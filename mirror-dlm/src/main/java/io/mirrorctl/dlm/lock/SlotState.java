@@ -1,21 +1,22 @@
 package io.mirrorctl.dlm.lock;
 
-/** What a slot of a lockspace is: kept in the store, so that it outlives every node. */
+/** The state of a lockspace slot. It is kept in the store, so that it outlives every node. */
 public sealed interface SlotState {
 
-  /** Nobody's; the lowest such slot goes to the next node that joins. */
+  /** An unoccupied slot. The lowest free slot goes to the next node that joins. */
   record Free() implements SlotState {}
 
-  /** Of a member. */
+  /** A slot that a member occupies. */
   record Member(int node, long incarnation) implements SlotState {}
 
   /**
-   * Of one that died, or left with work to be done; not given out again until {@link
-   * Lockspace#takenOver}, unless all slots wait: then nobody is there to take them over, and slot 0
-   * goes to the next node that joins, with what its last member left. Where nobody takes slots over
-   * ({@link LockspaceListener#takesOver}), one is given out when none is free.
+   * The slot of a member that died, or left with unfinished work. It is not reassigned until {@link
+   * Lockspace#takenOver} is called, with two exceptions. If all slots are waiting, no member exists
+   * to take them over, so slot 0 goes to the next node that joins, together with whatever its last
+   * member left. If members do not take slots over ({@link LockspaceListener#takesOver}), a waiting
+   * slot is reassigned when none is free.
    *
-   * @param generation in which it went
+   * @param generation the generation in which the member died or left
    */
   record NeedsTakeover(int node, long incarnation, long generation) implements SlotState {}
 }

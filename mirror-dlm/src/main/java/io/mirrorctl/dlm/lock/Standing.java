@@ -5,70 +5,82 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * This node's place in the cluster, as far as its locks depend on it: what membership gives to the
- * lockspaces of its node. One instance is one incarnation.
+ * This node's cluster membership, as far as its locks depend on it. The membership layer provides
+ * this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
-  /** The node's configured, permanent number. */
+  /** Returns the node's configured, permanent number. */
   int node();
 
-  /** Rises with every join of any node of the cluster; never used twice. */
+  /**
+   * Returns the incarnation number, which increases whenever any node joins the cluster and is
+   * never reused.
+   */
   long incarnation();
 
   /**
-   * Part of every commit that changes a lock record: stands only while this incarnation has been
-   * neither ejected nor given up.
+   * Returns the check that is part of every commit that changes a lock record. It succeeds only
+   * while this incarnation has neither been ejected nor ended.
    */
   Op.Check check();
 
   /**
-   * The incarnations in the cluster's view as this node knows it. One that is missing can do no
-   * harm any more: it has left, or its lease is surely over (invariant I4).
+   * Returns the incarnations in the cluster's view as this node knows it. A missing incarnation can
+   * no longer do any harm, because it has left or its lease has certainly expired (invariant I4).
    */
   Set<Long> view();
 
   /**
-   * The lowest incarnation not yet given out in the cluster's view that {@link #view} is of. What
-   * is at or above it is of a node that joined since, not of one that is gone.
+   * Returns the lowest incarnation that had not been assigned in the cluster view that {@link
+   * #view} reflects. An incarnation at or above it belongs to a node that has joined since, not to
+   * a former member.
    */
   long nextIncarnation();
 
-  /** Whether that incarnation was a member once and can do no harm any more. Never unsaid. */
+  /**
+   * Returns whether the given incarnation is a former member that can no longer do any harm. Once
+   * true, the result stays true.
+   */
   default boolean isGone(long incarnation) {
     return incarnation < nextIncarnation() && !view().contains(incarnation);
   }
 
   /**
-   * Whether this node's lease is valid at this moment. While it is not, others may have what the
-   * node holds.
+   * Returns whether this node's lease is currently valid. While it is not, other nodes may have
+   * acquired this node's locks.
    */
   default boolean hasLease() {
     return true;
   }
 
   /**
-   * An entry that is there for as long as that incarnation has its session, if it knows that lock
-   * records may be removed and made anew. Empty if there is no way to know.
+   * Returns the path of an entry that exists while the given incarnation has its session, provided
+   * that the incarnation supports the deletion and recreation of lock records. Returns empty if
+   * that cannot be determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();
   }
 
-  /** Why this incarnation is over, if it is: from then on {@link #check} may not stand. */
+  /**
+   * Returns the reason why this incarnation has ended, if it has. From then on, {@link #check} may
+   * fail.
+   */
   default Optional<String> end() {
     return Optional.empty();
   }
 
   /**
-   * To be called when {@link #check} did not stand: this incarnation is over, the node halts.
+   * Reports that {@link #check} has failed, which means that this incarnation has ended and the
+   * node halts.
    *
-   * @param found what showed it, for the message
+   * @param found a description of the evidence, for the message
    */
   void overturned(String found);
 
   /**
-   * To be called when this node's part in a lockspace is over though its incarnation is not: the
-   * node halts, as its locks there are purged only then.
+   * Reports that this node has dropped out of a lockspace although its incarnation has not ended.
+   * The node halts, because only then are its locks in that lockspace purged.
    */
   default void lockspaceFailed(String why) {}
 }

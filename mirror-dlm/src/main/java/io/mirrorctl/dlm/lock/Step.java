@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.lock;
 
-/** One of several requests that are made together: see {@link Lockspace#run}. */
+/** One of several requests that are submitted together; see {@link Lockspace#run}. */
 public record Step(Lock lock, LockRequest request) {
-  /** The lock to the mode and no more. */
+  /** Returns a step that requests the given mode without options. */
   public static Step to(Lock lock, LockMode mode) {
     return new Step(lock, LockRequest.to(mode));
   }

@@ -10,13 +10,16 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
-/** Which nodes have slots, in all lockspaces of a store, for callers that are in none of them. */
+/**
+ * Reads which nodes occupy slots in the lockspaces of a store, for callers that are not a member of
+ * any of them.
+ */
 public final class Tenures {
   private Tenures() {}
 
   /**
-   * The numbers of the nodes that have a slot, or had one that waits for a takeover, each with the
-   * names of the lockspaces. Fails with a {@link StoreException}.
+   * Reads the numbers of the nodes that occupy a slot, or whose former slot is waiting for a
+   * takeover, each with the names of the lockspaces. Fails with a {@link StoreException}.
    */
   public static CompletableFuture<Map<Integer, Set<String>>> read(Store store) {
     return store
@@ -49,8 +52,9 @@ public final class Tenures {
   }
 
   /**
-   * The slots of one lockspace, none if nobody has ever made it. At least as new as anything that
-   * this session has seen. Fails with a {@link StoreException}.
+   * Reads the slots of one lockspace. The list is empty if the lockspace was never created. The
+   * result is at least as recent as anything that this session has seen. Fails with a {@link
+   * StoreException}.
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
     return Tracked.once(store, new LockspaceZnodes(name).view(), ViewRecordCodec::decode)

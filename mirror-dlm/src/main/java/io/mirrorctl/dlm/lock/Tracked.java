@@ -13,16 +13,16 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * What this node knows of one entry, and whether that may be old. Each reported change raises the
- * lowest version that the entry can have; so one's own commits, whose versions one knows, cost no
- * read. An entry may be removed and made anew, and its version begins anew then: see {@link
- * LockRecordSweep}.
+ * This node's cached copy of one store entry, together with whether the copy may be stale. Each
+ * reported change raises the lowest version that the entry can have, so this node's own commits,
+ * whose versions are known, require no read. An entry may be deleted and recreated, in which case
+ * its version starts again; see {@link LockRecordSweep}.
  */
 final class Tracked<T> {
-  /** Version of an entry that does not exist: what a creation makes out of it is 0. */
+  /** The version of an entry that does not exist. Creating the entry advances it to 0. */
   static final int ABSENT = Versions.NONE;
 
-  /** Makes sense of what is stored. */
+  /** A decoder for the stored bytes. */
   interface Decoder<T> {
     T decode(Bytes bytes) throws MalformedRecordException;
   }
@@ -42,7 +42,9 @@ final class Tracked<T> {
   private boolean reading;
 
   /**
-   * @param none what there is while the entry does not exist
+   * Creates an empty cache for an entry.
+   *
+   * @param none the content that is assumed while the entry does not exist
    */
   Tracked(LockspaceMember member, String path, Decoder<T> decoder, T none) {
     this.member = member;
@@ -52,7 +54,10 @@ final class Tracked<T> {
     this.content = none;
   }
 
-  /** Reads an entry once; fails with a {@link StoreException}, also if it is malformed. */
+  /**
+   * Reads an entry once. Fails with a {@link StoreException} on an error, or if the entry is
+   * malformed.
+   */
   static <T> CompletableFuture<Optional<T>> once(Store store, String path, Decoder<T> decoder) {
     return store
         .read(path)
@@ -80,7 +85,7 @@ final class Tracked<T> {
     return version;
   }
 
-  /** Whether nothing is known that the content does not show. */
+  /** Returns whether the cached content reflects every known change. */
   boolean isFresh() {
     return wasRead && doubtsRead == doubts && !Versions.isBefore(version, atLeast);
   }
@@ -89,17 +94,17 @@ final class Tracked<T> {
     return wasRead;
   }
 
-  /** A change was reported. */
+  /** Records that a change was reported. */
   void changed() {
     atLeast = Versions.next(Versions.isBefore(atLeast, version) ? version : atLeast);
   }
 
-  /** Changes may have been missed. */
+  /** Marks the copy as stale, because changes may have been missed. */
   void doubt() {
     doubts++;
   }
 
-  /** This node's commit made it so. */
+  /** Records the content that this node's commit has written. */
   void wrote(T next) {
     writes++;
     content = next;
@@ -108,14 +113,17 @@ final class Tracked<T> {
     doubtsRead = doubts;
   }
 
-  /** What makes the entry this, if it is as it is known. */
+  /**
+   * Returns the operation that writes the given data, provided that the entry is still at the
+   * cached version.
+   */
   Op write(Bytes data) {
     return version == ABSENT
         ? new Op.Create(path, data, Op.Life.PERSISTENT)
         : new Op.Put(path, data, version);
   }
 
-  /** Reads what is not known yet, then goes on. */
+  /** Rereads the entry, and then runs the continuation. */
   void read(Runnable then) {
     waiting.add(then);
     if (!reading) {

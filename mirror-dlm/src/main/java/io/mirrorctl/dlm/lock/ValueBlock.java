@@ -14,7 +14,7 @@ import io.mirrorctl.dlm.store.Bytes;
  * @param valid false if an owner has died in mode PW or EX since the last write
  */
 public record ValueBlock(Bytes content, boolean valid) {
-  /** Size of every value block, in bytes. */
+  /** The size of every value block, in bytes. */
   public static final int BYTES = 64;
 
   /** The initial value of every resource. */
@@ -25,7 +25,7 @@ public record ValueBlock(Bytes content, boolean valid) {
         content.size() == BYTES, "a value block has %s bytes, not %s", BYTES, content.size());
   }
 
-  /** The same content, no longer to be trusted. */
+  /** Returns a copy with the same content that is marked as invalid. */
   ValueBlock invalid() {
     return new ValueBlock(content, false);
   }

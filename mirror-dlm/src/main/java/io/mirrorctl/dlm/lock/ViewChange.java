@@ -9,7 +9,10 @@ import java.util.Set;
 import java.util.function.Consumer;
 import java.util.function.Function;
 
-/** Changes the view by compare-and-set, until it is changed or needs no change. */
+/**
+ * An update of a lockspace's view by compare-and-set, which is retried until it succeeds or is no
+ * longer needed.
+ */
 final class ViewChange {
   private final LockspaceMember member;
   private final ViewFollower follower;
@@ -18,9 +21,11 @@ final class ViewChange {
   private final List<Tracked<LockRecord>> zeroed = new ArrayList<>();
 
   /**
-   * @param change what is to follow the view; empty if it is as it should be; the view itself if it
-   *     is, but only if no other has followed it yet
-   * @param done called with the view that is as it should be
+   * Prepares a change.
+   *
+   * @param change computes the next view. It returns empty if no change is needed, or the same view
+   *     if no change is needed provided that the view is still current
+   * @param done called with the resulting view
    */
   ViewChange(
       LockspaceMember member,
@@ -33,7 +38,7 @@ final class ViewChange {
     this.done = done;
   }
 
-  /** In the same commit the value blocks of these resources become zero and valid. */
+  /** Makes the same commit reset the value blocks of the given resources to zero and valid. */
   ViewChange zeroing(Set<String> resources) {
     for (String resource : resources) {
       zeroed.add(
@@ -59,7 +64,7 @@ final class ViewChange {
 
   private void commit(int version) {
     if (!zeroed.isEmpty() && follower.tracked().version() != version) {
-      zeroed.forEach(Tracked::doubt); // what was read may be of records that were made anew since
+      zeroed.forEach(Tracked::doubt); // The records that were read may have been recreated since.
       start();
       return;
     }

@@ -3,9 +3,7 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.dlm.lock.ViewRecord.Event;
 import java.util.List;
 
-/**
- * Keeps up with the lockspace's view and reports its events to the listener, in the view's order.
- */
+/** Tracks the lockspace's view, and reports its events to the listener in order. */
 final class ViewFollower {
   /** A value outside the range of versions. */
   private static final long UNKNOWN = Long.MIN_VALUE;
@@ -20,7 +18,10 @@ final class ViewFollower {
   private long prepared;
   private boolean delivering;
 
-  /** Version of the view for which the numbers are known: they change with it alone. */
+  /**
+   * The version of the view for which the grant number base is known. The base changes only
+   * together with the view.
+   */
   private long numbersOf = UNKNOWN;
 
   private long lastNumbers;
@@ -44,12 +45,14 @@ final class ViewFollower {
     return view.content();
   }
 
-  /** What is added to the versions of records. */
+  /** Returns the base that is added to the versions of records to obtain grant numbers. */
   Tracked<Long> numbers() {
     return numbers;
   }
 
-  /** Whether the view and its numbers are known, and nobody is being purged. */
+  /**
+   * Returns whether the view and its grant number base are known, and no member is being purged.
+   */
   boolean isSettled() {
     return view.isFresh() && numbersOf == view.version() && !delivering && !now().isRecovering();
   }
@@ -63,7 +66,7 @@ final class ViewFollower {
     recovery.stop();
   }
 
-  /** From here on the listener is notified of the events after that generation. */
+  /** Starts notifying the listener of the events after the given generation. */
   void deliverAfter(long generation) {
     delivered = generation;
     prepared = generation;
@@ -74,20 +77,22 @@ final class ViewFollower {
     view.read(this::accept);
   }
 
-  /** What is known of the view may be old. */
+  /** Rereads the view, because the cached copy may be stale. */
   void look() {
     view.doubt();
     view.read(this::accept);
   }
 
-  /** This node's commit made the view so. */
+  /** Records the view that this node's commit has written. */
   void wrote(ViewRecord next) {
     boolean known = numbersOf == view.version();
     view.wrote(next);
     numbersOf = known ? view.version() : UNKNOWN;
   }
 
-  /** This node's commit removed records, and made the numbers so. */
+  /**
+   * Records that this node's commit has deleted records and written the given grant number base.
+   */
   void removed(long next) {
     numbers.wrote(next);
     wrote(now());
@@ -112,7 +117,7 @@ final class ViewFollower {
     });
   }
 
-  /** What is to be done by the view as it is known now. */
+  /** Acts on the currently known view. */
   void accept() {
     if (member.isEnded() || delivering) {
       return;
@@ -138,7 +143,7 @@ final class ViewFollower {
     }
   }
 
-  /** Nodes are gone: see whether members are among them. */
+  /** Checks whether any of the nodes that have left the cluster are members of the lockspace. */
   void nodesGone() {
     if (view.isFresh()) {
       recovery.step();
@@ -152,13 +157,13 @@ final class ViewFollower {
         return;
       }
       member.overturned(
-          "%s is no member of lockspace %s any more, generation %d"
+          "%s is no longer a member of lockspace %s, generation %d"
               .formatted(member.owner(), member.name(), now.generation()));
       return;
     }
     if (now.generation() - delivered > ViewRecord.LOG_GENERATIONS) {
       member.overturned(
-          "lockspace %s went from generation %d to %d while this node slept; what happened is known only for the last %d"
+          "lockspace %s went from generation %d to %d while this node was stalled; events are kept only for the last %d"
               .formatted(member.name(), delivered, now.generation(), ViewRecord.LOG_GENERATIONS));
       return;
     }

@@ -15,12 +15,13 @@ import java.util.function.LongPredicate;
 import java.util.stream.IntStream;
 
 /**
- * The members of a lockspace, as stored; only its own methods make the next view.
+ * The stored view of a lockspace: its members and its recent history. Only the methods of this
+ * record derive the next view.
  *
- * @param generation rises by one with every change of the slots
- * @param dying slots whose members are dead and whose locks are being purged; while there are any,
- *     nothing else may change
- * @param log what happened in the last {@link #LOG_GENERATIONS} generations, in order
+ * @param generation a counter that increases by one with every change to the slots
+ * @param dying the slots whose members are dead and whose locks are being purged; while this set is
+ *     not empty, no other change is allowed
+ * @param log the events of the last {@link #LOG_GENERATIONS} generations, in order
  */
 record ViewRecord(
     long generation,
@@ -30,23 +31,23 @@ record ViewRecord(
     List<Event> log) {
 
   /**
-   * A member that has missed more generations cannot report their events to its listener, and
-   * halts.
+   * The number of generations that the log covers. A member that has missed more generations cannot
+   * report their events to its listener, and halts.
    */
   static final int LOG_GENERATIONS = 64;
 
-  /** What happened to a slot. */
+  /** The type of a slot event. */
   enum Kind {
     JOINED,
-    /** And the slot was free. */
+    /** The member left, and its slot became free. */
     LEFT,
-    /** And the slot waited for a takeover. */
+    /** The member left, and its slot needs a takeover. */
     LEFT_WITH_WORK,
     DIED,
     FREED
   }
 
-  /** That it happened, with the node that had the slot. */
+  /** A change to a slot, together with the node that held the slot. */
   record Event(long generation, Kind kind, int slot, int node, long incarnation) {}
 
   ViewRecord {
@@ -56,7 +57,7 @@ record ViewRecord(
     log = List.copyOf(log);
   }
 
-  /** A lockspace that nobody has joined yet. */
+  /** Returns the view of a lockspace that no node has joined yet. */
   static ViewRecord first(LockspaceSettings settings) {
     return new ViewRecord(
         0,
@@ -66,7 +67,10 @@ record ViewRecord(
         List.of());
   }
 
-  /** Whether all of its members are gone: what they had agreed upon binds nobody. */
+  /**
+   * Returns whether the lockspace has no live member, in which case the settings that the former
+   * members agreed on no longer apply.
+   */
   boolean isDeserted(LongPredicate isGone) {
     return slots.stream()
         .noneMatch(
@@ -74,8 +78,8 @@ record ViewRecord(
   }
 
   /**
-   * While there are no members: as the next to join wants it. Slots that wait for a takeover still
-   * do, if there are that many.
+   * Returns this view with the settings of the next node to join. Applies only while there are no
+   * members. Slots that need a takeover keep that state if they exist under the new slot count.
    */
   ViewRecord settingsOf(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(first(settings).slots());
@@ -89,7 +93,7 @@ record ViewRecord(
     return !dying.isEmpty();
   }
 
-  /** The slot of the member with that incarnation. */
+  /** Returns the slot of the member with the given incarnation. */
   OptionalInt slotOf(long incarnation) {
     for (int slot = 0; slot < slots.size(); slot++) {
       if (slots.get(slot) instanceof SlotState.Member member
@@ -105,7 +109,7 @@ record ViewRecord(
     return slot < 0 ? OptionalInt.empty() : OptionalInt.of(slot);
   }
 
-  /** Of the slots that wait for a takeover the one whose member went first. */
+  /** Returns the slot that has been waiting longest for a takeover. */
   OptionalInt longestWaiting() {
     return IntStream.range(0, slots.size())
         .filter(slot -> slots.get(slot) instanceof SlotState.NeedsTakeover)
@@ -117,7 +121,10 @@ record ViewRecord(
         .orElse(OptionalInt.empty());
   }
 
-  /** The slots of members whose incarnation is gone, those being purged included. */
+  /**
+   * Returns the slots of the members whose incarnation has ended, including the slots that are
+   * being purged.
+   */
   Set<Integer> dead(LongPredicate isGone) {
     ImmutableSortedSet.Builder<Integer> dead = ImmutableSortedSet.naturalOrder();
     for (int slot = 0; slot < slots.size(); slot++) {
@@ -129,7 +136,7 @@ record ViewRecord(
     return dead.build();
   }
 
-  /** Whether that owner is one of those being purged. */
+  /** Returns whether the locks of the given owner are being purged. */
   boolean isDying(Owner owner) {
     return dying.contains(owner.slot())
         && slots.get(owner.slot()) instanceof SlotState.Member member
@@ -160,13 +167,18 @@ record ViewRecord(
     return with(slot, new SlotState.Free(), Kind.FREED, last.node(), last.incarnation());
   }
 
-  /** Whether nobody but this slot's member is there, or is being purged. */
+  /**
+   * Returns whether the member in the given slot is the only member. Dead members that are being
+   * purged still count as members.
+   */
   boolean isAlone(int slot) {
     return IntStream.range(0, slots.size())
         .noneMatch(other -> other != slot && slots.get(other) instanceof SlotState.Member);
   }
 
-  /** With another text of a parameter, or without it. */
+  /**
+   * Returns this view with the parameter set to the given text, or removed if the text is absent.
+   */
   ViewRecord agreeing(String parameter, Optional<String> text) {
     Map<String, String> next = new HashMap<>(parameters);
     next.remove(parameter);
@@ -174,12 +186,15 @@ record ViewRecord(
     return new ViewRecord(generation, slots, dying, next, log);
   }
 
-  /** Lock activity stands still until {@link #recovered}. */
+  /**
+   * Returns this view with the given slots marked as dying. Lock activity is suspended until {@link
+   * #recovered}.
+   */
   ViewRecord recovering(Set<Integer> dead) {
     return new ViewRecord(generation, slots, dead, parameters, log);
   }
 
-  /** The locks of the dying are purged. */
+  /** Returns the view that follows once the locks of the dying members have been purged. */
   ViewRecord recovered() {
     List<SlotState> next = new ArrayList<>(slots);
     List<Event> events = new ArrayList<>();

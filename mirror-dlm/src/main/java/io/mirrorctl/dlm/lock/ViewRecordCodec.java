@@ -14,7 +14,10 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 
-/** The bytes of a lockspace's view: docs/reference/formats.md. */
+/**
+ * The encoder and decoder for the stored view of a lockspace. The format is defined in
+ * docs/reference/formats.md.
+ */
 final class ViewRecordCodec {
   static final int VERSION = 1;
   static final int HEADER_BYTES = 20;
@@ -26,7 +29,7 @@ final class ViewRecordCodec {
   private static final int MEMBER = 1;
   private static final int NEEDS_TAKEOVER = 2;
 
-  /** By their stored numbers, from 1. */
+  /** The event kinds in the order of their stored codes, which start at 1. */
   private static final List<Kind> KINDS =
       List.of(Kind.JOINED, Kind.LEFT, Kind.LEFT_WITH_WORK, Kind.DIED, Kind.FREED);
 
@@ -136,7 +139,8 @@ final class ViewRecordCodec {
     for (int i = 0; i < count; i++) {
       int slot = in.u16("dying slot", slots.size() - 1);
       if (!(slots.get(slot) instanceof SlotState.Member) || !dying.add(slot)) {
-        throw new MalformedRecordException("dying slot", "a member's, named once", slot);
+        throw new MalformedRecordException(
+            "dying slot", "the slot of a member, listed only once", slot);
       }
     }
     return dying;

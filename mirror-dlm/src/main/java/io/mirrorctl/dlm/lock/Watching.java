@@ -4,7 +4,7 @@ import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.Optional;
 
-/** A watch on one entry that comes and goes as it is wanted. */
+/** A watch on one store entry that is registered and removed on demand. */
 final class Watching {
   private final LockspaceMember member;
   private final String path;
@@ -15,7 +15,10 @@ final class Watching {
   private boolean wanted;
 
   /**
-   * @param onInPlace called once the watch is in place: earlier changes are not reported
+   * Creates an inactive watch.
+   *
+   * @param onInPlace called once the watch is registered; changes before that point are not
+   *     reported
    */
   Watching(LockspaceMember member, String path, Runnable onChange, Runnable onInPlace) {
     this.member = member;
@@ -38,7 +41,7 @@ final class Watching {
     return wanted;
   }
 
-  /** Whether no change can be missed. */
+  /** Returns whether the watch is enabled and registered, so that no change can be missed. */
   boolean isInPlace() {
     return wanted && watch.isPresent();
   }

@@ -5,18 +5,19 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * Decides for this node when half or less of the previous view survives, and when two survivors
- * face each other, each reporting the other as unreachable.
+ * A tie-breaker that decides whether this node keeps running. The arbiter is consulted when half or
+ * less of the previous view survives, and when two survivors each report the other as unreachable.
  */
 @FunctionalInterface
 public interface Arbiter {
 
   /**
-   * The case at hand.
+   * The situation that the arbiter has to decide.
    *
-   * @param survivors members of the view to come, this node among them
+   * @param survivors the members of the next view, including this node
    * @param dead the missing nodes
-   * @param accused survivors that others reported as unreachable before this question
+   * @param accused the survivors that other nodes reported as unreachable before this question was
+   *     asked
    */
   record Question(
       Incarnation self,
@@ -26,23 +27,25 @@ public interface Arbiter {
       long epoch) {}
 
   /**
-   * Whether this node wins. The first that does is the winner; if all lose, all halt; one that
-   * loses halts if it and the winner cannot reach each other.
+   * Decides whether this node wins the arbitration. The first node to win becomes the winner. If
+   * all nodes lose, they all halt. A node that loses halts if it and the winner cannot reach each
+   * other.
    *
-   * <p>Called on the loop; the answer may come on any thread. An exception counts as a no. If more
-   * is lost meanwhile, the next question comes before the answer to this one, which does not count
-   * any more.
+   * <p>This method is called on the event loop, and the result may be completed on any thread. An
+   * exception counts as a loss. If there are further failures in the meantime, the next question is
+   * asked before this one has been answered, and the answer to this one is ignored.
    */
   CompletionStage<Boolean> decide(Question question);
 
-  /** Whether there is none in truth, as it says yes whatever has happened. */
+  /** Returns whether this arbiter is only a placeholder that lets every node win. */
   default boolean isNone() {
     return false;
   }
 
   /**
-   * Everybody wins, and the first becomes the winner: a node that still has a session has the
-   * majority of the ZooKeeper servers on its side, and there is only one such majority.
+   * Returns an arbiter that lets every node win, so that the first node becomes the winner. A node
+   * that still has a session can reach the majority of the ZooKeeper servers, and there is only one
+   * such majority.
    */
   static Arbiter zooKeeperMajority() {
     return new Arbiter() {

@@ -12,8 +12,10 @@ import java.util.concurrent.CompletionStage;
 import java.util.stream.Collectors;
 
 /**
- * Asks this node's arbiter within the limits of time that the settings give; one question at a
- * time. Threading: the loop.
+ * A wrapper that consults this node's arbiter, one question at a time, and applies the time limits
+ * from the settings.
+ *
+ * <p>Threading: confined to the event loop.
  */
 final class Arbitration {
   private final Arbiter arbiter;
@@ -21,7 +23,7 @@ final class Arbitration {
   private final Duration timeout;
   private final Duration equaliser;
 
-  /** Of the question that was asked last. */
+  /** The vote on the most recent question. */
   private CompletableFuture<Vote> vote = new CompletableFuture<>();
 
   private CompletableFuture<Void> mayWin = new CompletableFuture<>();
@@ -34,7 +36,10 @@ final class Arbitration {
     this.equaliser = settings.equaliser();
   }
 
-  /** This node's vote in the regroup of this view; of no use if that has begun anew since. */
+  /**
+   * Returns this node's vote in the regroup of the given view. The vote is meaningless if the
+   * regroup has restarted since.
+   */
   CompletableFuture<Vote> vote(View view, Incarnation self) {
     if (!view.arbitrate() || view.epoch() != newest.epoch() || view.isWonBefore()) {
       return CompletableFuture.completedFuture(Vote.NONE);
@@ -71,7 +76,9 @@ final class Arbitration {
     return given;
   }
 
-  /** Ends the wait for others when one has won, and all of it when the regroup begins anew. */
+  /**
+   * Ends the equaliser delay once a node has won, and abandons the vote when the regroup restarts.
+   */
   void viewChanged(View newer) {
     if (newer.epoch() != newest.epoch()) {
       vote.complete(Vote.NONE);

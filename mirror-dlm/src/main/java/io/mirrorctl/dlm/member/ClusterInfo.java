@@ -4,13 +4,13 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The cluster as this node knows it.
+ * The state of the cluster as known to this node.
  *
- * @param epoch of the regroup under way, or of the last one
- * @param stage of the regroup under way, else {@link Stage#STABLE}
- * @param active members by node number, joining ones included
- * @param winner of the last regroup's arbitration; empty if it had none, and while one has not
- *     chosen yet
+ * @param epoch the epoch of the regroup in progress, or of the last regroup
+ * @param stage the stage of the regroup in progress, or {@link Stage#STABLE} if there is none
+ * @param active the members, including joining ones, ordered by node number
+ * @param winner the winner of the last regroup's arbitration; empty if there was no arbitration or
+ *     no winner has been chosen yet
  */
 public record ClusterInfo(
     long epoch,

@@ -20,16 +20,17 @@ import java.util.function.Function;
 import java.util.function.UnaryOperator;
 
 /**
- * The conductor of one incarnation: it hears of the view, the peers and its own lease, and takes
- * the node from the join to its end. The rules of regroups are {@link Regroup}'s, the services
- * {@link Services}'.
+ * The state machine of one incarnation of a node. It reacts to changes of the view, the peers and
+ * its own lease, from the join until the incarnation ends. {@link Regroup} contains the rules for
+ * regroups, and {@link Services} implements the operations that callers can request.
  *
- * <p>Threading: the loop, but for what {@link LoopMembership} asks from elsewhere.
+ * <p>Threading: confined to the event loop, except for the methods that {@link LoopMembership}
+ * calls from other threads.
  */
 final class ClusterMember {
   private static final System.Logger LOG = DlmLogger.of(ClusterMember.class);
 
-  /** Where this incarnation stands. */
+  /** The lifecycle phase of this incarnation. */
   enum Phase {
     NEW,
     JOINING,
@@ -76,7 +77,7 @@ final class ClusterMember {
     }
   }
 
-  // joining
+  // Joining
 
   CompletableFuture<JoinResult> join(Duration timeout) {
     if (phase == Phase.NEW) {
@@ -87,7 +88,7 @@ final class ClusterMember {
     return CompletableFuture.completedFuture(
         phase == Phase.OVER
             ? new JoinResult.Fault(
-                "node %d: this membership is over (%s); another one can join"
+                "node %d: this membership is over (%s); create a new membership to join again"
                     .formatted(settings.node(), phaseText))
             : new JoinResult.Already("node %d is %s already".formatted(settings.node(), word())));
   }
@@ -108,7 +109,7 @@ final class ClusterMember {
     joining.start();
   }
 
-  /** This node is out of the view before it has joined. */
+  /** Fails the join because this node was removed from the view before the join completed. */
   private void fellOut(HaltCode code, String text) {
     haltCode = Optional.of(code);
     joinFailed(new JoinResult.Transient(text));
@@ -144,7 +145,7 @@ final class ClusterMember {
     heartbeat = entered.heartbeat();
     membership = new ViewMembership(this, entered);
     membership.start(entered.sent());
-    LOG.log(Level.INFO, "{0} is in the view", membership.id());
+    LOG.log(Level.INFO, "{0} has entered the membership view", membership.id());
     if (joinTimedOut) {
       withdraw();
     } else {
@@ -161,20 +162,20 @@ final class ClusterMember {
       joinFailed(result);
     } else {
       loop.when(services.leave(), _ -> joinFailed(result));
-      // I/O that cannot be held in time is left to the end of the lease
+      // If I/O cannot be paused in time, the expiry of the lease stops it.
       loop.after(settings.ioMargin(), () -> joinFailed(result));
     }
   }
 
-  /** What keeps a regroup from its end, for people. */
+  /** Returns a human-readable description of what the regroup is waiting for. */
   private static String awaited(View view) {
     var missing = view.ids(m -> m.takesPart() && !m.hasPassed(view.stage()));
     return view.stage() == Stage.PUT_OFF
-        ? "%s to be surely dead".formatted(missing)
-        : "%s of epoch %d; not passed by %s".formatted(view.stage(), view.epoch(), missing);
+        ? "%s to be declared dead".formatted(missing)
+        : "%s of epoch %d; not completed by %s".formatted(view.stage(), view.epoch(), missing);
   }
 
-  // what is heard
+  // Events from the session
 
   private final class LinkEvents implements Link.Events {
     @Override
@@ -213,7 +214,10 @@ final class ClusterMember {
   private void session(SessionEvent event) {
     switch (event) {
       case SUSPENDED ->
-          LOG.log(Level.INFO, "node {0,number,#}: the servers do not answer", settings.node());
+          LOG.log(
+              Level.INFO,
+              "node {0,number,#}: the ZooKeeper servers are not responding",
+              settings.node());
       case RECONNECTED -> {
         LOG.log(
             Level.INFO,
@@ -231,7 +235,7 @@ final class ClusterMember {
               HaltCode.SESSION_LOST,
               "node %d lost its session while joining".formatted(settings.node()));
         } else if (phase == Phase.MEMBER) {
-          halt(HaltCode.SESSION_LOST, "the cluster may have changed since");
+          halt(HaltCode.SESSION_LOST, "the cluster may have changed in the meantime");
         } else {
           over(phaseText);
         }
@@ -239,7 +243,7 @@ final class ClusterMember {
     }
   }
 
-  // regroups
+  // Regroups
 
   private void viewChanged(View view) {
     if (phase == Phase.OVER) {
@@ -251,7 +255,8 @@ final class ClusterMember {
         halt(HaltCode.REMOVED, "epoch %d: %s".formatted(view.epoch(), view.cause()));
       }
     } else if (me.get().state() == ViewMember.State.QUIET) {
-      findEnd(HaltCode.REMOVED, "the others go on without it: " + view.cause());
+      findEnd(
+          HaltCode.REMOVED, "the other nodes are continuing without this node: " + view.cause());
     } else if (Regroup.lostByAll(view) || Regroup.lostBy(view, membership.id())) {
       halt(HaltCode.ARBITRATION_LOST, "epoch %d: %s".formatted(view.epoch(), view.cause()));
     } else {
@@ -267,7 +272,7 @@ final class ClusterMember {
         failure instanceof CompletionException && failure.getCause() != null
             ? failure.getCause()
             : failure;
-    LOG.log(Level.ERROR, "%s: a callback failed".formatted(membership.id()), cause);
+    LOG.log(Level.ERROR, "%s: a membership callback failed".formatted(membership.id()), cause);
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
@@ -288,9 +293,9 @@ final class ClusterMember {
     woken.forEach(Runnable::run);
   }
 
-  // the end
+  // Termination
 
-  /** Another member has put this one out. */
+  /** Handles the ejection of this node by another member. */
   void ejected(String why) {
     if (phase == Phase.JOINING) {
       fellOut(
@@ -301,12 +306,15 @@ final class ClusterMember {
     }
   }
 
-  /** This node's standing is gone; its own entry says why. */
+  /**
+   * Ends this incarnation after it has lost its membership. Reads the node's own entry to determine
+   * whether it was ejected.
+   */
   void findEnd(HaltCode code, String found) {
     if (phase == Phase.OVER || membership == null) {
       return;
     }
-    // whatever the reason: not valid any more
+    // The lease is no longer valid, whatever the cause.
     lease.end();
     Incarnation self = membership.id();
     loop.when(
@@ -320,21 +328,21 @@ final class ClusterMember {
           if (poison.isPresent()) {
             ejected(poison.get());
           } else if (phase == Phase.JOINING) {
-            fellOut(code, self + " could not stay: " + found);
+            fellOut(code, self + " could not remain in the view: " + found);
           } else {
             halt(code, found);
           }
         });
   }
 
-  /** Ends this incarnation and notifies the node above. */
+  /** Ends this incarnation and notifies the membership listener. */
   void halt(HaltCode code, String why) {
     if (phase == Phase.OVER || phase == Phase.LEAVING || membership == null) {
       return;
     }
     String text = "%s halts: %s (%s)".formatted(membership.id(), code.text(), why);
     if (phase == Phase.STOPPING) {
-      // it was as good as gone
+      // The node was already shutting down.
       over(text);
       return;
     }
@@ -358,7 +366,7 @@ final class ClusterMember {
         ioEnded,
         (_, failure) -> {
           if (failure == null && code != HaltCode.SESSION_LOST) {
-            // what failed because its path broke may still be carried out
+            // A request that failed because its path broke may still be executed.
             loop.after(settings.ioMargin(), () -> services.farewell(link));
           } else {
             link.close();
@@ -367,8 +375,9 @@ final class ClusterMember {
   }
 
   /**
-   * The next incarnation can say that this one, which has no lease any more, writes no more: also
-   * if this one's loop is closed by then.
+   * Records when the I/O of this incarnation, whose lease has ended, is complete, so that the next
+   * incarnation can confirm that this one no longer writes. This works even if the event loop of
+   * this incarnation is closed by then.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -376,7 +385,10 @@ final class ClusterMember {
     var _ = ioEnded.thenAcceptBoth(membership.settled(), (_, _) -> end.complete(null));
   }
 
-  /** What this throws must not keep the lockspaces from ending. */
+  /**
+   * Notifies the listener of the halt. An exception from the listener must not prevent the
+   * lockspaces from closing.
+   */
   private CompletionStage<Void> haltedAbove(HaltCode code, String text) {
     try {
       return ports.listener().halted(code, text);
@@ -386,7 +398,7 @@ final class ClusterMember {
     }
   }
 
-  /** Over without a halt. */
+  /** Ends this incarnation without a halt. */
   void over(String text) {
     lease.end();
     phase = Phase.OVER;
@@ -401,19 +413,20 @@ final class ClusterMember {
       runOnViewChange();
     }
     if (joining != null && !joined.isDone() && !joinTimedOut) {
-      // it was asked to leave before it had joined
+      // The node was asked to leave before it had joined.
       joinFailed(new JoinResult.Transient(text));
     }
   }
 
-  // what the services ask
+  // Methods used by the services
 
   Phase phase() {
     return phase;
   }
 
   /**
-   * Whether it is about to take part no more: nothing is to be begun that others would wait for.
+   * Returns whether this node is leaving or stopping. Such a node must not start anything that
+   * other nodes would wait for.
    */
   boolean isGoing() {
     return phase == Phase.LEAVING || phase == Phase.STOPPING;
@@ -424,7 +437,7 @@ final class ClusterMember {
     phaseText = text;
   }
 
-  /** As in "node 3 is joining". */
+  /** Returns the phase as text that completes a message such as "node 3 is joining". */
   String word() {
     return switch (phase) {
       case NEW -> "new";
@@ -436,12 +449,12 @@ final class ClusterMember {
     };
   }
 
-  /** Callable from anywhere. */
+  /** Returns the reason for the halt, if any. May be called from any thread. */
   Optional<HaltCode> haltCode() {
     return haltCode;
   }
 
-  /** Why this incarnation is over, if it is. */
+  /** Returns why this incarnation ended, or empty if it has not ended. */
   Optional<String> end() {
     return phase == Phase.OVER ? Optional.of(phaseText) : Optional.empty();
   }
@@ -450,7 +463,7 @@ final class ClusterMember {
     return Optional.ofNullable(membership).map(ViewMembership::id);
   }
 
-  /** Only once this node is in the view. */
+  /** Returns the session. May be called only after this node has entered the view. */
   Link link() {
     return membership.link();
   }
@@ -471,12 +484,12 @@ final class ClusterMember {
     return services;
   }
 
-  /** Callable from anywhere. */
+  /** Returns the lease. May be called from any thread. */
   Lease lease() {
     return lease;
   }
 
-  /** Callable from anywhere. */
+  /** Returns this node's membership in the view. May be called from any thread. */
   ViewMembership membership() {
     Invariant.check(membership != null, "node %d is not in the view yet", settings.node());
     return membership;
@@ -494,12 +507,12 @@ final class ClusterMember {
     return gate;
   }
 
-  /** What the session has cost; nothing before there is one. */
+  /** Returns the operation counts of the session, which are zero before there is a session. */
   StoreCounts storeCounts() {
     return membership == null ? StoreCounts.NONE : membership.link().store().counts();
   }
 
-  /** Of these commits, those that renewed the lease. */
+  /** Returns how many of the session's commits were lease renewals. */
   long renewals() {
     return membership == null ? 0 : membership.renewals();
   }
@@ -536,7 +549,7 @@ final class ClusterMember {
         view.owner());
   }
 
-  /** Runs when no regroup is under way, or when this incarnation is over. */
+  /** Runs the task as soon as no regroup is in progress or this incarnation has ended. */
   void whenStable(Runnable task) {
     if (phase == Phase.OVER || view().stable()) {
       task.run();
@@ -545,14 +558,17 @@ final class ClusterMember {
     }
   }
 
-  /** As {@link Link#catchUp}; complete at once while the servers do not answer. */
+  /**
+   * Calls {@link Link#catchUp}, but completes immediately while the ZooKeeper servers are not
+   * responding.
+   */
   CompletableFuture<Void> catchUp() {
     return phase == Phase.MEMBER && !isSuspended()
         ? membership.link().catchUp()
         : CompletableFuture.completedFuture(null);
   }
 
-  /** A change of the view that stands only while this node does. */
+  /** Changes the view, on the condition that this node is still a member. */
   CompletableFuture<Outcome<Long>> change(UnaryOperator<View> change) {
     return attempt(now -> {
       View next = change.apply(now);
@@ -573,13 +589,13 @@ final class ClusterMember {
         })
         .thenApply(outcome -> {
           if (outcome instanceof Outcome.Refused<R>(Op guard) && guard.equals(standing)) {
-            findEnd(HaltCode.REMOVED, "it can no longer change the view");
+            findEnd(HaltCode.REMOVED, "this node can no longer change the view");
           }
           return outcome;
         });
   }
 
-  /** Ends the session without leaving. */
+  /** Ends the session without leaving the cluster. */
   void close() {
     lease.end();
     if (phase == Phase.JOINING) {
@@ -587,7 +603,8 @@ final class ClusterMember {
     } else if (phase != Phase.OVER) {
       over("closed");
     } else if (membership != null) {
-      // it halted, and may be about to report that its I/O is over; what hangs is a death
+      // The node has halted and may be about to report that its I/O has ended. If the I/O hangs,
+      // the node is treated as dead.
       loop.after(settings.ioMargin().multipliedBy(2), membership.link()::close);
     }
   }

@@ -9,9 +9,10 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * What the first member fixed for the rest: docs/reference/formats.md.
+ * The cluster-wide settings that the first member stored for all later members. See
+ * docs/reference/formats.md.
  *
- * @param parameters that every member must have, by name
+ * @param parameters the parameters that must be equal on all members, by name
  */
 record ClusterRecord(Heartbeat heartbeat, SortedMap<String, String> parameters) {
   private static final int VERSION = 1;
@@ -41,7 +42,10 @@ record ClusterRecord(Heartbeat heartbeat, SortedMap<String, String> parameters) 
     return new ClusterRecord(new Heartbeat(period, send, receive), RecordText.parameters(lines));
   }
 
-  /** What keeps a node from joining this cluster, one line for each, with both values. */
+  /**
+   * Returns the differences that prevent a node with the given settings from joining this cluster.
+   * Each difference is one line that shows both values.
+   */
   List<String> mismatches(MemberSettings settings) {
     SortedMap<String, String> own = settings.announced();
     SortedMap<String, String> all = new TreeMap<>(parameters);

@@ -15,32 +15,38 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * Says when a member that can renew its lease no more may be taken out of the view: when its lease
- * is surely over (docs/protocols/membership.md, The lease) and a fence agent, or an operator in its
- * stead, has said yes. And what becomes of the others' regroups until then.
+ * The component that decides when a member that can no longer renew its lease is declared dead and
+ * may be removed from the view. The lease must have expired for certain
+ * (docs/protocols/membership.md, The lease), and a fence agent, or an operator in its place, must
+ * have confirmed the fence. This class also decides how the regroups of the other members proceed
+ * until then.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class Deaths {
   private static final String WRITES =
-      "it was this node, and disks have not answered all of its requests yet";
+      "it is an earlier incarnation of this node, and the disks have not answered all"
+          + " of its requests yet";
 
   private static final String NOBODY =
       "fencing is required, and no node that is up has a fence agent";
 
-  /** Clocks of different nodes run alike to one part in so many. */
+  /**
+   * The clock rates of different nodes are assumed to differ by at most one part in this number.
+   */
   private static final int DRIFT = 100;
 
   /**
-   * After an outage that others had too, a member that lives has so long to come back and vouch for
-   * its earlier life before a fence agent is asked. Nodes without an agent need not wait: disk
-   * servers refuse the earlier life alone.
+   * The time that a live member has, after an outage that also affected other nodes, to return and
+   * vouch for its earlier incarnation before a fence agent is called. Nodes without an agent need
+   * not wait, because disk servers reject only the earlier incarnation.
    *
-   * <p>Nodes of the first release neither wait nor vouch, but go by what others vouch for.
+   * <p>Nodes of the first release neither wait nor vouch, but they accept what other nodes vouch
+   * for.
    */
   static final Duration RESPITE = Duration.ofSeconds(20);
 
-  /** How far this node has come with fencing a member. */
+  /** The progress that this node has made in fencing a member. */
   private enum FenceState {
     /** The agent has not been asked. Every member is in this state until its lease has expired. */
     NOT_ASKED,
@@ -63,13 +69,13 @@ final class Deaths {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /** Whether it is still open if the agent will be asked. */
+    /** Returns whether it is still undecided if the agent will be asked. */
     boolean isUndecided() {
       return this == NOT_ASKED || this == GRACE_PERIOD;
     }
   }
 
-  /** What this process knows first-hand about a member's disk requests. */
+  /** This process's direct knowledge of a member's disk requests. */
   private enum LocalIo {
     /** The member is not known to be an earlier incarnation in this process. */
     UNKNOWN,
@@ -114,7 +120,9 @@ final class Deaths {
   private boolean closed;
 
   /**
-   * @param progress called when {@link #sure} may return something else
+   * Creates the detector.
+   *
+   * @param progress called when the result of {@link #sure} may have changed
    */
   Deaths(
       Store store,
@@ -141,12 +149,18 @@ final class Deaths {
     closed = true;
   }
 
-  /** Members that are away and have not left, whether their death is sure or not. */
+  /**
+   * Returns the members that are unreachable and have not left, whether or not they have been
+   * declared dead.
+   */
   List<ViewMember> pending(View view) {
     return view.members().stream().filter(m -> !m.isOut() && peers.isAway(m.id())).toList();
   }
 
-  /** The pending members that may be removed from the view; ensures that the others will be. */
+  /**
+   * Returns the pending members that may be removed from the view. For the other pending members,
+   * starts the timers and the fencing that will allow their removal.
+   */
   Set<Incarnation> sure(View view) {
     evidence.keySet().removeIf(id -> view.member(id).isEmpty());
     view.members().forEach(this::awaitEnd);
@@ -157,18 +171,19 @@ final class Deaths {
   }
 
   /**
-   * The view as it has to be, given the members that are away or have left. Surely dead members are
-   * removed; a regroup continues without members that are only quiet, or is put off. The same view
-   * if there is nothing to be done. Members that have to stay in it are {@link #marked}.
+   * Returns the next view, given the members that are unreachable or have left. Members that are
+   * declared dead are removed. A regroup either continues without members that are only quiet, or
+   * is postponed. Members that have to remain in the view are marked by {@link #marked}. Returns
+   * the same view if there is nothing to do.
    */
   View onward(View now) {
     return marked(onward(now, sure(now)));
   }
 
   /**
-   * The view with a mark on members that can no longer write, as confirmed by this node's agent, or
-   * by this node for its own earlier incarnations. The others need not ask then, and may have
-   * nobody to ask.
+   * Returns the view with a mark on each member that can no longer write, as confirmed by this
+   * node's agent, or by this node for its own earlier incarnations. The other nodes, which may have
+   * no agent, then do not need to fence those members.
    */
   View marked(View now) {
     View next = now;
@@ -203,12 +218,15 @@ final class Deaths {
     return localIo(id) == LocalIo.ENDED;
   }
 
-  /** Whether the result of a fencing step is still needed. */
+  /** Returns whether the result of a fencing step is still needed. */
   private boolean isBeingFenced(Incarnation id) {
     return !closed && !fenceState(id).isUndecided();
   }
 
-  /** An earlier life of this node may end only now. */
+  /**
+   * Starts waiting for the member's I/O to end if the member is an earlier incarnation of this
+   * node, which may not have ended yet.
+   */
   private void awaitEnd(ViewMember member) {
     Incarnation id = member.id();
     past.end(member)
@@ -219,7 +237,10 @@ final class Deaths {
         });
   }
 
-  /** What failed because its path broke may have been carried out until now. */
+  /**
+   * Records that an earlier incarnation can no longer write. Until now, a request that failed
+   * because its path broke could still have been executed.
+   */
   private void markEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
       evidenceOf(id).io = LocalIo.ENDED;
@@ -255,7 +276,7 @@ final class Deaths {
                   quiet,
                   "put off: " + names(awaited.stream().map(ViewMember::id)) + " is away")
               : now;
-      // I/O runs by the new view already
+      // I/O is already running under the new view.
       case RESUME, TELL -> passedFor(now, awaited);
       default -> now;
     };
@@ -284,7 +305,7 @@ final class Deaths {
 
   private boolean isSure(ViewMember member) {
     if (member.state() == ViewMember.State.STOPPING) {
-      // it has said itself that its I/O has ended
+      // The member itself has reported that its I/O has ended.
       return true;
     }
     Duration left = leaseLeft(member);
@@ -295,16 +316,21 @@ final class Deaths {
     return member.vouched() || hasEnded(member.id()) || isFencedOrAsked(member);
   }
 
-  /** Until nobody's clock can show the lease as valid and its last I/O has ended. */
+  /**
+   * Returns the time until the member's lease has expired by every node's clock and its last I/O
+   * has ended.
+   */
   private Duration leaseLeft(ViewMember member) {
     Duration wait = member.leaseLength().plus(ioMargin);
     return wait.plus(wait.dividedBy(DRIFT)).minus(peers.leaseAge(member.id()));
   }
 
-  /** Until this node's agent is asked about a member whose lease is over. */
+  /**
+   * Returns the time until this node's agent is asked to fence a member whose lease has expired.
+   */
   private Duration respiteLeft(ViewMember member) {
     Incarnation id = member.id();
-    // nobody else could vouch for an earlier process of this node
+    // No other node could vouch for an earlier process of this node.
     boolean canReturn = id.node() != node || past.end(member).isPresent();
     if (!agent.isNone() && canReturn && (isSpared(id) || peers.isOutage(id))) {
       evidenceOf(id).fence = FenceState.GRACE_PERIOD;
@@ -313,7 +339,10 @@ final class Deaths {
     return Duration.ZERO;
   }
 
-  /** By the word of this node's agent; asks it, if nobody has yet and it is time to. */
+  /**
+   * Returns whether this node's agent has fenced the member. Calls the agent if that is due and has
+   * not been done yet.
+   */
   private boolean isFencedOrAsked(ViewMember member) {
     Incarnation id = member.id();
     if (fenceState(id).isUndecided()) {
@@ -323,7 +352,7 @@ final class Deaths {
         return false;
       }
       if (!agent.isNone() && past.end(member).isPresent()) {
-        // an agent answers for other hosts: on its own one it can say yes to anything
+        // An agent is reliable only for other hosts. For its own host it may confirm anything.
         evidenceOf(id).fence = FenceState.WRITES_IN_FLIGHT;
         tellUnfenced(id, WRITES);
         return false;
@@ -346,12 +375,12 @@ final class Deaths {
     return fenceState(id) == FenceState.FENCED && counts();
   }
 
-  /** Whether the yes of this node's agent does. */
+  /** Returns whether a confirmation from this node's agent is sufficient. */
   private boolean counts() {
     return !agent.isNone() || !fencing.isRequired();
   }
 
-  /** Whether another node may have a fence agent. */
+  /** Returns whether another node may have a fence agent. */
   private boolean isForOthers() {
     return !fencing.isKnown()
         || peers.living().stream()
@@ -367,7 +396,10 @@ final class Deaths {
     }
   }
 
-  /** If this node was paused, the other node's confirmation may be stored but not yet reported. */
+  /**
+   * Reads the view again, and calls the agent only if no node has vouched for the member. If this
+   * node was paused, another node's confirmation may have been stored but not yet reported.
+   */
   private void askUnlessVouched(Incarnation id) {
     loop.when(
         store.read(MembershipZnodes.VIEW),
@@ -378,7 +410,7 @@ final class Deaths {
           if (failure == null && entry.filter(newest -> isOpen(newest, id)).isPresent()) {
             ask(id);
           } else {
-            // the change is reported separately
+            // The change of the view is reported separately.
             evidenceOf(id).fence = FenceState.GRACE_PERIOD;
           }
         });
@@ -414,7 +446,7 @@ final class Deaths {
     }
     String reason =
         failure != null
-            ? "it failed: " + Throwables.getRootCause(failure)
+            ? "the fence agent failed: " + Throwables.getRootCause(failure)
             : ((FenceAgent.Answer.NotYet) answer).reason();
     Evidence known = evidenceOf(id);
     known.fence = FenceState.RETRYING;
@@ -435,7 +467,10 @@ final class Deaths {
     }
   }
 
-  /** Whether its lease is surely over, and nobody has said yet that it can write no more. */
+  /**
+   * Returns whether the member's lease has expired for certain, but nothing has confirmed yet that
+   * the member can no longer write.
+   */
   boolean isUnfenced(ViewMember member) {
     return peers.isAway(member.id())
         && !member.isOut()
@@ -447,17 +482,20 @@ final class Deaths {
         && !isFenced(member.id());
   }
 
-  /** Whether it still has its respite. */
+  /** Returns whether the member is still in its grace period. */
   private boolean isSpared(Incarnation id) {
     return fenceState(id) == FenceState.GRACE_PERIOD;
   }
 
-  /** What is waited for before the member leaves the view; empty while it is not away. */
+  /**
+   * Describes what must happen before the member is removed from the view. Returns empty unless the
+   * member is unreachable.
+   */
   Optional<String> waiting(ViewMember member) {
     if (!peers.isAway(member.id()) || member.isOut()) {
       return Optional.empty();
     }
-    String why = peers.isGone(member.id()) ? "its session is over" : "it was ejected";
+    String why = peers.isGone(member.id()) ? "its session has ended" : "it was ejected";
     Duration left = leaseLeft(member);
     if (left.isPositive() && member.state() != ViewMember.State.STOPPING) {
       return Optional.of("%s, its lease expires in %d ms".formatted(why, left.toMillis() + 1));
@@ -470,7 +508,7 @@ final class Deaths {
         switch (fenceState(id)) {
           case NOT_ASKED -> why;
           case GRACE_PERIOD ->
-              "%s, the fence agent is asked in %d ms unless it comes back"
+              "%s, the fence agent is asked in %d ms unless the node comes back"
                   .formatted(why, Math.max(0, RESPITE.minus(peers.sinceAway(id)).toMillis() + 1));
           case WRITES_IN_FLIGHT -> why + ", " + WRITES;
           case ASKED -> why + ", fencing is in progress";
@@ -483,6 +521,6 @@ final class Deaths {
     if (counts()) {
       return "it is fenced";
     }
-    return isForOthers() ? "the fence agent of another node is asked" : NOBODY;
+    return isForOthers() ? "waiting for the fence agent of another node" : NOBODY;
   }
 }

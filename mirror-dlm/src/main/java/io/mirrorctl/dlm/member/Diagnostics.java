@@ -8,15 +8,16 @@ import java.util.function.IntFunction;
 import java.util.function.Predicate;
 
 /**
- * What a membership is doing and waiting for.
+ * A snapshot of what a membership is doing and waiting for.
  *
- * @param state of this node: new, joining, up, stopping, left, halted, with its reason
- * @param cause of the regroup under way, or of the last one
- * @param suspended the servers do not answer at the moment
- * @param leaseLeft until I/O is held
- * @param store what this session has cost
- * @param renewals of the lease, among its commits
- * @param fencingRequired whether every death waits for a fence agent, or an operator in its stead
+ * @param state the state of this node (new, joining, up, stopping, left or halted), with the reason
+ * @param cause the cause of the regroup in progress, or of the last regroup
+ * @param suspended whether the ZooKeeper servers are currently not responding
+ * @param leaseLeft the time until the lease expires and I/O is paused
+ * @param store the operation counts of this session
+ * @param renewals how many of the session's commits were lease renewals
+ * @param fencingRequired whether a node is declared dead only after a fence agent, or an operator
+ *     in its place, has confirmed the fence
  */
 public record Diagnostics(
     Optional<Incarnation> self,
@@ -37,12 +38,15 @@ public record Diagnostics(
   }
 
   /**
-   * A member.
+   * The state of one member.
    *
-   * @param reached the last stage of the regroup it has passed; empty if none
-   * @param sinceRenewal since a renewal of its lease was last seen, or could have been missed
-   * @param waiting what is waited for before it leaves the view; empty while it lives
-   * @param unfenced that is the word of a fence agent, or of an operator
+   * @param reached the last stage of the regroup that the member has passed; empty if none
+   * @param sinceRenewal the time since a renewal of the member's lease was last observed, or could
+   *     have been missed
+   * @param waiting what must happen before the member is removed from the view; empty while the
+   *     member is alive
+   * @param unfenced whether the removal is waiting for a confirmation from a fence agent or an
+   *     operator
    */
   public record Peer(
       Incarnation node,
@@ -58,15 +62,15 @@ public record Diagnostics(
   public enum Agent {
     YES,
     NO,
-    /** It does not say: it is of the first release. */
+    /** The member does not report this, because it runs the first release. */
     NOT_TOLD,
     NOT_KNOWN
   }
 
   /**
-   * The members that live and of which this is true.
+   * Returns the names of the live members that match the predicate.
    *
-   * @param names gives the name of a node's number
+   * @param names maps a node number to the node's name
    */
   public List<String> living(IntFunction<String> names, Predicate<Peer> which) {
     return peers.stream()
@@ -76,7 +80,7 @@ public record Diagnostics(
         .toList();
   }
 
-  /** Several lines for people. */
+  /** Returns a human-readable description of several lines. */
   public String text() {
     var text = new StringBuilder();
     text.append(
@@ -84,7 +88,7 @@ public record Diagnostics(
             .formatted(
                 self.map(Incarnation::toString).orElse("this node"),
                 state,
-                suspended ? ", the servers do not answer" : ""));
+                suspended ? ", the ZooKeeper servers are not responding" : ""));
     text.append("epoch %d, %s, by: %s%n".formatted(cluster.epoch(), cluster.stage(), cause));
     text.append(
         "heartbeat %s; session %d ms, lease %d ms, %d ms left%n"

@@ -1,13 +1,17 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * How a program that embeds a node of the lock manager can end: what answers and halt codes have in
- * common. All of them are in docs/reference/exit-codes.md.
+ * A reason for which a program that embeds a lock manager node can exit. This is the common
+ * supertype of result statuses and halt codes, which are all listed in
+ * docs/reference/exit-codes.md.
  */
 public sealed interface Ending permits Status, HaltCode {
-  /** 0 done, 1 failed, 2 wrong use, 3 the cluster is out of reach, 4 refused to protect data. */
+  /**
+   * Returns the exit status: 0 for success, 1 for failure, 2 for incorrect usage, 3 if the cluster
+   * is unreachable, and 4 if the operation was refused to protect data.
+   */
   int exitCode();
 
-  /** What it means, whatever the case at hand. */
+  /** Returns a general description that does not depend on the specific occurrence. */
   String text();
 }

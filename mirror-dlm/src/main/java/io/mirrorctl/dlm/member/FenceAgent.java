@@ -4,39 +4,42 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * Makes sure that a node that counts as dead can write no more, whatever its lease: for instance by
- * switching its power off.
+ * An agent that ensures that a node that is considered dead can no longer write, regardless of its
+ * lease, for example by powering it off.
  */
 @FunctionalInterface
 public interface FenceAgent {
 
-  /** What the agent says. */
+  /** The result of a fencing attempt. */
   sealed interface Answer {
-    /** The victim can write no more. */
+    /** The victim can no longer write. */
     record Fenced() implements Answer {}
 
-    /** That is not sure; asked again later. The reason is shown by the diagnostics. */
+    /**
+     * The fence is not confirmed, and the agent will be called again later. The diagnostics show
+     * the reason.
+     */
     record NotYet(String reason) implements Answer {}
   }
 
   /**
-   * Fences the victim, or says whether it is. Called on the loop, one call per victim at a time;
-   * the answer may come on any thread. An exception counts as "not yet". Several members may ask
-   * theirs about the same victim.
+   * Fences the victim, or reports whether it is fenced. This method is called on the event loop,
+   * with at most one call in progress per victim, and the result may be completed on any thread. An
+   * exception counts as "not yet". Several members may call their agents for the same victim.
    */
   CompletionStage<Answer> fence(Incarnation victim);
 
   /**
-   * Whether there is none in truth: what this one says counts only where the cluster does not
-   * require fencing.
+   * Returns whether this agent is only a placeholder. The answer of a placeholder counts only if
+   * the cluster does not require fencing.
    */
   default boolean isNone() {
     return false;
   }
 
   /**
-   * No agent: the lease alone decides, or the agents of other nodes in a cluster that requires
-   * fencing.
+   * Returns the placeholder for a node without a fence agent. The lease alone then decides, or the
+   * agents of other nodes if the cluster requires fencing.
    */
   static FenceAgent none() {
     return new FenceAgent() {

@@ -8,14 +8,15 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * Whether the cluster requires fencing, as this node knows it: then no death is sure before a node
- * with a fence agent, or an operator, has said that the dead can write no more. The rule changes
- * only together with the view, so a node that commits a change of the view follows the newest rule.
+ * This node's copy of the cluster-wide setting that determines whether fencing is required. If it
+ * is required, no node is declared dead until a node with a fence agent, or an operator, has
+ * confirmed that the node can no longer write. The setting changes only together with the view, so
+ * a node that commits a view change follows the latest setting.
  *
- * <p>Nodes of the first release do not know the rule: each waits for its own agent, and for none if
- * it has none. {@code mirrorctl nodes} and the log name them.
+ * <p>Nodes of the first release do not know this setting. Each of them waits for its own agent, and
+ * does not wait if it has none. {@code mirrorctl nodes} and the log list such nodes.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class Fencing {
 
@@ -29,7 +30,9 @@ final class Fencing {
   private boolean reading;
 
   /**
-   * @param onKnown called when the rule is known (again)
+   * Creates the policy, whose setting is unknown at first.
+   *
+   * @param onKnown called whenever the setting becomes known
    * @param onBroken called with the reason if the entry cannot be used
    */
   Fencing(Store store, OwnLoop loop, Runnable onKnown, Consumer<String> onBroken) {
@@ -39,7 +42,7 @@ final class Fencing {
     this.onBroken = onBroken;
   }
 
-  /** Somebody changed the entry, or may have. */
+  /** Reads the entry again because it has changed or may have changed. */
   void touched() {
     stale = true;
     if (!reading) {
@@ -55,7 +58,7 @@ final class Fencing {
         (found, failure) -> {
           reading = false;
           if (failure != null) {
-            // the session is over, which is reported separately
+            // The session has ended, which is reported separately.
             stale = true;
           } else if (stale) {
             read();
@@ -83,12 +86,15 @@ final class Fencing {
     return !stale && !reading;
   }
 
-  /** Also as long as that is not known. */
+  /** Returns whether fencing is required. Also returns true while the setting is unknown. */
   boolean isRequired() {
     return !isKnown() || required;
   }
 
-  /** Changes the rule, as a part of a commit that changes the view; only while it is known. */
+  /**
+   * Returns the operation that changes the setting, as part of a commit that changes the view. May
+   * be called only while the setting is known.
+   */
   Op change(boolean toRequired) {
     var data = new FencingRecord(toRequired).encode();
     return entry

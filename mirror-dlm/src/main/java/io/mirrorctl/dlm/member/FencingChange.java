@@ -9,17 +9,22 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * Changes whether the cluster requires fencing: with a regroup, so that no death is judged by two
- * rules. Threading: the loop.
+ * A request to change whether the cluster requires fencing. The change starts a regroup, so that no
+ * node failure is handled under two different settings.
+ *
+ * <p>Threading: confined to the event loop.
  */
 record FencingChange(ClusterMember member, boolean required) {
 
-  /** An answer stands for a view in which nothing is to be changed. */
+  /**
+   * Computes the change for the given view. If nothing is to be changed, the attempt contains the
+   * same view and only a result.
+   */
   Attempt<ServiceResult> attempt(View now) {
     Fencing fencing = member.link().fencing();
     if (!fencing.isKnown()) {
       return new Attempt<>(
-          now, new ServiceResult.Transient("whether fencing is required is not known yet"));
+          now, new ServiceResult.Transient("it is not known yet whether fencing is required"));
     }
     String rule = required ? "fencing is required" : "fencing is not required";
     if (fencing.isRequired() == required) {
@@ -40,17 +45,21 @@ record FencingChange(ClusterMember member, boolean required) {
         new ServiceResult.Done(next.epoch(), rule + " from now on"));
   }
 
-  /** What came of it. */
+  /** Converts the outcome of the view change to the result of the request. */
   ServiceResult answer(Outcome<ServiceResult> outcome) {
     return switch (outcome) {
       case Outcome.Done<ServiceResult>(var answer) -> answer;
       case Outcome.Refused<ServiceResult> _ ->
-          new ServiceResult.Transient("another request changed it at the same time");
+          new ServiceResult.Transient(
+              "another request changed the fencing setting at the same time");
       case Outcome.Over<ServiceResult>() -> member.services().notMember();
     };
   }
 
-  /** Whose death would not wait for an agent any more. */
+  /**
+   * Reports a dead member that has not been fenced, and whose removal would no longer wait for an
+   * agent after the change.
+   */
   private Optional<ServiceResult> unfenced(View now) {
     return now.members().stream()
         .filter(member.link().deaths()::isUnfenced)

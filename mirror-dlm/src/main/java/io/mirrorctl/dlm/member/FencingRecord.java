@@ -5,8 +5,8 @@ import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 
 /**
- * Whether a death waits for a fence agent, on all nodes: docs/reference/formats.md. A cluster
- * without this record does not require it.
+ * The stored setting that determines whether all nodes wait for a fence agent before they declare a
+ * node dead. See docs/reference/formats.md. A cluster without this record does not require fencing.
  */
 record FencingRecord(boolean required) {
   private static final int VERSION = 1;

@@ -1,19 +1,19 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * Why an incarnation came to its end without having been asked to. The node may join again, as a
- * new incarnation with a new session.
+ * The reason why an incarnation ended involuntarily. The node may join again as a new incarnation
+ * with a new session.
  */
 public enum HaltCode implements Ending {
   SESSION_LOST(3, "the session with ZooKeeper has ended"),
   EJECTED(1, "another member ejected this node"),
-  REMOVED(1, "the cluster went on without this node"),
-  OVERTURNED(1, "a lock operation found this node's standing overturned"),
-  ARBITRATION_LOST(4, "arbitration went against this node"),
-  STALLED(1, "this node did not pass a stage of a regroup in time"),
-  CALLBACK_FAILED(1, "the node above could not follow the cluster"),
+  REMOVED(1, "the cluster continued without this node"),
+  OVERTURNED(1, "a lock operation found that this node's membership had been revoked"),
+  ARBITRATION_LOST(4, "this node lost the arbitration"),
+  STALLED(1, "this node did not complete a stage of a regroup in time"),
+  CALLBACK_FAILED(1, "a callback of this node failed to handle a cluster change"),
   UNREADABLE(4, "the cluster's records cannot be read"),
-  BUG(1, "the membership broke its own rules");
+  BUG(1, "an internal error occurred in the membership protocol");
 
   private final int exitCode;
   private final String text;

@@ -3,13 +3,13 @@ package io.mirrorctl.dlm.member;
 import java.time.Duration;
 
 /**
- * How often a node shows that it lives and when it counts as gone. The first member of an empty
- * cluster sets it, the rest inherit it.
+ * The timing parameters that determine how often a node renews its lease and when it is considered
+ * unreachable. The first member of an empty cluster sets them, and the other members inherit them.
  *
- * @param clockPeriodMillis length of a tick, {@value #MIN_CLOCK_PERIOD} to {@value
+ * @param clockPeriodMillis the length of a tick, {@value #MIN_CLOCK_PERIOD} to {@value
  *     #MAX_CLOCK_PERIOD}
- * @param sendMultiple ticks from one renewal of the lease to the next, 1 to {@value #MAX_MULTIPLE}
- * @param receiveMultiple renewals that are missed until the session ends, {@value
+ * @param sendMultiple the number of ticks between two lease renewals, 1 to {@value #MAX_MULTIPLE}
+ * @param receiveMultiple the number of missed renewals after which the session ends, {@value
  *     #MIN_RECEIVE_MULTIPLE} to {@value #MAX_MULTIPLE}
  */
 public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMultiple) {
@@ -20,7 +20,10 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
   private static final int MIN_TIMEOUT = 1_000;
   private static final int MAX_TIMEOUT = 600_000;
 
-  /** A renewal every 1.5 s, a session of 9 s, and so a lease of 6 s: two thirds of the session. */
+  /**
+   * The default: a renewal every 1.5 s and a session timeout of 9 s. The lease lasts two thirds of
+   * the session timeout, which is 6 s.
+   */
   public static final Heartbeat DEFAULT = new Heartbeat(500, 3, 6);
 
   public Heartbeat {
@@ -43,17 +46,20 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
     }
   }
 
-  /** The session timeout that is asked of the servers; what they grant counts. */
+  /**
+   * Returns the session timeout to request from the ZooKeeper servers. The timeout that the servers
+   * grant is the one that applies.
+   */
   public Duration sessionTimeout() {
     return Duration.ofMillis((long) clockPeriodMillis * sendMultiple * receiveMultiple);
   }
 
-  /** Time from one renewal to the next under the session timeout that was granted. */
+  /** Returns the interval between lease renewals for the granted session timeout. */
   public Duration renewalInterval(Duration granted) {
     return granted.dividedBy(receiveMultiple);
   }
 
-  /** As in {@code 500 ms x 3, 6}. */
+  /** Returns text such as {@code 500 ms x 3, 6}. */
   @Override
   public String toString() {
     return "%d ms x %d, %d".formatted(clockPeriodMillis, sendMultiple, receiveMultiple);

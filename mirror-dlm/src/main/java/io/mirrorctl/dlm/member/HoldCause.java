@@ -1,13 +1,13 @@
 package io.mirrorctl.dlm.member;
 
-/** Why I/O is held. */
+/** A reason why I/O is paused. */
 public enum HoldCause {
-  /** The node has not been let into the cluster yet. */
+  /** The node has not been admitted to the cluster yet. */
   JOINING,
-  /** A regroup is under way. */
+  /** A regroup is in progress. */
   REGROUP,
-  /** The lease is over; its renewal ends the hold. */
+  /** The lease has expired. I/O resumes when the lease is renewed. */
   LEASE,
-  /** The node is leaving or the machine going down; for good. */
+  /** The node is leaving or the host is shutting down. I/O never resumes. */
   LEAVING
 }

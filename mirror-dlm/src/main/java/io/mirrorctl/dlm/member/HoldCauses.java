@@ -6,7 +6,11 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.function.Supplier;
 
-/** Holds the I/O of the node above as long as there is a cause. Threading: the loop. */
+/**
+ * The set of current reasons to pause the node's I/O. I/O stays paused until the set is empty.
+ *
+ * <p>Threading: confined to the event loop.
+ */
 final class HoldCauses {
   private final MembershipListener listener;
   private final Set<HoldCause> causes = EnumSet.of(HoldCause.JOINING);
@@ -16,7 +20,10 @@ final class HoldCauses {
     this.listener = listener;
   }
 
-  /** Complete when all I/O that was submitted before has returned. */
+  /**
+   * Adds a cause and pauses I/O. The result completes when all previously submitted I/O has
+   * returned.
+   */
   CompletionStage<Void> hold(HoldCause cause) {
     causes.add(cause);
     if (held == null) {
@@ -25,7 +32,7 @@ final class HoldCauses {
     return held;
   }
 
-  /** Ends a cause; if it was the last, I/O runs again. */
+  /** Removes a cause, and resumes I/O if it was the last one. */
   CompletionStage<Void> release(HoldCause cause) {
     boolean removed = causes.remove(cause);
     if (removed && causes.isEmpty()) {

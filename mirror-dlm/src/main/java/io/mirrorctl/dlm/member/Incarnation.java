@@ -5,15 +5,15 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * One life of a node in the cluster, from a join to a leave or a death.
+ * One period of a node's membership in the cluster, from joining until leaving or dying.
  *
- * @param node the configured, permanent number
- * @param number rises with every join of any node; never used twice
+ * @param node the configured, permanent node number
+ * @param number a number that increases with every join of any node and is never reused
  */
 public record Incarnation(int node, long number) implements Comparable<Incarnation> {
   private static final Pattern IN_TEXT = Pattern.compile("node (\\d+) \\(incarnation \\d+\\)");
 
-  /** The text with names in place of the incarnations in it. */
+  /** Returns the text with each incarnation replaced by the name of its node. */
   public static String named(String text, IntFunction<String> names) {
     return IN_TEXT
         .matcher(text)
@@ -21,7 +21,7 @@ public record Incarnation(int node, long number) implements Comparable<Incarnati
             Matcher.quoteReplacement("node " + names.apply(Integer.parseInt(found.group(1)))));
   }
 
-  /** By node, then by number. */
+  /** Compares by node number, then by incarnation number. */
   @Override
   public int compareTo(Incarnation other) {
     int byNode = Integer.compare(node, other.node);

@@ -2,10 +2,10 @@ package io.mirrorctl.dlm.member;
 
 import java.time.Duration;
 
-/** What became of a join. */
+/** The result of an attempt to join a cluster. */
 public sealed interface JoinResult {
 
-  /** How a program can end with it. */
+  /** Returns the status with which a program can exit for this result. */
   default Status status() {
     return switch (this) {
       case Joined _ -> Status.JOINED;
@@ -16,13 +16,14 @@ public sealed interface JoinResult {
     };
   }
 
-  /** The case at hand, for people. */
+  /** Returns a human-readable description of this result. */
   String text();
 
   /**
-   * The node is in the view, every member knows it, and the regroup that let it in is over.
+   * The node is in the view, every member knows about it, and the regroup that admitted it is
+   * complete.
    *
-   * @param sessionTimeout what the servers granted
+   * @param sessionTimeout the session timeout that the ZooKeeper servers granted
    */
   record Joined(Incarnation self, ClusterInfo cluster, Duration sessionTimeout)
       implements JoinResult {
@@ -33,21 +34,24 @@ public sealed interface JoinResult {
     }
   }
 
-  /** This membership has joined, or is about to; nothing was done. */
+  /** This membership has already joined or is joining, so nothing was done. */
   record Already(String text) implements JoinResult {}
 
-  /** The time was over; the node is not a member. The text says what was waited for. */
+  /**
+   * The join timed out, and the node is not a member. The text describes what the join was waiting
+   * for.
+   */
   record Timeout(String text) implements JoinResult {}
 
   /**
-   * The servers or the session failed, or there was no session to be had in the time for the join;
-   * another try may succeed.
+   * The ZooKeeper servers or the session failed, or no session could be established before the join
+   * timed out. A retry may succeed.
    */
   record Transient(String text) implements JoinResult {}
 
   /**
-   * This node must not join as it is, or the servers will not have it: another try will fail in the
-   * same way.
+   * This node must not join in its current configuration, or the ZooKeeper servers reject it. A
+   * retry will fail in the same way.
    */
   record Fault(String text) implements JoinResult {}
 }

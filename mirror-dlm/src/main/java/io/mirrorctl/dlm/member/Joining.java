@@ -22,38 +22,42 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The way in: from a session to a place in the view. Fixes or takes over the cluster's settings,
- * waits for the remains of dead nodes, and enters the view by one commit together with its member
- * and its lease entry. What comes after is the affair of {@link ClusterMember}.
+ * The procedure that takes a node from opening a session to entering the view. It stores or
+ * inherits the cluster's settings, waits until dead nodes can be removed, and enters the view in a
+ * single commit that also creates the node's member and lease entries. {@link ClusterMember}
+ * handles everything after that.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class Joining {
 
   /**
-   * In the view.
+   * The result of entering the view.
    *
-   * @param sent when the commit that made it so was sent: the first renewal of the lease
+   * @param sent the time at which the entering commit was sent, which counts as the first lease
+   *     renewal
    */
   record Entered(Incarnation id, Link link, Heartbeat heartbeat, Moment sent) {}
 
-  /** What a try comes to. */
+  /** The outcome of one attempt to enter the view. */
   private sealed interface Step {
     record In(Incarnation id) implements Step {}
 
     record Fault(String why) implements Step {}
 
-    /** Something has to happen before. */
+    /** The join has to wait for a condition. */
     record Wait(String what) implements Step {}
 
-    /** The others now know which nodes can no longer write, as confirmed by this node. */
+    /**
+     * The attempt marked in the view the nodes that can no longer write, as confirmed by this node.
+     */
     record Marked() implements Step {}
 
-    /** The settings are others than those that were read. */
+    /** The cluster's settings differ from those that were read earlier. */
     record Again() implements Step {}
   }
 
-  private static final String SESSION = "a session with the servers";
+  private static final String SESSION = "a session with the ZooKeeper servers";
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
   private final MemberSettings settings;
@@ -71,7 +75,7 @@ final class Joining {
   private Moment sent;
   private boolean trying;
 
-  /** It may be in the view already, without having heard of it. */
+  /** Whether this node may already be in the view without having received the confirmation. */
   private boolean entering;
 
   private boolean over;
@@ -94,17 +98,17 @@ final class Joining {
     return entered;
   }
 
-  /** Why this node does not get in. */
+  /** Returns a future that completes with the reason if this node fails to enter the view. */
   CompletableFuture<JoinResult> failed() {
     return failed;
   }
 
-  /** Whether that is so as its session ended. */
+  /** Returns whether the join failed because the session ended. */
   boolean hasLostSession() {
     return lostSession;
   }
 
-  /** What is waited for, for people. */
+  /** Returns a human-readable description of what the join is waiting for. */
   String waiting() {
     return waiting + noSession.map(why -> ": " + why).orElse("");
   }
@@ -113,7 +117,7 @@ final class Joining {
     return Optional.ofNullable(link);
   }
 
-  /** Gives up and ends the session, also one that comes late. */
+  /** Abandons the join and closes the session, including a session that is established later. */
   void stop() {
     over = true;
     if (link != null) {
@@ -132,7 +136,10 @@ final class Joining {
     fail(new JoinResult.Fault("node %d cannot join: %s".formatted(settings.node(), why)));
   }
 
-  /** The time for the join is over; a node that got in all the same has to leave when it knows. */
+  /**
+   * Handles the expiry of the join timeout. A node that has nevertheless entered the view must
+   * leave when it learns of that.
+   */
   void timeout(Duration limit) {
     timeLimit = Optional.of(limit);
     if (!entering || link.isSuspended()) {
@@ -140,7 +147,7 @@ final class Joining {
     }
   }
 
-  /** This node is not in the view. */
+  /** Records that this node is not in the view, and fails the join if it has timed out. */
   private void notEntered() {
     entering = false;
     timeLimit.ifPresent(this::timedOut);
@@ -223,7 +230,10 @@ final class Joining {
         }));
   }
 
-  /** Goes on with the answer, unless the join is over; a failure is the end of the join. */
+  /**
+   * Returns a callback that passes the response to {@code next} unless the join has finished. A
+   * failure ends the join, except that an unknown outcome causes the settings to be read again.
+   */
   private <T> BiConsumer<T, Throwable> unlessOver(Consumer<T> next) {
     return (answer, failure) -> {
       if (over) {
@@ -239,7 +249,7 @@ final class Joining {
     };
   }
 
-  /** Somebody else may do so at the same time. */
+  /** Creates the cluster's initial records. Another node may do so concurrently. */
   private void makeRecords() {
     loop.when(
         link.store()
@@ -312,7 +322,7 @@ final class Joining {
     progress();
   }
 
-  /** Tries to enter, unless a try is under way. */
+  /** Attempts to enter the view, unless an attempt is in progress. */
   void progress() {
     if (over || !open || trying) {
       return;
@@ -328,7 +338,7 @@ final class Joining {
       return new Attempt<>(now, new Step.In(self.get().id()));
     }
     if (!link.fencing().isKnown()) {
-      return new Attempt<>(now, new Step.Wait("the cluster's rule for fencing"));
+      return new Attempt<>(now, new Step.Wait("the cluster's fencing setting"));
     }
     Peers peers = link.peers();
     Set<Incarnation> sure = link.deaths().sure(now);
@@ -353,7 +363,7 @@ final class Joining {
             oneLives
                 ? new Step.Fault(differs)
                 : new Step.Wait(
-                    "a sign of life of the members, whose settings differ: " + differs));
+                    "a lease renewal from the members, whose settings differ: " + differs));
       }
     }
     Optional<Incarnation> same =
@@ -364,17 +374,20 @@ final class Joining {
           peers.hasRenewed(same.get())
               ? new Step.Fault(
                   same.get()
-                      + " is up: two nodes cannot have one number; stop one, or give it another name")
+                      + " is up: two nodes cannot have one number; stop one, or give it"
+                      + " another name")
               : new Step.Wait(
                   same.get() + " has a session, but it is not known yet whether it is alive"));
     }
-    // to join starts a regroup, which would hold everybody's I/O until these are surely dead
+    // Joining starts a regroup, which would pause the I/O of all nodes until these members are
+    // declared dead.
     for (ViewMember member : link.deaths().pending(now)) {
       boolean quiet = member.state() == ViewMember.State.QUIET;
       if (!sure.contains(member.id()) && (alone || !quiet || isSameNumber(member))) {
         return new Attempt<>(
             now,
-            new Step.Wait(member.id() + ": " + link.deaths().waiting(member).orElse("it is away")));
+            new Step.Wait(
+                member.id() + ": " + link.deaths().waiting(member).orElse("it is unreachable")));
       }
     }
     return enter(now, sure, others.isEmpty());
@@ -428,7 +441,7 @@ final class Joining {
         notEntered();
       }
       case Outcome.Done<Step>(Step.Marked()) -> ready();
-      // the settings have changed: trying goes on when they are read
+      // The settings have changed. The next attempt starts after they have been read.
       case Outcome.Done<Step>(Step.Again()) -> readSettings();
       case Outcome.Refused<Step> _ -> readSettings();
       case Outcome.Over<Step>() -> {}

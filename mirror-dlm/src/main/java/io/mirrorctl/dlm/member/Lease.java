@@ -8,21 +8,23 @@ import java.time.InstantSource;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's permission to do I/O (docs/protocols/membership.md, The lease). It ends a fixed time
- * after the last answered renewal was <em>sent</em>, by the monotonic or the wall clock, whichever
- * says so first; so a process that slept finds it over before it does anything else. Setting the
- * wall clock back to before that renewal also ends the lease, until the next renewal: the lease's
- * age is unknown then.
+ * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
+ * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>, by the
+ * monotonic clock or the wall clock, whichever expires it first. A process that was suspended
+ * therefore finds its lease expired before it does anything else. Setting the wall clock back to
+ * before that renewal also invalidates the lease until the next renewal, because the age of the
+ * lease is then unknown.
  *
- * <p>Threading: one thread renews; any thread asks, without a lock. Not covered: a pause between
- * the question and the system call, and a machine whose clocks were both stopped.
+ * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
+ * does not protect against a pause between the check and the system call, or against a machine
+ * whose clocks were both stopped.
  */
 public final class Lease {
   private final Ticker ticker;
   private final InstantSource wallClock;
   private volatile Duration length = Duration.ZERO;
 
-  /** When the last answered renewal was sent; null if none was. */
+  /** The time at which the last acknowledged renewal was sent, or null if there was none. */
   private volatile @Nullable Moment renewed;
 
   private volatile boolean ended;
@@ -32,15 +34,15 @@ public final class Lease {
     wallClock = env.wallClock();
   }
 
-  /** Whether I/O may be submitted at this moment. */
+  /** Returns whether I/O may be submitted now. */
   public boolean isValid() {
     return remaining().isPositive();
   }
 
   /**
-   * Time until it ends unless it is renewed; zero when it is over. No other node gets this node's
-   * locks before. So a leader that is about to begin a step asks whether this is longer than the
-   * step takes.
+   * Returns the time until the lease expires unless it is renewed, or zero if it has expired. No
+   * other node acquires this node's locks before then. A leader that is about to start a step
+   * should therefore check that this time is longer than the step takes.
    */
   public Duration remaining() {
     Moment sent = renewed;
@@ -51,12 +53,12 @@ public final class Lease {
     return spent >= length.toNanos() ? Duration.ZERO : length.minusNanos(spent);
   }
 
-  /** From one renewal to the end. */
+  /** Returns the time from a renewal until the lease expires. */
   public Duration length() {
     return length;
   }
 
-  /** Both clocks, now. */
+  /** Returns the current time of both clocks. */
   Moment now() {
     return Moment.now(ticker, wallClock);
   }
@@ -65,12 +67,12 @@ public final class Lease {
     length = leaseLength;
   }
 
-  /** A renewal that was sent then has been answered. */
+  /** Records that a renewal that was sent at the given time has been acknowledged. */
   void renewed(Moment sent) {
     renewed = sent;
   }
 
-  /** Over for good. */
+  /** Ends the lease permanently. */
   void end() {
     ended = true;
   }

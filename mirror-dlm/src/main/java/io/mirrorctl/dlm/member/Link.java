@@ -7,21 +7,26 @@ import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A session and what it reports about the cluster: the view, the heartbeats of its members, and
- * which deaths are sure. Threading: the loop.
+ * A ZooKeeper session together with the cluster state that is observed through it: the view, the
+ * heartbeats of the members, and the members that are declared dead.
+ *
+ * <p>Threading: confined to the event loop.
  */
 final class Link {
 
-  /** What the node hears, until the link is closed. */
+  /** The events that the node receives until the session is closed. */
   interface Events {
     void viewChanged(View view);
 
     void viewBroken(String why);
 
-    /** Somebody is away, or a death is sure. */
+    /** Called when a member has become unreachable or can be declared dead. */
     void peersChanged();
 
-    /** After a reconnection, the view and the peers are being looked at again already. */
+    /**
+     * Called when the state of the session changes. After a reconnection, the view and the peers
+     * are already being read again.
+     */
     void session(SessionEvent event);
   }
 
@@ -66,12 +71,15 @@ final class Link {
     return deaths;
   }
 
-  /** Whether the servers do not answer at the moment, as far as is known. */
+  /** Returns whether the ZooKeeper servers are currently known not to respond. */
   boolean isSuspended() {
     return suspended;
   }
 
-  /** Complete when no change can be missed any more; the view is read then. */
+  /**
+   * Starts watching the cluster's entries. The result completes when no change can be missed any
+   * more, and the view is read at that point.
+   */
   CompletableFuture<Void> open() {
     return store
         .watch(MembershipZnodes.CLUSTER, WatchDepth.SUBTREE, this::told)
@@ -82,8 +90,8 @@ final class Link {
   }
 
   /**
-   * Complete when all is known here that had happened when this was called, also what only other
-   * nodes had heard of; or when the session is over.
+   * Returns a future that completes when this node knows of every change that happened before this
+   * call, including changes that only other nodes had observed, or when the session has ended.
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();
@@ -91,7 +99,10 @@ final class Link {
     return done;
   }
 
-  /** What is read because of changes was asked for before this, and is answered before. */
+  /**
+   * Waits for the reads that earlier changes triggered. They were sent before this method's read,
+   * so they complete before it.
+   */
   private void awaitReads(CompletableFuture<Void> done) {
     loop.when(
         store.read(MembershipZnodes.FENCING),
@@ -104,7 +115,7 @@ final class Link {
         });
   }
 
-  /** Stops reporting and ends the session. */
+  /** Stops reporting events and ends the session. */
   void close() {
     if (!closed) {
       closed = true;

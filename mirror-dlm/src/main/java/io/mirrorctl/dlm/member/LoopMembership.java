@@ -7,13 +7,16 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Supplier;
 
-/** A {@link ClusterMember} as seen from any thread: hops onto its loop. */
+/**
+ * A thread-safe facade for a {@link ClusterMember}, which runs each call on the member's event
+ * loop.
+ */
 final class LoopMembership implements Membership {
   private final ClusterMember member;
   private final OwnLoop loop;
   private final Quorum quorum;
 
-  /** Nothing of it happens on the loop any more, which may be closed. */
+  /** Whether the membership has finished using the event loop, which may now be closed. */
   private volatile boolean rests;
 
   LoopMembership(ClusterMember member) {
@@ -31,7 +34,10 @@ final class LoopMembership implements Membership {
     return result;
   }
 
-  /** For what may be refused: not for what another node has just changed. */
+  /**
+   * Catches up with the cluster and then runs a request that may be refused, so that it is not
+   * refused because of state that another node has just changed.
+   */
   private <R> CompletableFuture<R> askedNow(Supplier<CompletableFuture<R>> service) {
     return asked(() -> {
       var result = new CompletableFuture<R>();
@@ -142,7 +148,7 @@ final class LoopMembership implements Membership {
 
   @Override
   public void close() {
-    // at once, whatever the loop is doing
+    // End the lease immediately, whatever the event loop is doing.
     member.lease().end();
     loop.hop(member::close);
     loop.after(member.settings().lastTasks(), () -> rests = true);

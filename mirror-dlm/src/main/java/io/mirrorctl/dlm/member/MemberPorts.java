@@ -4,11 +4,12 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 
 /**
- * What a membership needs around it.
+ * The dependencies of a membership.
  *
- * @param loop on which everything happens; the caller closes it, after the end of the membership
- * @param connector gives it its session
- * @param listener hears what happens
+ * @param loop the event loop on which the membership runs; the caller closes it after the
+ *     membership has ended
+ * @param connector opens the session
+ * @param listener receives the membership events
  * @param past the node's earlier incarnations in this process
  */
 public record MemberPorts(
@@ -20,7 +21,7 @@ public record MemberPorts(
     FenceAgent fence,
     PastLives past) {
 
-  /** Of a node that cannot vouch for earlier incarnations. */
+  /** Creates the dependencies for a node that cannot vouch for earlier incarnations. */
   public MemberPorts(
       Loop loop,
       Env env,
@@ -31,24 +32,27 @@ public record MemberPorts(
     this(loop, env, connector, listener, arbiter, fence, new PastLives());
   }
 
-  /** Without a fence agent; ZooKeeper's majority decides. */
+  /**
+   * Returns dependencies without a fence agent, in which the ZooKeeper majority acts as the
+   * arbiter.
+   */
   public static MemberPorts of(
       Loop loop, Env env, StoreConnector connector, MembershipListener listener) {
     return new MemberPorts(
         loop, env, connector, listener, Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
-  /** These, with another arbiter. */
+  /** Returns a copy with the given arbiter. */
   public MemberPorts decidedBy(Arbiter other) {
     return new MemberPorts(loop, env, connector, listener, other, fence, past);
   }
 
-  /** These, with another fence agent. */
+  /** Returns a copy with the given fence agent. */
   public MemberPorts fencedBy(FenceAgent other) {
     return new MemberPorts(loop, env, connector, listener, arbiter, other, past);
   }
 
-  /** These, after other earlier incarnations. */
+  /** Returns a copy with the given earlier incarnations. */
   public MemberPorts after(PastLives other) {
     return new MemberPorts(loop, env, connector, listener, arbiter, fence, other);
   }

@@ -8,10 +8,10 @@ import java.util.Optional;
 import java.util.SortedMap;
 
 /**
- * What a member says of itself in its own ephemeral entry, and others after an ejection:
- * docs/reference/formats.md.
+ * The content of a member's ephemeral entry. The member describes itself in it, and another node
+ * adds to it when ejecting the member. See docs/reference/formats.md.
  *
- * @param poison which node ejected it and why; empty as long as nobody did
+ * @param poison which node ejected the member and why; empty if the member has not been ejected
  */
 record MemberRecord(
     Incarnation id,
@@ -24,7 +24,7 @@ record MemberRecord(
   private static final String ARBITER = "mirrorctl.arbiter";
   private static final String CUT = "mirrorctl.cut";
 
-  /** Of a member that nobody has ejected. */
+  /** Returns the record of a member that has not been ejected. */
   static MemberRecord of(
       Incarnation id, long timeoutMillis, MemberSettings settings, MemberPorts ports) {
     var parameters = settings.announced();

@@ -10,21 +10,24 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * What a node brings along when it joins.
+ * The settings with which a node joins a cluster.
  *
- * @param node its configured, permanent number, 1 to {@code maxNodes}
- * @param maxNodes highest node number; must be the same on all nodes
- * @param version of what the nodes say to each other; must be the same on all nodes
- * @param parameters what else must be the same on all nodes; keys of small letters, digits, dots
- *     and dashes, values of one line
- * @param heartbeat used if this node is the first, else the cluster's is inherited
- * @param ioMargin how long an I/O that was submitted under the lease may still take effect after
- *     its end; must be the same on all nodes
- * @param stageLimit a member that does not pass a stage of a regroup in this time is ejected
- * @param arbitrationTimeout an arbiter that has not answered by then has said no
- * @param equaliser an arbiter's yes counts no sooner than this after it was asked, unless this node
- *     is the quorum owner: so the defending owner wins where both could
- * @param fenceRetry time until a fence agent that said "not yet" is asked again
+ * @param node the configured, permanent node number, 1 to {@code maxNodes}
+ * @param maxNodes the highest node number; must be the same on all nodes
+ * @param version the version of the protocol between the nodes; must be the same on all nodes
+ * @param parameters further values that must be the same on all nodes; a key consists of lowercase
+ *     letters, digits, dots and dashes, and a value is a single line
+ * @param heartbeat used if this node is the first member; otherwise the node inherits the cluster's
+ *     heartbeat
+ * @param ioMargin how long after the lease has expired an I/O that was submitted under the lease
+ *     may still take effect; must be the same on all nodes
+ * @param stageLimit the time within which a member must pass a stage of a regroup, or else be
+ *     ejected
+ * @param arbitrationTimeout the time after which an arbiter that has not responded counts as having
+ *     refused
+ * @param equaliser the minimum delay between asking the arbiter and accepting its approval, unless
+ *     this node is the quorum owner; this lets the current owner win if both sides could
+ * @param fenceRetry the delay before a fence agent that responded "not yet" is called again
  */
 public record MemberSettings(
     int node,
@@ -38,12 +41,14 @@ public record MemberSettings(
     Duration equaliser,
     Duration fenceRetry) {
 
-  /** Version of the records and exchanges of this package and of those that build on it. */
+  /**
+   * The version of the records and protocols of this package and of the packages that build on it.
+   */
   public static final int CURRENT_VERSION = 1;
 
   static final int MOST_NODES = 1024;
 
-  /** For what ends a membership besides its I/O. */
+  /** The time allowed for the tasks that end a membership, apart from its I/O. */
   private static final Duration LAST_TASKS = Duration.ofSeconds(8);
 
   private static final Pattern KEY = Pattern.compile("[a-z0-9.-]{1,64}");
@@ -61,18 +66,18 @@ public record MemberSettings(
     parameters.forEach((key, value) -> {
       if (!KEY.matcher(key).matches() || !VALUE.matcher(value).matches()) {
         throw new IllegalArgumentException(
-            "parameter \"%s\" with value \"%s\": a key is 1 to 64 small letters, digits, dots"
+            "parameter \"%s\" with value \"%s\": a key must be 1 to 64 lowercase letters, digits, dots"
                     .formatted(key, value)
-                + " and dashes, a value one line of at most 256 characters");
+                + " and dashes, and a value must be one line of at most 256 characters");
       }
     });
     positive("I/O margin", ioMargin);
     positive("stage limit", stageLimit);
-    positive("arbitration time-out", arbitrationTimeout);
+    positive("arbitration timeout", arbitrationTimeout);
     positive("fence retry", fenceRetry);
     if (equaliser.isNegative() || equaliser.compareTo(arbitrationTimeout) >= 0) {
       throw new IllegalArgumentException(
-          "the equaliser is %d ms; it must be less than the arbitration time-out, %d ms"
+          "the equaliser is %d ms; it must be less than the arbitration timeout, %d ms"
               .formatted(equaliser.toMillis(), arbitrationTimeout.toMillis()));
     }
     parameters = Collections.unmodifiableSortedMap(new TreeMap<>(parameters));
@@ -80,11 +85,11 @@ public record MemberSettings(
 
   private static void positive(String what, Duration time) {
     if (time.isNegative() || time.isZero()) {
-      throw new IllegalArgumentException("the " + what + " must be more than nothing");
+      throw new IllegalArgumentException("the " + what + " must be greater than zero");
     }
   }
 
-  /** The defaults for this node number. */
+  /** Returns the default settings for the given node number. */
   public static MemberSettings of(int node) {
     return new MemberSettings(
         node,
@@ -99,22 +104,22 @@ public record MemberSettings(
         Duration.ofSeconds(5));
   }
 
-  /** These, with another heartbeat. */
+  /** Returns a copy with the given heartbeat. */
   public MemberSettings with(Heartbeat other) {
     return changed(draft -> draft.heartbeat = other);
   }
 
-  /** These, with other parameters. */
+  /** Returns a copy with the given parameters. */
   public MemberSettings with(Map<String, String> other) {
     return changed(draft -> draft.parameters = new TreeMap<>(other));
   }
 
-  /** These, with another I/O margin. */
+  /** Returns a copy with the given I/O margin. */
   public MemberSettings withIoMargin(Duration other) {
     return changed(draft -> draft.ioMargin = other);
   }
 
-  /** These, with other limits of time for arbitration. */
+  /** Returns a copy with the given time limits for arbitration. */
   public MemberSettings withArbitration(Duration timeout, Duration otherEqualiser) {
     return changed(draft -> {
       draft.arbitrationTimeout = timeout;
@@ -122,20 +127,20 @@ public record MemberSettings(
     });
   }
 
-  /** These, with another limit of time for a stage of a regroup. */
+  /** Returns a copy with the given time limit for a stage of a regroup. */
   public MemberSettings withStageLimit(Duration other) {
     return changed(draft -> draft.stageLimit = other);
   }
 
   /**
-   * So long after {@link Membership#close} the membership still needs its loop, on which its
-   * session ends.
+   * Returns how long after {@link Membership#close} the membership still needs its event loop, on
+   * which it ends its session.
    */
   public Duration lastTasks() {
     return ioMargin.multipliedBy(2).plus(LAST_TASKS);
   }
 
-  /** Everything that must be the same on all nodes, by name. */
+  /** Returns all settings that must be the same on all nodes, by name. */
   SortedMap<String, String> announced() {
     var all = new TreeMap<>(parameters);
     all.put("mirrorctl.version", Integer.toString(version));
@@ -160,7 +165,7 @@ public record MemberSettings(
         fenceRetry);
   }
 
-  /** What a copy can have otherwise; it begins with the values of this one. */
+  /** The settings that a copy can change, initialized with the values of this instance. */
   private final class Draft {
     SortedMap<String, String> parameters = parameters();
     Heartbeat heartbeat = heartbeat();

@@ -7,169 +7,198 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * One node's membership in a cluster, for one incarnation: it joins once; when it has left or
- * halted, another membership begins anew with a new session.
+ * One node's membership in a cluster, for a single incarnation. A membership joins only once. After
+ * it has left or halted, the node needs a new membership with a new session.
  *
- * <p>Threading: callable from any thread. Everything happens, and futures complete, on the loop the
- * membership was made with; so what hangs on a future must not block.
+ * <p>Threading: all methods may be called from any thread. All work runs, and all futures complete,
+ * on the loop with which the membership was created, so callbacks on those futures must not block.
  *
- * <p>Services that change something go by all that had happened in the cluster when they were
- * called, also what this node had not heard of yet.
+ * <p>An operation that changes the cluster takes into account everything that happened in the
+ * cluster before the call, including events of which this node has not yet been notified.
  *
- * <p>Outcomes are values ({@link ServiceResult}, {@link JoinResult}, {@link QuorumResult}); no
- * future completes exceptionally. While the servers do not answer, services answer {@link
- * ServiceResult.Transient}; those under way wait for the servers, or for the end of the
- * incarnation, whichever comes first.
+ * <p>Outcomes are returned as values ({@link ServiceResult}, {@link JoinResult}, {@link
+ * QuorumResult}); no future completes exceptionally. While the ZooKeeper servers do not respond,
+ * new operations return {@link ServiceResult.Transient}. Operations that are already in progress
+ * wait until the servers respond or the incarnation ends, whichever happens first.
  */
 public interface Membership extends AutoCloseable {
 
-  /** Whether an answer may wait for the end of a regroup. */
+  /** Specifies whether an operation may wait for the end of a regroup. */
   enum Wait {
-    /** The answer shows what holds when the regroup under way, if any, is over. */
+    /** The result reflects the state after the current regroup, if there is one, has finished. */
     FOR_REGROUP,
-    /** The answer shows what holds now. */
+    /** The result reflects the current state. */
     NO
   }
 
-  /** Whether an operator says that the victim of an ejection can write no more. */
+  /** Specifies whether an operator confirms that an ejected node can no longer write. */
   enum Vouch {
-    /** Stands in for the fence agent's yes; the lease is waited for all the same. */
+    /**
+     * The operator's confirmation replaces that of the fence agent. The cluster still waits for the
+     * node's lease to expire.
+     */
     FENCED,
-    /** The fence agent, if there is one, has to say so. */
+    /** The fence agent, if there is one, must confirm that the node is fenced. */
     NO
   }
 
-  /** A membership that has not joined yet. */
+  /** Creates a membership that has not joined the cluster yet. */
   static Membership of(MemberSettings settings, MemberPorts ports) {
     return new LoopMembership(new ClusterMember(settings, ports));
   }
 
   /**
-   * Joins: announces version and parameters, waits for the remains of an earlier incarnation of
-   * this node, enters the view, and takes part in the regroup that notifies all nodes.
+   * Joins the cluster. The node announces its version and parameters, waits until any earlier
+   * incarnation of itself has been removed, enters the view, and takes part in the regroup that
+   * notifies all nodes.
    *
-   * @param timeout the node is either a member by then, or gives up and is none. It should be
-   *     longer than the connector needs to give up: else the answer cannot say what the servers
-   *     said
+   * @param timeout the time after which the node either is a member or abandons the join. It should
+   *     be longer than the connector's own timeout; otherwise the result cannot include the error
+   *     from the servers
    */
   CompletableFuture<JoinResult> join(Duration timeout);
 
   /**
-   * Leaves cleanly: all I/O is held and has returned, then the node is out of the view in one
-   * commit, and nobody waits for its lease. Locks are to be given up before.
+   * Leaves the cluster cleanly. The node pauses all I/O, waits for the requests in flight, and then
+   * leaves the view in a single commit, so that no other node has to wait for its lease to expire.
+   * The caller must release its locks first.
    */
   CompletableFuture<ServiceResult> leave();
 
   /**
-   * Prepares for the machine going down: as {@link #leave}, but the node stays in the view, for
-   * others to see, until its session ends. Its permission to take part in regroups, which it has
-   * had since the end of its join, is off: nobody waits for it any more.
+   * Prepares for a shutdown of the host. This works like {@link #leave}, except that the node
+   * remains visible in the view until its session ends. The node loses its permission to take part
+   * in regroups, which it has had since its join completed, so other nodes no longer wait for it.
    */
   CompletableFuture<ServiceResult> shutdown();
 
   /**
-   * Puts another node out: it can renew its lease no more, and leaves the view when the lease is
-   * surely over and the fence agent has said yes, with or without its consent. Complete when it can
-   * no longer renew; {@link MembershipListener#nodeDown} reports the rest. For a node that is
-   * already gone, this passes on the operator's confirmation.
+   * Ejects another node, with or without its cooperation. The ejected node can no longer renew its
+   * lease, and is removed from the view once the lease has certainly expired and the fence agent
+   * has confirmed the fence. The future completes as soon as the node can no longer renew its
+   * lease; {@link MembershipListener#nodeDown} reports the removal. If the node is already down,
+   * this method passes on the operator's confirmation.
    *
-   * @param reason shown to the victim and in the diagnostics
+   * @param reason the text that is shown to the ejected node and in the diagnostics
    */
   CompletableFuture<ServiceResult> eject(int node, Vouch vouch, String reason);
 
   /**
-   * The same for one incarnation of a node and no later one: the answer is {@link
-   * ServiceResult.NotMember} if it is not in the view any more.
+   * Ejects one specific incarnation of a node, and never a later one. Works like {@link #eject(int,
+   * Vouch, String)}, but returns {@link ServiceResult.NotMember} if the incarnation is no longer in
+   * the view.
    */
   CompletableFuture<ServiceResult> eject(Incarnation victim, Vouch vouch, String reason);
 
   /**
-   * The node above cannot follow the cluster: this incarnation halts with {@link
-   * HaltCode#CALLBACK_FAILED}. Does nothing after its end.
+   * Halts this incarnation with {@link HaltCode#CALLBACK_FAILED}, because the application cannot
+   * follow the state of the cluster. Does nothing if the incarnation has already ended.
    *
-   * @param reason shown in the text of the halt
+   * @param reason the text to include in the halt message
    */
   void halt(String reason);
 
   /**
-   * Reports that this node cannot reach another: a regroup finds out whether that one still keeps
-   * up. If not, it is ejected after the stage limit; if the two face each other alone, or half of
-   * the view is accused, the {@link Arbiter} decides.
+   * Reports that this node cannot reach another node, and starts a regroup to test whether that
+   * node still responds. If it does not, it is ejected when the time limit for the stage expires.
+   * If the two nodes are the only members, or half of the view has been reported unreachable, the
+   * {@link Arbiter} decides.
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
   /**
-   * Takes the cluster through a regroup without a cause in the view. Refused with {@link
-   * ServiceResult.Transient} while a member is gone but not surely dead: all I/O would be held for
-   * it.
+   * Forces a regroup although the view has not changed. The request is rejected with {@link
+   * ServiceResult.Transient} while a member is unreachable but not yet declared dead, because all
+   * I/O would be paused while the regroup waited for that member.
    *
-   * @return complete when the regroup is over
+   * @return a future that completes when the regroup has finished
    */
   CompletableFuture<ServiceResult> forceRegroup(String reason);
 
   /**
-   * Changes a rule of the whole cluster: whether a death waits for a fence agent, or for an
-   * operator in its stead, also on nodes that have none. It does since a node with an agent has
-   * joined, and stays so until this ends it; refused while a node has an agent.
+   * Sets whether the whole cluster requires fencing. If it does, all nodes, including those without
+   * a fence agent, declare a node dead only after a fence agent or an operator has confirmed the
+   * fence. The requirement is enabled when a node with a fence agent joins, and remains enabled
+   * until this method disables it. Disabling it is rejected while any node has a fence agent.
    *
-   * @return complete when all nodes go by it
+   * @return a future that completes when all nodes apply the setting
    */
   CompletableFuture<ServiceResult> requireFencing(boolean required);
 
   /**
-   * What ended this incarnation, if nobody asked it to end; also that of a join that failed as the
-   * node lost its session or fell out of the view.
+   * Returns the reason why this incarnation ended, if the end was not requested. This includes a
+   * join that failed because the node lost its session or was removed from the view.
    */
   Optional<HaltCode> haltCode();
 
-  /** The cluster as this node knows it; no members before it has joined. */
+  /**
+   * Returns the state of the cluster as known to this node. The list of members is empty until the
+   * node has joined.
+   */
   CompletableFuture<ClusterInfo> clusterInfo();
 
-  /** Whether the node is an active member and shows that it lives, as far as this node knows. */
+  /**
+   * Returns whether the given node is an active member that shows signs of life, as far as this
+   * node knows.
+   */
   CompletableFuture<Boolean> isNodeUp(int node);
 
-  /** Everything that helps to understand what the membership is doing and waiting for. */
+  /**
+   * Returns diagnostic information about what the membership is doing and what it is waiting for.
+   */
   CompletableFuture<Diagnostics> diagnostics();
 
   /**
-   * The winner of the arbitration in the last regroup, or the one under way; nobody if that one had
-   * none.
+   * Returns the winner of the arbitration in the current or most recent regroup. The result names
+   * no node if that regroup had no arbitration.
    */
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which wins an arbitration that others could win too. While the
-   * place is vacant any member can give it to itself or to another active one; then the owner alone
-   * can hand it on. If a regroup is under way, or comes in between, and has an arbitration, only
-   * its winner can have the place: another node is refused, with the one that won.
+   * Makes a node the quorum owner, which is preferred in an arbitration that other nodes could also
+   * win. While there is no owner, any member can assign ownership to itself or to another active
+   * member. After that, only the owner can transfer it. If a regroup with an arbitration is in
+   * progress or intervenes, only the winner of that arbitration can become the owner; a request for
+   * another node is rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
-   * Gives up the quorum: the place is vacant until a member takes it. Refused, with the owner
-   * named, for a node that does not have it, and while a regroup is under way that has not chosen.
+   * Releases ownership of the quorum, which then has no owner until a member claims it. The request
+   * is rejected if this node is not the owner, in which case the result names the owner. It is also
+   * rejected during a regroup that has not chosen a winner yet.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 
-  /** This node's lease: what gates its I/O. Not valid before the join and after the end. */
+  /**
+   * Returns this node's lease, which controls whether the node may perform I/O. The lease is
+   * invalid before the join and after the incarnation has ended.
+   */
   Lease lease();
 
-  /** For the lockspaces of this node; only once it is in the view. */
+  /**
+   * Returns this node's membership status, for use by its lockspaces. Available only after the node
+   * has entered the view.
+   */
   Standing standing();
 
-  /** The session, for the lockspaces of this node; only once it is in the view. */
+  /**
+   * Returns the store session, for use by this node's lockspaces. Available only after the node has
+   * entered the view.
+   */
   Store store();
 
   /**
-   * Runs the task on the loop whenever {@link Standing#view()} has changed, from now on, and when
-   * this incarnation is over ({@link Standing#end}): for the lockspaces of this node, which are
-   * notified through {@code Lockspace::nodesGone}.
+   * Registers a task that runs on the loop after each future change of {@link Standing#view()}, and
+   * when this incarnation ends ({@link Standing#end}). This is how the node's lockspaces are
+   * notified, through {@code Lockspace::nodesGone}.
    */
   void onViewChange(Runnable task);
 
   /**
-   * Ends the session without leaving: the others take it for a death. Does nothing after a leave,
-   * nor after a halt if all I/O has returned or does so soon.
+   * Ends the session without leaving the cluster, so the other nodes treat this node as dead. Does
+   * nothing after a leave. It also does nothing after a halt, provided that all I/O has completed
+   * or completes soon.
    */
   @Override
   void close();

@@ -5,93 +5,105 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * What the node above hears from its membership. A listener is called on the membership's loop and
- * must not block; what takes time it does elsewhere, and completes the stage it returned, on any
- * thread. Every member of the cluster hears the same in the same order; the next stage of a regroup
- * is not entered anywhere before all have completed the one before.
+ * Receives the events of a node's membership on behalf of the application. The listener is called
+ * on the membership's loop and must not block. It must run slow work elsewhere and then complete
+ * the returned stage, which it may do on any thread. Every member of the cluster receives the same
+ * events in the same order, and no member enters the next stage of a regroup until all members have
+ * completed the previous one.
  *
- * <p>What a listener throws, or completes a stage with exceptionally, halts the node with {@link
- * HaltCode#CALLBACK_FAILED}, but for a stage that has been begun anew since ({@link
- * #regroupRestarted}). A stage not completed in time makes it an ejected one.
+ * <p>If a callback throws an exception or completes its stage exceptionally, the node halts with
+ * {@link HaltCode#CALLBACK_FAILED}, unless the regroup has been restarted in the meantime ({@link
+ * #regroupRestarted}). A node that does not complete a stage in time is ejected.
  */
 public interface MembershipListener {
 
-  /** A node is up. */
+  /** Called when a node has joined the cluster. */
   default void nodeUp(Incarnation node, long epoch) {}
 
   /**
-   * A node is down.
+   * Called when a node is down.
    *
-   * @param clean it left, else it died or was ejected
+   * @param clean true if the node left cleanly, false if it died or was ejected
    */
   default void nodeDown(Incarnation node, boolean clean, long epoch) {}
 
-  /** These nodes are down, by one regroup; after {@link #nodeDown} for each of them. */
+  /**
+   * Called with all nodes that one regroup removed, after {@link #nodeDown} has been called for
+   * each of them.
+   */
   default void nodesDown(Set<Incarnation> nodes, long epoch) {}
 
   /**
-   * A member is dead, and its lease over, but it is not fenced: nothing comes of its death before a
-   * fence agent says yes, or an operator ejects it with {@link Membership.Vouch#FENCED}. Called
-   * once, also while this node joins.
+   * Called when a member is dead and its lease has expired, but the member has not been fenced. The
+   * cluster does not act on the death until a fence agent confirms the fence or an operator ejects
+   * the member with {@link Membership.Vouch#FENCED}. This method is called once, and may be called
+   * while this node is joining.
    */
   default void unfenced(Incarnation node, String why) {}
 
   /**
-   * Holds all I/O: none is submitted from now on.
+   * Pauses all I/O, so that no further requests are submitted.
    *
-   * @return complete when what was submitted has returned, or harms nobody whenever it does
+   * @return a stage that completes when every submitted request has either completed or can do no
+   *     harm by completing later
    */
   default CompletionStage<Void> holdIo(HoldCause cause) {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** I/O may run again: nothing holds it any more. */
+  /** Resumes I/O. Called when there is no longer any reason to pause it. */
   default CompletionStage<Void> resumeIo() {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * First phase for messages: nothing more that comes from the dead is taken.
+   * Performs the first phase of message cleanup: stops accepting messages from the dead nodes.
    *
-   * @param dead that went without leaving; may be empty
+   * @param dead the nodes that went down without leaving cleanly; may be empty
    */
   default CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long epoch) {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** Second phase: every member has done the first; what waits for the dead is ended. */
+  /**
+   * Performs the second phase of message cleanup: ends all operations that are waiting for the dead
+   * nodes. Called after every member has completed the first phase.
+   */
   default CompletionStage<Void> cleanUpSecond(Set<Incarnation> dead, long epoch) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * The members agree on what the dead left open; I/O is still held. This callback may write to
-   * shared disks all the same. So it runs only when no other node can still write by an earlier
-   * view: else two superblocks with the same event count could differ.
+   * Lets the members agree on the operations that the dead nodes left unfinished. I/O is still
+   * paused, but this callback may write to shared disks. It therefore runs only when no other node
+   * can still write under an earlier view; otherwise, two superblocks with the same event count
+   * could differ.
    */
   default CompletionStage<Void> settle(ClusterInfo cluster) {
     return CompletableFuture.completedFuture(null);
   }
 
   /**
-   * The regroup has begun again, with this epoch, while a callback of its stages ({@link #holdIo},
-   * {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle}, {@link #resumeIo}) is running
-   * here, or has just ended. Somebody came or went: what waits for another member may wait for a
-   * dead one. Such a callback has to complete at once, in whatever way, as the next stage begins
-   * only then; that it failed does not count any more. All stages are done anew.
+   * Called when the regroup has restarted with the given epoch while one of its stage callbacks
+   * ({@link #holdIo}, {@link #cleanUpFirst}, {@link #cleanUpSecond}, {@link #settle}, {@link
+   * #resumeIo}) is running on this node or has just finished. A node has joined or gone down, so a
+   * callback that waits for another member may be waiting for a dead one. Such a callback must
+   * complete immediately, either normally or exceptionally, because the next stage cannot begin
+   * until it does. Its failure is ignored. All stages are then repeated.
    */
   default void regroupRestarted(long epoch) {}
 
   /**
-   * This incarnation is over: locks are gone, nothing more may be written. The last call.
+   * Called when this incarnation has halted. Its locks are lost, and the node must not write
+   * anything more. This is the last call to the listener.
    *
-   * @return complete when all I/O has returned: then, if the session lives, the node leaves at
-   *     once, and the others need not wait for its lease
+   * @return a stage that completes when all I/O has completed. If the session is still alive, the
+   *     node then leaves immediately, and the other nodes need not wait for its lease to expire
    */
   default CompletionStage<Void> halted(HaltCode code, String text) {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** The join did not succeed. The last call. */
+  /** Called when the join has failed. This is the last call to the listener. */
   default void joinFailed(JoinResult result) {}
 }

@@ -2,7 +2,9 @@ package io.mirrorctl.dlm.member;
 
 import java.util.Optional;
 
-/** Where the membership keeps what: docs/reference/formats.md. */
+/**
+ * The ZooKeeper paths at which the membership stores its records. See docs/reference/formats.md.
+ */
 final class MembershipZnodes {
   static final String CLUSTER = "/cluster";
   static final String VIEW = CLUSTER + "/view";
@@ -15,8 +17,10 @@ final class MembershipZnodes {
   private MembershipZnodes() {}
 
   /**
-   * There for as long as the incarnation has its session, if it knows that entries may be removed
-   * and made anew, and that a number may get another name. Nodes of the first release have none.
+   * Returns the path of the marker entry by which an incarnation declares that it supports two
+   * things: entries may be removed and recreated, and a node number may be assigned to another
+   * name. The marker exists as long as the incarnation's session does. Nodes of the first release
+   * do not create it.
    */
   static String aware(Incarnation id) {
     return CLUSTER + "/" + AWARE + name(id);
@@ -34,7 +38,10 @@ final class MembershipZnodes {
     return id.node() + "-" + id.number();
   }
 
-  /** Whose entry below this parent it is; empty if it is none. */
+  /**
+   * Returns the incarnation that owns the entry at {@code path}, or empty if the path is not an
+   * incarnation's entry under {@code parent}.
+   */
   static Optional<Incarnation> below(String parent, String path) {
     if (!path.startsWith(parent + "/")) {
       return Optional.empty();

@@ -9,8 +9,9 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The loop as one membership uses it: what a task or a continuation throws is the end of the
- * membership, and then goes to the loop's own handler. (A future would keep it to itself.)
+ * A wrapper around the event loop that handles unexpected exceptions for one membership. An
+ * exception from a task or continuation ends the membership and is then passed to the loop's own
+ * handler. A future would otherwise swallow the exception.
  */
 final class OwnLoop implements Executor {
   private final Loop loop;
@@ -21,7 +22,7 @@ final class OwnLoop implements Executor {
     this.bug = bug;
   }
 
-  /** As {@link Loop#hop}. */
+  /** Runs the task as {@link Loop#hop} does, and ends the membership if the task throws. */
   void hop(Runnable task) {
     loop.hop(() -> run(task));
   }
@@ -35,12 +36,18 @@ final class OwnLoop implements Executor {
     return loop.after(delay, () -> run(task));
   }
 
-  /** Goes on where and when the stage completes: for stages of this loop. */
+  /**
+   * Runs {@code next} as soon as the stage completes, on the completing thread. Use this only for
+   * stages that complete on this loop.
+   */
   <T> void when(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     Background.onCompletion(stage, (result, failure) -> run(() -> next.accept(result, failure)));
   }
 
-  /** Goes on when the stage completes, for one that cannot fail. */
+  /**
+   * Runs {@code next} when the stage completes. The stage must not fail; a failure is treated as a
+   * bug.
+   */
   <T> void when(CompletionStage<T> stage, Consumer<T> next) {
     when(
         stage,
@@ -53,7 +60,10 @@ final class OwnLoop implements Executor {
         });
   }
 
-  /** Goes on with a task of this loop, for a stage of somebody else. */
+  /**
+   * Schedules {@code next} as a task on this loop when the stage completes. Use this for stages
+   * that may complete on another thread.
+   */
   <T> void then(CompletionStage<T> stage, BiConsumer<T, Throwable> next) {
     Background.onCompletion(
         stage, (result, failure) -> execute(() -> next.accept(result, failure)));

@@ -6,16 +6,19 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The earlier incarnations of a node in this process, and when the last request of each returned:
- * the node's own word for them, which spares them a fence agent. Outlives incarnations, not the
- * process.
+ * A record of a node's earlier incarnations in this process, and of when the last I/O request of
+ * each completed. With it, the node itself can confirm that an earlier incarnation no longer
+ * writes, so that no fence agent is needed. The record outlives incarnations, but not the process.
  *
- * <p>Threading: any thread.
+ * <p>Threading: may be used from any thread.
  */
 public final class PastLives {
   private static final int MOST = 100;
 
-  /** The session distinguishes it from an incarnation with the same numbers in another ensemble. */
+  /**
+   * Identifies an incarnation. The session distinguishes it from an incarnation with the same
+   * numbers in another ZooKeeper ensemble.
+   */
   private record Life(Incarnation id, long session) {}
 
   private final Map<Life, CompletableFuture<Void>> ends =
@@ -29,17 +32,17 @@ public final class PastLives {
       };
 
   /**
-   * This incarnation begins nothing more.
+   * Records that the incarnation starts no more I/O.
    *
-   * @return to be completed when nothing of it is under way any more
+   * @return a future that the caller must complete when the incarnation has no more I/O in flight
    */
   synchronized CompletableFuture<Void> ending(Incarnation id, long session) {
     return ends.computeIfAbsent(new Life(id, session), _ -> new CompletableFuture<>());
   }
 
   /**
-   * Complete when nothing of it is under way any more; empty for a life that was not of this
-   * process.
+   * Returns a future that completes when the member has no more I/O in flight, or empty if the
+   * member is not an earlier incarnation from this process.
    */
   synchronized Optional<CompletableFuture<Void>> end(ViewMember member) {
     return Optional.ofNullable(ends.get(new Life(member.id(), member.session())));

@@ -14,26 +14,27 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * The signs of life of the members, as this node sees them: when each renewed its lease for the
- * last time, and which can renew no more, because their session is over or they were ejected.
+ * Tracks the liveness of the members as seen by this node: when each member last renewed its lease,
+ * and which members can no longer renew because their session has ended or they were ejected.
  *
- * <p>A renewal was sent before its change is reported here; and one that this node may have missed
- * was sent before this node was connected (again). So a lease is over, by any clock that keeps
- * time, its length after {@link #sinceRenewal} began.
+ * <p>A renewal is always sent before its change notification arrives here, and any renewal that
+ * this node may have missed was sent before this node connected or reconnected. A lease has
+ * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the
+ * lease.
  *
- * <p>The end of a session says nothing about that: ZooKeeper's leader restarts the timer of a
- * session late, or not at all, for writes that come through a follower. So it may end a session
- * whose lease is still valid.
+ * <p>The end of a session does not imply that the lease has expired. For writes that arrive through
+ * a follower, the ZooKeeper leader restarts the session timer late or not at all, so it may end a
+ * session whose lease is still valid.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the loop.
  */
 final class Peers {
   private static final class Track {
     private long seenNanos;
 
     /**
-     * A longer silence is not chance; unlimited for a member that has itself announced that it is
-     * gone.
+     * The longest interval between renewals that counts as normal. It is unlimited for a member
+     * that has announced its own departure.
      */
     private long patienceNanos = Long.MAX_VALUE;
 
@@ -54,7 +55,10 @@ final class Peers {
   private final Map<Incarnation, Track> tracks = new HashMap<>();
 
   /**
-   * @param changed called when a node is found to be away or alive, or its record becomes known
+   * Creates a tracker that knows no members yet.
+   *
+   * @param changed called when a node is found to be alive or unable to renew its lease, or when
+   *     its record has been read
    */
   Peers(Store store, OwnLoop loop, Ticker ticker, Runnable changed) {
     this.store = store;
@@ -64,7 +68,7 @@ final class Peers {
     this.versions = new LeaseVersions(store, loop, ticker, changed);
   }
 
-  /** Looks after the members of this view from now on. */
+  /** Starts tracking the members of the given view. */
   void follow(View view) {
     tracks.entrySet().removeIf(e -> e.getValue().gone && view.member(e.getKey()).isEmpty());
     tracks.values().forEach(track -> track.patienceNanos = Long.MAX_VALUE);
@@ -82,7 +86,10 @@ final class Peers {
     versions.retain(tracks.keySet());
   }
 
-  /** Everything that happened while the connection was lost has been missed. */
+  /**
+   * Discards all observations after a reconnection, because this node missed every change while it
+   * was disconnected.
+   */
   void reconnected(View view) {
     tracks.clear();
     versions.reconnected();
@@ -185,7 +192,8 @@ final class Peers {
   }
 
   /**
-   * Why the entry's owner was ejected, if it was. An entry that cannot be read is a poisoned one.
+   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. A
+   * modified entry that cannot be decoded counts as an ejection.
    */
   static Optional<String> poison(String path, Entry entry) {
     if (entry.version() == 0) {
@@ -199,13 +207,16 @@ final class Peers {
     }
   }
 
-  /** Whether it can renew its lease no more. */
+  /** Returns whether the member can no longer renew its lease. */
   boolean isAway(Incarnation id) {
     Track track = tracks.get(id);
     return track != null && (track.gone || track.poison.isPresent());
   }
 
-  /** Since that was seen, in this connection. */
+  /**
+   * Returns the time since this node saw, during the current connection, that the member can no
+   * longer renew its lease.
+   */
   Duration sinceAway(Incarnation id) {
     return Optional.ofNullable(tracks.get(id))
         .flatMap(track -> track.awayNanos)
@@ -214,9 +225,10 @@ final class Peers {
   }
 
   /**
-   * Whether what took this member away may have been an outage for others too: another one, or this
-   * node, has missed renewals since its last one; or this node has not seen any of it, having come
-   * or reconnected since.
+   * Returns whether the loss of this member may be due to an outage that also affected other nodes.
+   * That is the case if another member or this node has missed renewals since the member's last
+   * renewal. It is also the case if this node has seen no renewal by the member since it joined or
+   * reconnected.
    */
   boolean isOutage(Incarnation id) {
     Track dead = tracks.get(id);
@@ -232,14 +244,14 @@ final class Peers {
                 || other.missedNanos.filter(missed -> missed - dead.seenNanos > 0).isPresent());
   }
 
-  /** Those that can renew their leases, as far as this node knows. */
+  /** Returns the members that can still renew their leases, as far as this node knows. */
   Set<Incarnation> living() {
     return tracks.keySet().stream()
         .filter(id -> !isAway(id))
         .collect(Collectors.toUnmodifiableSet());
   }
 
-  /** Whether its session is over. */
+  /** Returns whether the member's session has ended. */
   boolean isGone(Incarnation id) {
     Track track = tracks.get(id);
     return track != null && track.gone;
@@ -249,12 +261,17 @@ final class Peers {
     return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.poison);
   }
 
-  /** What it says of itself; empty while that has not been read. */
+  /**
+   * Returns the record that the member published about itself, or empty if the record has not been
+   * read yet.
+   */
   Optional<MemberRecord> record(Incarnation id) {
     return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.record);
   }
 
-  /** Whether this node has seen it renew its lease, in this connection. */
+  /**
+   * Returns whether this node has seen the member renew its lease during the current connection.
+   */
   boolean hasRenewed(Incarnation id) {
     Track track = tracks.get(id);
     return track != null && track.renewals > 0;
@@ -265,12 +282,18 @@ final class Peers {
     return Comparators.max(sinceRenewal(id), versions.unchangedFor(id));
   }
 
-  /** Since its last renewal was seen, or one could have been missed. */
+  /**
+   * Returns the time since the member's last renewal was seen, or since the last moment at which a
+   * renewal could have been missed.
+   */
   Duration sinceRenewal(Incarnation id) {
     return sinceRenewal(id, ticker.read());
   }
 
-  /** The same at an earlier moment; negative if it has renewed since. */
+  /**
+   * Returns the value of {@link #sinceRenewal(Incarnation)} at an earlier time. The result is
+   * negative if the member has renewed its lease since then.
+   */
   Duration sinceRenewal(Incarnation id, long nanos) {
     Track track = tracks.get(id);
     return track == null ? Duration.ZERO : Duration.ofNanos(nanos - track.seenNanos);

@@ -10,7 +10,11 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 import java.util.function.Supplier;
 
-/** The winner of the arbitration and the owner of the quorum. Threading: the loop. */
+/**
+ * Implements the operations that query the arbitration winner and change the quorum owner.
+ *
+ * <p>Threading: confined to the loop.
+ */
 final class Quorum {
   private final ClusterMember member;
 
@@ -37,12 +41,16 @@ final class Quorum {
   }
 
   CompletableFuture<QuorumResult> giveUp(Wait wait) {
-    // the answer to the commit may be lost: then the next attempt finds it done
+    // The response to the commit may be lost. The next attempt then finds that the change has
+    // already been made.
     var tried = new AtomicBoolean();
     return afterRegroup(wait, () -> apply(now -> giveUp(now, tried), () -> giveUp(wait), wait));
   }
 
-  /** Runs the question now or, if it may wait, when the regroup under way is over. */
+  /**
+   * Runs the operation immediately or, if {@code wait} allows waiting, after the current regroup
+   * has finished.
+   */
   private CompletableFuture<QuorumResult> afterRegroup(
       Wait wait, Supplier<CompletableFuture<QuorumResult>> question) {
     Optional<QuorumResult> refusal = refusal();
@@ -67,7 +75,7 @@ final class Quorum {
     if (member.isSuspended()) {
       return Optional.of(
           new QuorumResult.Transient(
-              "node %d: the servers do not answer".formatted(member.settings().node())));
+              "node %d: the ZooKeeper servers do not answer".formatted(member.settings().node())));
     }
     return Optional.empty();
   }
@@ -83,7 +91,7 @@ final class Quorum {
             if (answer.isPresent()) {
               return CompletableFuture.completedFuture(answer.get());
             }
-            // a regroup has come in between
+            // A regroup has started in the meantime.
             return wait == Wait.FOR_REGROUP
                 ? again.get()
                 : CompletableFuture.completedFuture(undecided(member.view()));
@@ -98,13 +106,13 @@ final class Quorum {
   private static QuorumResult undecided(View view) {
     return new QuorumResult.Otherwise(
         view.arbitrationWinner(),
-        "a regroup is under way (epoch %d, %s); %s"
+        "a regroup is in progress (epoch %d, %s); %s"
             .formatted(
                 view.epoch(),
                 view.stage(),
                 view.arbitrationWinner()
                     .map(w -> w + " won its arbitration")
-                    .orElse("it has not chosen yet")));
+                    .orElse("it has not chosen a winner yet")));
   }
 
   private static Attempt<Optional<QuorumResult>> answer(View now, QuorumResult answer) {
@@ -156,7 +164,7 @@ final class Quorum {
               now.owner(),
               now.owner()
                   .map(owner -> owner + " owns the quorum, not this node")
-                  .orElse("nobody owns the quorum")));
+                  .orElse("no node owns the quorum")));
     }
     tried.set(true);
     return new Attempt<>(

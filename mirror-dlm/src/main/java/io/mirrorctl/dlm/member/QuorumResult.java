@@ -2,10 +2,10 @@ package io.mirrorctl.dlm.member;
 
 import java.util.Optional;
 
-/** What became of a question about the arbitration winner or the quorum owner. */
+/** The result of a request that concerns the arbitration winner or the quorum owner. */
 public sealed interface QuorumResult {
 
-  /** How a program can end with it. */
+  /** Returns the general status of this result, which provides an exit status. */
   default Status status() {
     return switch (this) {
       case Chosen _ -> Status.DONE;
@@ -15,14 +15,15 @@ public sealed interface QuorumResult {
     };
   }
 
-  /** The case at hand, for people. */
+  /** Returns a human-readable description of this result. */
   String text();
 
   /**
-   * As asked for: the winner, or none if there was no arbitration; the owner that now is, or none
-   * after it was given up.
+   * The request succeeded. After a query, {@code node} is the arbitration winner, or empty if there
+   * was no arbitration. After a change, it is the new quorum owner, or empty if ownership was
+   * released.
    *
-   * @param epoch of the regroup that it goes with
+   * @param epoch the epoch of the regroup to which the result applies
    */
   record Chosen(Optional<Incarnation> node, long epoch) implements QuorumResult {
 
@@ -33,15 +34,15 @@ public sealed interface QuorumResult {
   }
 
   /**
-   * Refused: it is for another node to be, or to say.
+   * The request was rejected because another node was chosen or has the right to decide.
    *
-   * @param chosen the node that was chosen; empty while a regroup has not chosen yet
+   * @param chosen the node that was chosen, or empty if the current regroup has not chosen one yet
    */
   record Otherwise(Optional<Incarnation> chosen, String text) implements QuorumResult {}
 
-  /** The node that asks, or the one asked about, is not a member. */
+  /** The requesting node, or the node named in the request, is not a member. */
   record NotMember(String text) implements QuorumResult {}
 
-  /** The servers do not answer at the moment; nothing is known about what was asked. */
+  /** The ZooKeeper servers are not responding, so the outcome of the request is unknown. */
   record Transient(String text) implements QuorumResult {}
 }

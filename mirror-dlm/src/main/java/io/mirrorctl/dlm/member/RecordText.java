@@ -6,17 +6,23 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 import java.util.function.Function;
 
-/** What the membership's stored records have in common beyond {@link Lines}. */
+/**
+ * Encoding and parsing helpers that the membership's stored records share, in addition to those in
+ * {@link Lines}.
+ */
 final class RecordText {
 
-  /** What a record of more nodes than there can be would still not reach. */
+  /**
+   * The maximum size of a record. Even a record with more than the maximum number of nodes would be
+   * smaller.
+   */
   private static final int MOST_BYTES = 512 * 1024;
 
   private static final String PARAMETER = "parameter";
 
   private RecordText() {}
 
-  /** As {@link Lines#read}, for the entry at this path. */
+  /** Parses the data of the entry at {@code path} with {@link Lines#read}. */
   static <T> T read(String path, Bytes data, String kind, int version, Function<Lines, T> content)
       throws UnreadableRecordException {
     if (data.size() > MOST_BYTES) {
@@ -38,7 +44,7 @@ final class RecordText {
     parameters.forEach((name, value) -> text.line(PARAMETER, name, value));
   }
 
-  /** All parameters that come next, which are named once each and in the order of their names. */
+  /** Reads all consecutive parameter lines. The names must be unique and sorted. */
   static SortedMap<String, String> parameters(Lines lines) {
     var parameters = new TreeMap<String, String>();
     while (lines.at(PARAMETER)) {
@@ -47,7 +53,7 @@ final class RecordText {
       String name = space < 0 ? text : text.substring(0, space);
       if (space < 0 || (!parameters.isEmpty() && name.compareTo(parameters.lastKey()) <= 0)) {
         throw lines.broken(
-            "parameter \"%s\" without a value, twice, or not in order".formatted(name));
+            "parameter \"%s\" has no value, is repeated, or is not in order".formatted(name));
       }
       parameters.put(name, text.substring(space + 1));
     }
@@ -61,14 +67,17 @@ final class RecordText {
   static Incarnation incarnation(Lines lines, String word) {
     int slash = word.indexOf('/');
     if (slash < 0) {
-      throw lines.broken("\"%s\" is no node/incarnation".formatted(word));
+      throw lines.broken("\"%s\" is not of the form node/incarnation".formatted(word));
     }
     return new Incarnation(
         (int) lines.parsed(word.substring(0, slash), 1, MemberSettings.MOST_NODES),
         lines.parsed(word.substring(slash + 1), 1, Long.MAX_VALUE));
   }
 
-  /** An entry of the store does not hold what it should; the message says which and why. */
+  /**
+   * Thrown when an entry in the store has invalid content. The message names the entry and the
+   * reason.
+   */
   static final class UnreadableRecordException extends Exception {
     private static final long serialVersionUID = 1;
 

@@ -10,8 +10,9 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The rules by which the view changes: pure functions from a view to the next, which a member
- * commits by compare-and-set. One that does not fit the view any more returns it as it is.
+ * The rules by which the view changes. Each rule is a pure function from one view to the next, and
+ * a member commits the result by compare-and-set. A rule that no longer applies to the view returns
+ * the view unchanged.
  */
 final class Regroup {
   private static final int LONGEST_CAUSE = 200;
@@ -19,27 +20,28 @@ final class Regroup {
   private Regroup() {}
 
   /**
-   * Starts a regroup, or starts the one under way again with a higher epoch.
+   * Starts a regroup, or restarts the current one with a higher epoch.
    *
-   * @param dead nodes whose lease has surely expired, and that are surely fenced
-   * @param joiner to be let in
+   * @param dead the nodes whose lease has certainly expired and that are certainly fenced
+   * @param joiner the node to admit, if any
    */
   static View begin(View now, Set<Incarnation> dead, Optional<ViewMember> joiner, String cause) {
     return begin(now, dead, Set.of(), joiner, List.of(), cause);
   }
 
   /**
-   * Starts the regroup under way again.
+   * Restarts the current regroup.
    *
-   * @param quiet see {@link ViewMember.State#QUIET}
+   * @param quiet the members to put into the state {@link ViewMember.State#QUIET}
    */
   static View again(View now, Set<Incarnation> dead, Set<Incarnation> quiet, String cause) {
     return begin(now, dead, quiet, Optional.empty(), List.of(), cause);
   }
 
   /**
-   * Ends HOLD without a new view: I/O runs by the last one until the regroup is started again. Only
-   * for a view that has not {@link View#reached} more.
+   * Postpones the regroup by ending the HOLD stage without a new view. I/O continues under the
+   * previous view until the regroup is restarted. This is allowed only if the view has not {@link
+   * View#reached} a later stage.
    */
   static View putOff(View now, Set<Incarnation> quiet, String cause) {
     return again(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
@@ -97,7 +99,10 @@ final class Regroup {
     return advance(arbitrated(next.with(members), now));
   }
 
-  /** The winner of the last arbitration, if all nodes that have gone missing since then lost it. */
+  /**
+   * Returns the winner of the previous arbitration, provided that all nodes that have gone missing
+   * since then lost that arbitration.
+   */
   private static Optional<Incarnation> wonBefore(View now, View next) {
     Set<Incarnation> missing = new HashSet<>(next.dead());
     missing.addAll(next.ids(m -> m.state() == ViewMember.State.QUIET));
@@ -126,23 +131,23 @@ final class Regroup {
     return all.stream().filter(a -> left.contains(a.by()) && left.contains(a.of())).toList();
   }
 
-  /** Values with control characters or without end do not get into the record. */
+  /** Replaces control characters and truncates the text, so that it can be stored in a record. */
   static String shortened(String text) {
     String line = text.strip().replaceAll("\\p{Cntrl}", " ");
     return line.length() <= LONGEST_CAUSE ? line : line.substring(0, LONGEST_CAUSE);
   }
 
   /**
-   * With the question of the arbiters answered: are they asked?
+   * Returns the view with the decision whether the arbiters must be consulted.
    *
-   * @param before if a node has won there against all nodes that are missing now, it has won here
-   *     too
+   * @param before the previous view. A node that won there against all nodes that are now missing
+   *     also wins in the new view
    */
   private static View arbitrated(View view, View before) {
     Set<Incarnation> up = new HashSet<>(view.ids(m -> m.state() == ViewMember.State.UP));
     Set<Incarnation> away = new HashSet<>(view.dead());
     away.addAll(view.ids(m -> m.state() == ViewMember.State.QUIET));
-    // one that joined within this regroup was no part of the previous view
+    // A node that joined during this regroup was not part of the previous view.
     view.news().stream()
         .filter(item -> item.kind() == News.Kind.UP)
         .forEach(item -> away.remove(item.id()));
@@ -155,7 +160,10 @@ final class Regroup {
     return view.arbitrated(ask, ask ? wonBefore(before, view) : view.winner());
   }
 
-  /** A member has passed a stage; if it was the last, the next stage begins. */
+  /**
+   * Records that a member has completed a stage. If it was the last member to do so, the next stage
+   * begins.
+   */
   static View passed(View now, Incarnation who, long epoch, Stage stage, ViewMember.Vote vote) {
     Optional<ViewMember> member = now.member(who);
     if (now.epoch() != epoch
@@ -173,9 +181,10 @@ final class Regroup {
   }
 
   /**
-   * A member says that it is gone for good, its I/O having returned.
+   * Records a member's announcement that it has departed permanently and that all its I/O has
+   * completed.
    *
-   * @param as LEFT or HALTED
+   * @param as the member's new state, either LEFT or HALTED
    */
   static View out(View now, Incarnation who, ViewMember.State as) {
     Optional<ViewMember> member = now.member(who);
@@ -184,12 +193,12 @@ final class Regroup {
     }
     View next = vacated(now.with(member.get().at(as)), who);
     if (next.active().isEmpty()) {
-      return begin(next, Set.of(), Optional.empty(), who + " was the last one");
+      return begin(next, Set.of(), Optional.empty(), who + " was the last member");
     }
     return without(next, who + (as == ViewMember.State.LEFT ? " left" : " halted"));
   }
 
-  /** A member takes part no more, its I/O having returned. */
+  /** Records that a member no longer takes part in regroups and that all its I/O has completed. */
   static View stopping(View now, Incarnation who) {
     Optional<ViewMember> member = now.member(who);
     if (member.isEmpty() || !member.get().takesPart()) {
@@ -200,8 +209,9 @@ final class Regroup {
   }
 
   /**
-   * Somebody takes part no more. Some may have begun already to settle with it, or by a view in
-   * which it settles: the others would do so without.
+   * Continues after a member has stopped taking part. The regroup restarts if some members may
+   * already have begun the SETTLE stage with that member, or under a view in which it takes part,
+   * because the remaining members would settle without it.
    */
   private static View without(View next, String cause) {
     return switch (next.stage()) {
@@ -216,8 +226,9 @@ final class Regroup {
   }
 
   /**
-   * One member reports that it cannot reach another. If that one has reported the same of it, and
-   * the arbiters have been asked about the two, they are not asked again.
+   * Records a member's report that it cannot reach another member. If the other member has already
+   * reported the reverse, and the arbiters have been consulted about the two, the arbiters are not
+   * consulted again.
    */
   static View accused(View now, Incarnation by, Incarnation of) {
     Accusation accusation = new Accusation(by, of);
@@ -234,12 +245,12 @@ final class Regroup {
         now, Set.of(), Set.of(), Optional.empty(), List.of(accusation), by + " cannot reach " + of);
   }
 
-  /** An operator says that the member can write no more. */
+  /** Records an operator's confirmation that the member can no longer write. */
   static View vouched(View now, Incarnation who) {
     return now.member(who).map(m -> now.with(m.withWord())).orElse(now);
   }
 
-  /** Whether all nodes that could win the arbitration of this regroup have lost it. */
+  /** Returns whether all nodes that could win the arbitration of this regroup have lost it. */
   static boolean lostByAll(View view) {
     return view.stage() == Stage.HOLD
         && view.arbitrate()
@@ -251,8 +262,8 @@ final class Regroup {
   }
 
   /**
-   * Whether the arbitration of this regroup went against the member: it lost, another won, and the
-   * two cannot reach each other by the word of one of them.
+   * Returns whether the arbitration of this regroup went against the member. That is the case if
+   * the member lost, another member won, and one of the two has reported the other as unreachable.
    */
   static boolean lostBy(View view, Incarnation who) {
     return view.arbitrate()
@@ -282,9 +293,10 @@ final class Regroup {
   }
 
   /**
-   * Whether a member that can renew its lease no more has its I/O held and will not let it run
-   * again: it has said so, and has not been instructed otherwise since. What it does in SETTLE is
-   * I/O of another kind.
+   * Returns whether a member that can no longer renew its lease has paused its I/O and will not
+   * resume it. That is the case if the member has confirmed the pause and has not been instructed
+   * to resume since. The member's work in the SETTLE stage also counts as I/O, although it is not
+   * subject to the pause.
    */
   static boolean isQuiet(View view, ViewMember member) {
     return switch (view.stage()) {
@@ -295,7 +307,10 @@ final class Regroup {
     };
   }
 
-  /** All have held their I/O then, or have not had any yet; none has begun to settle. */
+  /**
+   * Returns whether the regroup has reached a stage in which every member has paused its I/O or
+   * never started any, and no member has begun to settle.
+   */
   private static boolean reachedNewView(View view) {
     return view.reached().covers(Stage.NEW_VIEW) && !view.reached().covers(Stage.SETTLE);
   }

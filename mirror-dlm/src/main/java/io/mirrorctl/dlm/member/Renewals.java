@@ -14,27 +14,31 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * Renews this node's lease: a put of its lease entry, which stands only while nobody has touched
- * its member entry. One renewal at a time.
+ * Renews this node's lease periodically. A renewal writes the node's lease entry, and succeeds only
+ * if the node's member entry is unmodified. At most one renewal is in flight at a time.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the loop.
  */
 final class Renewals {
   private static final System.Logger LOG = DlmLogger.of(Renewals.class);
 
-  /** What the node hears. */
+  /** Receives the events that concern this node's lease. */
   interface Listener {
     /**
-     * A renewal was answered: all changes that were committed before it have been reported.
+     * Called when a renewal has been acknowledged. All changes that were committed before the
+     * renewal have been reported by then.
      *
-     * @param sent when it was sent
+     * @param sent the time at which the renewal was sent
      */
     void renewed(Moment sent);
 
-    /** The lease is over; a renewal may bring it back. */
+    /** Called when the lease has expired. A later renewal may make it valid again. */
     void leaseOver();
 
-    /** The member entry has changed, or one of the two entries is gone. */
+    /**
+     * Called when the member entry has changed, or when the member entry or the lease entry has
+     * been deleted.
+     */
     void overturned();
   }
 
@@ -49,7 +53,9 @@ final class Renewals {
   private int version;
   private boolean underWay;
 
-  /** Why the servers refused the last renewal; empty if they did not. */
+  /**
+   * The reason why the servers rejected the last renewal, or an empty string if they accepted it.
+   */
   private String refusal = "";
 
   private boolean stopped;
@@ -69,7 +75,7 @@ final class Renewals {
     this.listener = listener;
   }
 
-  /** What the lease entry holds before the first renewal. */
+  /** Returns the content of the lease entry before the first renewal. */
   static Bytes first() {
     return data(0);
   }
@@ -78,7 +84,10 @@ final class Renewals {
     return Bytes.utf8("mirrorctl-lease 1\nrenewals " + count + "\n");
   }
 
-  /** Begins, with the commit that created the entry as the first renewal. */
+  /**
+   * Starts the periodic renewals. The commit that created the lease entry counts as the first
+   * renewal.
+   */
   void start(Moment created) {
     lease.renewed(created);
     loop.after(interval, this::tick);
@@ -89,7 +98,7 @@ final class Renewals {
     stopped = true;
   }
 
-  /** At once, for instance after the connection was lost. */
+  /** Renews the lease immediately, for example after a reconnection. */
   void renew() {
     if (stopped || underWay) {
       return;
@@ -105,7 +114,7 @@ final class Renewals {
         (result, failure) -> answered(sent, result, failure));
   }
 
-  /** Commits asked for. */
+  /** Returns the number of renewal commits that have been requested. */
   long asked() {
     return asked;
   }
@@ -153,12 +162,15 @@ final class Renewals {
     }
   }
 
-  /** The next renewal is tried in its time. The end of the session is reported separately. */
+  /**
+   * Logs a failed renewal. The next renewal is attempted at its regular time. The end of the
+   * session is reported separately.
+   */
   private void refused(Throwable failure) {
     String why = String.valueOf(failure.getMessage());
     if (!(failure instanceof SessionLostException) && !refusal.equals(why)) {
       refusal = why;
-      LOG.log(Level.WARNING, "{0}: the lease is not renewed: {1}", self, why);
+      LOG.log(Level.WARNING, "{0}: cannot renew the lease: {1}", self, why);
     }
   }
 

@@ -11,11 +11,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.stream.Collectors;
 
 /**
- * The nodes of a cluster according to its records, for callers outside it.
+ * The list of a cluster's nodes according to its stored records, for callers that are not members.
  *
- * @param nodes the numbers of all in the view, those included that are not surely dead yet
- * @param unaware those of them whose release takes the name of a number for fixed
- * @param unchanged stands only while this is so; empty if nobody has joined ever
+ * @param nodes the numbers of all nodes in the view, including those that have not been declared
+ *     dead yet
+ * @param unaware the nodes whose release assumes that the name for a node number never changes
+ * @param unchanged a check that succeeds only while this list is current, or empty if no node has
+ *     ever joined
  */
 public record Roll(Set<Integer> nodes, Set<Integer> unaware, Optional<Op> unchanged) {
   public Roll {
@@ -23,7 +25,10 @@ public record Roll(Set<Integer> nodes, Set<Integer> unaware, Optional<Op> unchan
     unaware = Set.copyOf(unaware);
   }
 
-  /** Reads it; fails with a {@link StoreException}. */
+  /**
+   * Reads the list of nodes from the store. On error, the future fails with a {@link
+   * StoreException}.
+   */
   public static CompletableFuture<Roll> read(Store store) {
     return store
         .read(MembershipZnodes.VIEW)
@@ -45,7 +50,10 @@ public record Roll(Set<Integer> nodes, Set<Integer> unaware, Optional<Op> unchan
         });
   }
 
-  /** Whether the member's release can read the message Cut. False if it has no readable entry. */
+  /**
+   * Returns whether the member's release can read the Cut message. The result is false if the
+   * member has no readable entry.
+   */
   public static CompletableFuture<Boolean> knowsCut(Store store, Incarnation member) {
     String path = MembershipZnodes.node(member);
     return store

@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.member;
 
-/** What became of a service other than a join. */
+/** The result of a membership operation other than a join. */
 public sealed interface ServiceResult {
 
-  /** How a program can end with it. */
+  /** Returns the general status of this result, which provides an exit status. */
   default Status status() {
     return switch (this) {
       case Done _ -> Status.DONE;
@@ -13,18 +13,21 @@ public sealed interface ServiceResult {
     };
   }
 
-  /** The case at hand, for people. */
+  /** Returns a human-readable description of this result. */
   String text();
 
-  /** Done; the epoch is that of the view in which it shows, or which will show it. */
+  /**
+   * The operation succeeded. The epoch is that of the view that reflects, or will reflect, the
+   * change.
+   */
   record Done(long epoch, String text) implements ServiceResult {}
 
-  /** The node that asks, or the one asked about, is not a member. */
+  /** The requesting node, or the node named in the request, is not a member. */
   record NotMember(String text) implements ServiceResult {}
 
-  /** The service is not for this case. */
+  /** The operation is not applicable in this situation. */
   record Refused(String text) implements ServiceResult {}
 
-  /** The servers do not answer at the moment; nothing is known about what was asked. */
+  /** The ZooKeeper servers are not responding, so the outcome of the request is unknown. */
   record Transient(String text) implements ServiceResult {}
 }

@@ -21,7 +21,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.stream.Collectors;
 
-/** What a member can be asked to do. Threading: the loop. */
+/**
+ * Implements the operations that callers can request from a member, such as leave, eject and
+ * regroup.
+ *
+ * <p>Threading: confined to the loop.
+ */
 final class Services {
   private final ClusterMember member;
   private final OwnLoop loop;
@@ -32,7 +37,7 @@ final class Services {
     this.loop = member.loop();
   }
 
-  // going
+  // Leaving and shutting down
 
   CompletableFuture<ServiceResult> leave() {
     Phase phase = member.phase();
@@ -77,12 +82,18 @@ final class Services {
     member.over(answer.text());
   }
 
-  /** This incarnation is over: a leave or shutdown that waits for its I/O is answered. */
+  /**
+   * Completes a leave or shutdown that is still waiting for its I/O. Called when this incarnation
+   * has ended.
+   */
   void ended() {
     going.complete(notMember());
   }
 
-  /** Holds all I/O for good; goes on when all has returned and the lease has ended. */
+  /**
+   * Pauses all I/O permanently, waits for the requests in flight, ends the lease, and then runs
+   * {@code next}.
+   */
   private void ioEnded(CompletableFuture<ServiceResult> result, String what, Runnable next) {
     loop.then(
         member
@@ -92,7 +103,7 @@ final class Services {
         (_, failure) -> {
           if (failure != null) {
             String text =
-                "%s did not %s cleanly, its I/O could not be held: %s"
+                "%s did not %s cleanly because its I/O could not be held: %s"
                     .formatted(member.self().orElseThrow(), what, failure.getMessage());
             result.complete(new ServiceResult.NotMember(text));
             member.over(text);
@@ -127,8 +138,9 @@ final class Services {
   }
 
   /**
-   * After a halt, when no I/O can take effect any more: nobody has to wait for the lease. Ends the
-   * session even if the halt can no longer be recorded.
+   * Records the halt in the view, so that no other node has to wait for the lease to expire. Called
+   * after a halt, once no I/O can take effect any more. Ends the session even if the halt can no
+   * longer be recorded.
    */
   void farewell(Link link) {
     Incarnation self = member.self().orElseThrow();
@@ -151,7 +163,7 @@ final class Services {
         });
   }
 
-  // others
+  // Operations on other nodes
 
   CompletableFuture<ServiceResult> eject(int node, Vouch vouch, String reason) {
     Optional<ServiceResult> refusal = refusal(node, "it cannot eject itself; it can leave");
@@ -181,7 +193,8 @@ final class Services {
             ? done(new ServiceResult.Done(0, ""))
             : member
                 .change(now -> Regroup.vouched(now, victim))
-                .thenApply(outcome -> answer(outcome, victim + " is vouched for"));
+                .thenApply(
+                    outcome -> answer(outcome, victim + " is confirmed as fenced by the operator"));
     return word.thenCompose(
             said -> said instanceof ServiceResult.Done ? poison(victim, why) : done(said))
         .thenApply(said ->
@@ -190,7 +203,9 @@ final class Services {
                 : said);
   }
 
-  /** From now on the victim can renew its lease no more. */
+  /**
+   * Marks the victim's member entry as ejected, so that the victim can no longer renew its lease.
+   */
   CompletableFuture<ServiceResult> poison(Incarnation victim, String why) {
     var result = new CompletableFuture<ServiceResult>();
     poison(victim, Regroup.shortened(why), result);
@@ -224,7 +239,7 @@ final class Services {
     try {
       record = MemberRecord.decode(MembershipZnodes.node(victim), entry.data());
     } catch (UnreadableRecordException e) {
-      // its owner can have nothing against a legible one
+      // The entry is unreadable, so replacing it with a readable one cannot harm its owner.
       record = new MemberRecord(victim, 1, new TreeMap<>(), Optional.of(e.getMessage()));
     }
     loop.when(
@@ -257,7 +272,7 @@ final class Services {
   }
 
   CompletableFuture<ServiceResult> nodeUnreachable(int node) {
-    Optional<ServiceResult> refusal = refusal(node, "it reaches itself");
+    Optional<ServiceResult> refusal = refusal(node, "it cannot report itself as unreachable");
     if (refusal.isPresent()) {
       return done(refusal.get());
     }
@@ -271,7 +286,7 @@ final class Services {
     }
     return member
         .change(now -> Regroup.accused(now, self, accused))
-        .thenApply(outcome -> answer(outcome, accused + " has to show whether it keeps up"));
+        .thenApply(outcome -> answer(outcome, accused + " must now show that it still responds"));
   }
 
   CompletableFuture<ServiceResult> forceRegroup(String reason) {
@@ -281,7 +296,7 @@ final class Services {
     }
     return afterRegroup(
         member.change(now -> Regroup.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
-        outcome -> answer(outcome, "the regroup is over"));
+        outcome -> answer(outcome, "the regroup has finished"));
   }
 
   CompletableFuture<ServiceResult> requireFencing(boolean required) {
@@ -293,7 +308,10 @@ final class Services {
     return afterRegroup(member.attempt(change::attempt), change::answer);
   }
 
-  /** Why no regroup is to be begun: a member is gone, and its death not sure. */
+  /**
+   * Returns a rejection if no regroup may be started because a member is unreachable but has not
+   * been declared dead.
+   */
   Optional<ServiceResult> unsettled(View view) {
     Deaths deaths = member.link().deaths();
     return deaths.pending(view).stream()
@@ -301,7 +319,8 @@ final class Services {
         .findFirst()
         .map(away ->
             new ServiceResult.Transient(
-                "%s is away (%s): all I/O would be held until then, and a regroup follows anyway"
+                ("%s is unreachable (%s): a regroup now would pause all I/O until that"
+                        + " node is declared dead, and a regroup follows then anyway")
                     .formatted(away.id(), deaths.waiting(away).orElse("it is gone"))));
   }
 
@@ -317,7 +336,7 @@ final class Services {
     return result;
   }
 
-  // what is known
+  // Queries
 
   boolean isNodeUp(int node) {
     Optional<ViewMember> found = member.view().node(node).filter(m -> !m.isOut());
@@ -375,7 +394,7 @@ final class Services {
         peers);
   }
 
-  // answers
+  // Results
 
   private static <T> CompletableFuture<T> done(T answer) {
     return CompletableFuture.completedFuture(answer);
@@ -387,7 +406,7 @@ final class Services {
             .formatted(member.settings().node(), member.word()));
   }
 
-  /** Why nothing can be asked of this node at the moment. */
+  /** Returns the reason why this node currently cannot accept operations, or empty if it can. */
   private Optional<ServiceResult> refusal() {
     if (member.phase() != Phase.MEMBER) {
       return Optional.of(notMember());
@@ -395,7 +414,7 @@ final class Services {
     if (member.isSuspended()) {
       return Optional.of(
           new ServiceResult.Transient(
-              "node %d: the servers do not answer".formatted(member.settings().node())));
+              "node %d: the ZooKeeper servers do not answer".formatted(member.settings().node())));
     }
     return Optional.empty();
   }

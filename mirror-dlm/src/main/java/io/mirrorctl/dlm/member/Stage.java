@@ -1,30 +1,30 @@
 package io.mirrorctl.dlm.member;
 
 /**
- * Where a regroup stands. A stage is passed when every member of the new view that takes part has
- * reached its end.
+ * The stages of a regroup. A stage is complete when every participating member of the new view has
+ * finished it.
  */
 public enum Stage {
   /**
-   * A member that has not held its I/O is away, and its death is not sure: I/O runs by the last
-   * view until it is.
+   * The regroup is postponed, because a member that has not paused its I/O is unreachable but has
+   * not been declared dead. Until it is declared dead, I/O continues under the previous view.
    */
   PUT_OFF,
-  /** All I/O is held; where that is asked for, the arbiters decide. */
+  /** All I/O is paused. If an arbitration is required, the arbiters decide. */
   HOLD,
-  /** Every member goes by the new view. */
+  /** Every member adopts the new view. */
   NEW_VIEW,
-  /** Nothing more is taken from the dead. */
+  /** The members stop accepting messages from the dead nodes. */
   CLEAN_UP_1,
-  /** What waited for the dead is ended. */
+  /** The members end all operations that were waiting for the dead nodes. */
   CLEAN_UP_2,
-  /** The members agree on what the dead left open. */
+  /** The members agree on the operations that the dead nodes left unfinished. */
   SETTLE,
-  /** I/O runs again. */
+  /** I/O resumes. */
   RESUME,
-  /** The nodes above are notified of which members joined and which went. */
+  /** Each member notifies its listener of the members that joined or went down. */
   TELL,
-  /** No regroup is under way. */
+  /** No regroup is in progress. */
   STABLE;
 
   Stage next() {
@@ -40,7 +40,7 @@ public enum Stage {
     };
   }
 
-  /** Whether a member that has passed this one has passed the other too. */
+  /** Returns whether a member that has completed this stage has also completed the other stage. */
   boolean covers(Stage other) {
     return compareTo(other) >= 0;
   }

@@ -11,8 +11,10 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * What this node does in each stage of a regroup. One stage at a time; a view's news is reported
- * once, in the view's order, however often the regroup started again. Threading: the loop.
+ * Performs this node's work in each stage of a regroup, one stage at a time. Each membership change
+ * in a view is reported once, in the order of the view, no matter how often the regroup restarts.
+ *
+ * <p>Threading: confined to the loop.
  */
 final class StageWork {
   private final Incarnation self;
@@ -27,8 +29,10 @@ final class StageWork {
   private boolean begun;
 
   /**
-   * @param goBy makes a view the one by which this node goes
-   * @param info the view for the node above
+   * Creates the stage runner for one incarnation.
+   *
+   * @param goBy makes the given view this node's current view
+   * @param info converts a view into the form that the listener receives
    */
   StageWork(
       Incarnation self,
@@ -48,9 +52,9 @@ final class StageWork {
   }
 
   /**
-   * Does what the view's stage asks for.
+   * Performs the work of the view's current stage.
    *
-   * @return complete, on any thread, when this node has passed the stage
+   * @return a stage that completes, on any thread, when this node has finished the work
    */
   CompletionStage<Vote> run(View view) {
     return switch (view.stage()) {
@@ -79,12 +83,15 @@ final class StageWork {
     };
   }
 
-  /** There is another view, which may end what a stage waits for. */
+  /** Handles a new view, which may end a wait in the current stage. */
   void viewChanged(View newer) {
     arbitration.viewChanged(newer);
   }
 
-  /** Complete, on any thread, when no callback settles any more: its I/O is not held. */
+  /**
+   * Returns a stage that completes, on any thread, when no settle callback is running. Pausing I/O
+   * does not stop the I/O of that callback.
+   */
   CompletionStage<Void> settled() {
     return settled;
   }
@@ -99,7 +106,7 @@ final class StageWork {
 
   private void tell(View view) {
     if (!begun) {
-      // what was before this node's own time is no news to it
+      // Changes that happened before this node joined are not reported.
       begun = true;
       view.news().stream().takeWhile(item -> !item.id().equals(self)).forEach(told::add);
     }

@@ -4,16 +4,20 @@ import io.mirrorctl.dlm.store.Store;
 import java.time.Duration;
 import java.util.concurrent.CompletionStage;
 
-/** Begins sessions with the servers; how is the caller's affair. */
+/**
+ * A factory for sessions with the servers of the store. The implementation decides how to connect.
+ */
 @FunctionalInterface
 public interface StoreConnector {
   /**
-   * A new session, whose futures and changes come on the loop of this node's membership.
+   * Opens a new session whose futures complete, and whose changes are reported, on the loop of this
+   * node's membership.
    *
-   * @param sessionTimeout to be asked for; what the servers grant counts
-   * @return fails with {@link io.mirrorctl.dlm.store.StoreException} if there is no session to be
-   *     had: of a kind that is permanent if another try would fail too, and then the join fails;
-   *     else it is called again as long as the join may take
+   * @param sessionTimeout the timeout to request; the timeout that the servers grant takes
+   *     precedence
+   * @return a stage that fails with {@link io.mirrorctl.dlm.store.StoreException} if no session can
+   *     be opened. If a retry would also fail, the exception is of a permanent kind, and the join
+   *     fails. Otherwise, this method is called again until the join times out
    */
   CompletionStage<Store> connect(Duration sessionTimeout);
 }

@@ -11,20 +11,21 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
 /**
- * Everything the members agree on: one entry of the store. How it may change is the affair of
- * {@link Regroup}.
+ * The cluster state on which all members agree, stored as a single entry in the store. {@link
+ * Regroup} defines how it may change.
  *
- * @param epoch of the regroup under way or, when {@code stage} is STABLE, of the last one
- * @param reached the furthest stage since I/O ran last: from NEW_VIEW on it cannot run by the view
- *     before any more
- * @param nextIncarnation number of the next node to join
- * @param members by node number; while a regroup is under way those of the view to come
- * @param news the nodes that joined or went since the last finished regroup, in order
- * @param arbitrate whether this regroup asks the arbiters
- * @param winner of the arbitration; empty until it is decided
- * @param owner of the quorum
- * @param accusations reports of unreachable nodes in this regroup
- * @param cause of the regroup, for people
+ * @param epoch the epoch of the current regroup or, when {@code stage} is STABLE, of the last one
+ * @param reached the furthest stage reached since I/O last ran. From NEW_VIEW on, I/O can no longer
+ *     resume under the previous view
+ * @param nextIncarnation the incarnation number for the next node that joins
+ * @param members the members, sorted by node number. During a regroup, these are the members of the
+ *     upcoming view
+ * @param news the nodes that joined or went down since the last completed regroup, in order
+ * @param arbitrate whether this regroup consults the arbiters
+ * @param winner the winner of the arbitration, or empty until it has been decided
+ * @param owner the quorum owner
+ * @param accusations the reports of unreachable nodes in this regroup
+ * @param cause the human-readable cause of the regroup
  */
 record View(
     long epoch,
@@ -39,7 +40,7 @@ record View(
     List<Accusation> accusations,
     String cause) {
 
-  /** That a node came or went with a regroup. */
+  /** A membership change: a node joined, left or died in the regroup with the given epoch. */
   record News(long epoch, Kind kind, Incarnation id) {
     enum Kind {
       UP,
@@ -48,10 +49,10 @@ record View(
     }
   }
 
-  /** That one member cannot reach another. */
+  /** A report that one member cannot reach another. */
   record Accusation(Incarnation by, Incarnation of) {}
 
-  /** Of a cluster that nobody has joined yet. */
+  /** The view of a cluster that no node has joined yet. */
   static final View EMPTY =
       new View(
           0,
@@ -80,12 +81,12 @@ record View(
     return members.stream().filter(m -> m.id().equals(id)).findFirst();
   }
 
-  /** The member with that number, if there is one. */
+  /** Returns the member with the given node number, if there is one. */
   Optional<ViewMember> node(int number) {
     return members.stream().filter(m -> m.id().node() == number).findFirst();
   }
 
-  /** Members that have not said that they are gone. */
+  /** Returns the members that have not announced that they have left or halted. */
   List<Incarnation> active() {
     return ids(m -> !m.isOut());
   }
@@ -94,7 +95,7 @@ record View(
     return members.stream().filter(which).map(ViewMember::id).toList();
   }
 
-  /** Those that went without leaving, since the last regroup that was finished. */
+  /** Returns the nodes that went down without leaving cleanly since the last completed regroup. */
   Set<Incarnation> dead() {
     return news.stream()
         .filter(item -> item.kind() == News.Kind.DIED)
@@ -102,12 +103,15 @@ record View(
         .collect(Collectors.toUnmodifiableSet());
   }
 
-  /** The node that won the arbitration of this regroup, if it had one. */
+  /** Returns the node that won the arbitration of this regroup, if there was an arbitration. */
   Optional<Incarnation> arbitrationWinner() {
     return arbitrate ? winner : Optional.empty();
   }
 
-  /** Whether the winner has won in the regroup before, so that no arbiter is asked. */
+  /**
+   * Returns whether the winner was carried over from the previous regroup, in which case no arbiter
+   * is consulted.
+   */
   boolean isWonBefore() {
     return arbitrationWinner()
         .flatMap(this::member)
@@ -137,7 +141,7 @@ record View(
     return changed(draft -> draft.winner = who);
   }
 
-  /** With the arbiters asked or not, and the winner so far. */
+  /** Returns a copy with the given arbitration flag and the winner so far. */
   View arbitrated(boolean asked, Optional<Incarnation> who) {
     return changed(draft -> draft.arbitrate = asked).wonBy(who);
   }
@@ -167,7 +171,10 @@ record View(
         cause);
   }
 
-  /** What a copy can have otherwise; it begins with the values of this one. */
+  /**
+   * The mutable fields from which a modified copy is built, initialized with the values of this
+   * view.
+   */
   private final class Draft {
     Stage stage = stage();
     List<ViewMember> members = members();

@@ -13,7 +13,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 
-/** The view as bytes: docs/reference/formats.md. */
+/** Encodes and decodes the stored form of a {@link View}. See docs/reference/formats.md. */
 final class ViewCodec {
   static final int VERSION = 1;
   private static final String KIND = "mirrorctl-view";
@@ -110,7 +110,8 @@ final class ViewCodec {
       }
       before = member.id().node();
       if (member.id().number() >= nextIncarnation || !numbers.add(member.id().number())) {
-        throw new IllegalArgumentException("an incarnation that cannot be: " + member.id());
+        throw new IllegalArgumentException(
+            "invalid or duplicate incarnation number: " + member.id());
       }
     }
   }

@@ -18,43 +18,47 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * The view in the store as this node knows it, and the one way to change it: by compare-and-set,
- * one change after the other, each tried again on the newest view until it is done or does not fit
- * any more. A change whose answer was lost is tried again too; it recognises that it was done.
+ * This node's cached copy of the stored view, and the only means of changing that view. Changes are
+ * applied one at a time by compare-and-set. Each is retried on the latest view until it succeeds or
+ * no longer applies. A change whose response was lost is also retried, and must detect that it has
+ * already been applied.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the loop.
  */
 final class ViewEntry {
 
   /**
-   * What a change makes of a view.
+   * The result of applying a change to a view.
    *
-   * @param next the same view if there is nothing to do
-   * @param guards further parts of the commit, before the view's
-   * @param answer for the caller, once it is done or there was nothing to do
+   * @param next the new view, or the same view if there is nothing to do
+   * @param guards additional operations of the commit, which precede the operation on the view
+   * @param answer the value to return to the caller once the change is committed, or if there was
+   *     nothing to do
    */
   record Attempt<R>(View next, List<Op> guards, R answer) {
 
-    /** Without further parts. */
+    /** Creates an attempt without additional operations. */
     Attempt(View next, R answer) {
       this(next, List.of(), answer);
     }
   }
 
-  /** What became of a change. */
+  /** The outcome of a change. */
   sealed interface Outcome<R> {
     record Done<R>(R answer) implements Outcome<R> {}
 
-    /** Nothing was done: this guard did not stand. */
+    /** Nothing was changed, because the given guard operation failed. */
     record Refused<R>(Op guard) implements Outcome<R> {}
 
-    /** The session is over, or this node's part in the cluster. */
+    /** The session or this node's membership has ended. */
     record Over<R>() implements Outcome<R> {}
   }
 
   /**
-   * @param surely whether also an attempt that changes nothing is one commit, so that no other view
-   *     has followed the one it goes by
+   * A queued change.
+   *
+   * @param surely whether to commit a version check even if the attempt changes nothing, which
+   *     proves that the attempt used the latest view
    */
   private record Request<R>(
       Function<View, Attempt<R>> change, boolean surely, CompletableFuture<Outcome<R>> outcome) {}
@@ -71,8 +75,10 @@ final class ViewEntry {
   private boolean closed;
 
   /**
-   * @param onChange called when there is another view
-   * @param onBroken called with the reason if the entry cannot be used
+   * Creates the cache, which does not read the view yet.
+   *
+   * @param onChange called when the view has changed
+   * @param onBroken called with the reason if the entry is unusable
    */
   ViewEntry(Store store, OwnLoop loop, Consumer<View> onChange, Consumer<String> onBroken) {
     this.store = store;
@@ -85,12 +91,12 @@ final class ViewEntry {
     return view;
   }
 
-  /** Whether no change reported so far has made it stale. */
+  /** Returns whether the cached view includes all changes that have been reported so far. */
   boolean isFresh() {
     return !stale;
   }
 
-  /** Somebody changed the entry, or may have. */
+  /** Marks the cached view as stale, because the entry has changed or may have changed. */
   void touched() {
     stale = true;
     pump();
@@ -100,7 +106,10 @@ final class ViewEntry {
     return ask(change, false);
   }
 
-  /** Complete when the view is known as it was when this was called, or a later one. */
+  /**
+   * Returns a future that completes when the cached view is at least as recent as the stored view
+   * was at the time of the call.
+   */
   CompletableFuture<Outcome<Long>> catchUp() {
     return ask(now -> new Attempt<>(now, now.epoch()), true);
   }
@@ -116,7 +125,7 @@ final class ViewEntry {
     return request.outcome();
   }
 
-  /** Answers what is under way and everything to come with {@link Outcome.Over}. */
+  /** Completes all pending and future requests with {@link Outcome.Over}. */
   void close() {
     closed = true;
     List<Request<?>> left = new ArrayList<>(requests);
@@ -152,7 +161,7 @@ final class ViewEntry {
     if (failure != null) {
       broken(failure.getMessage());
     } else if (entry.isEmpty()) {
-      broken(MembershipZnodes.VIEW + " does not exist: somebody has removed the cluster's records");
+      broken(MembershipZnodes.VIEW + " does not exist: the cluster's records have been removed");
     } else {
       stale = false;
       try {
@@ -213,7 +222,7 @@ final class ViewEntry {
     switch (result) {
       case null -> stale = true;
       case CommitResult.Committed _ -> {
-        // all changes reported so far are ours or older
+        // Every change reported so far is either this commit or an older one.
         stale = false;
         requests.remove(request);
         if (!attempt.next().equals(view)) {

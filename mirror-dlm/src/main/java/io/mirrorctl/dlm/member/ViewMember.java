@@ -5,12 +5,12 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * A member as the view has it.
+ * The entry for one member in a view.
  *
- * @param session of the store, by which a member knows its own entry again
- * @param timeoutMillis the session timeout the servers granted it when it joined
- * @param passed the last stage of the regroup it has passed
- * @param vouched an operator has said that it can write no more
+ * @param session the ID of the store session, by which a member recognizes its own entry
+ * @param timeoutMillis the session timeout that the servers granted when the member joined
+ * @param passed the last stage of the regroup that the member has completed
+ * @param vouched whether an operator has confirmed that the member can no longer write
  */
 record ViewMember(
     Incarnation id,
@@ -21,22 +21,30 @@ record ViewMember(
     Vote vote,
     boolean vouched) {
 
-  /** How a member stands to regroups. */
+  /** The state of a member with respect to regroups. */
   enum State {
-    /** On its way in: takes part, and is up when the regroup is over. */
+    /**
+     * The member is joining. It takes part in the regroup, and is up when the regroup has finished.
+     */
     JOINING,
-    /** Takes part. */
+    /** The member takes part in regroups. */
     UP,
-    /** Does no I/O any more and has no permission to take part; still there. */
+    /**
+     * The member is still in the view, but performs no more I/O and may not take part in regroups.
+     */
     STOPPING,
     /**
-     * Away since its I/O was held by its own word, and nothing lets it run again: not waited for,
-     * but in the view until its death is sure.
+     * The member became unreachable after confirming that its I/O was paused, and cannot resume
+     * that I/O. The regroup does not wait for it, but it remains in the view until it is declared
+     * dead.
      */
     QUIET,
-    /** Gone for good, by its own word; the next regroup takes it out of the view. */
+    /**
+     * The member has announced that it has left permanently. The next regroup removes it from the
+     * view.
+     */
     LEFT,
-    /** As one that left, but without having cleaned up. */
+    /** The member has departed as in {@link #LEFT}, but without cleaning up. */
     HALTED;
 
     String word() {
@@ -44,7 +52,7 @@ record ViewMember(
     }
   }
 
-  /** What its arbiter said in this regroup. */
+  /** The decision of a member's arbiter in the current regroup. */
   enum Vote {
     NONE,
     WON,
@@ -56,7 +64,10 @@ record ViewMember(
         id, State.JOINING, session, timeoutMillis, Optional.empty(), Vote.NONE, false);
   }
 
-  /** Ends this long after the sending of the last answered renewal. */
+  /**
+   * Returns the length of a lease, which is measured from the time at which the last acknowledged
+   * renewal was sent.
+   */
   static Duration leaseLength(long timeoutMillis) {
     return Duration.ofMillis(timeoutMillis * 2 / 3);
   }
@@ -65,12 +76,12 @@ record ViewMember(
     return leaseLength(timeoutMillis);
   }
 
-  /** Whether a stage waits for it. */
+  /** Returns whether the stages of a regroup wait for this member. */
   boolean takesPart() {
     return state == State.JOINING || state == State.UP;
   }
 
-  /** Whether it has said that it is gone for good. */
+  /** Returns whether this member has announced that it has left or halted. */
   boolean isOut() {
     return state == State.LEFT || state == State.HALTED;
   }
@@ -94,7 +105,7 @@ record ViewMember(
         vouched);
   }
 
-  /** At the start of a regroup. */
+  /** Returns a copy whose stage and vote are reset for the start of a regroup. */
   ViewMember anew() {
     return new ViewMember(id, state, session, timeoutMillis, Optional.empty(), Vote.NONE, vouched);
   }

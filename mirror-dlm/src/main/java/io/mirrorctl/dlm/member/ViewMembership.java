@@ -15,10 +15,11 @@ import java.util.concurrent.CompletionStage;
 import java.util.stream.Collectors;
 
 /**
- * This node's place in the view: renews its lease, does its part of each stage of a regroup, ejects
- * members that do not keep up, and removes from the view those that are surely dead or have left.
+ * This node's membership in the view. It renews the node's lease, performs the node's part of each
+ * regroup stage, ejects members that fall behind, and removes from the view the members that are
+ * confirmed dead or have left.
  *
- * <p>Threading: the loop; the lockspaces' questions may come from anywhere.
+ * <p>Threading: runs on the loop; the methods that lockspaces call may be called from any thread.
  */
 final class ViewMembership implements Standing {
   private static final System.Logger LOG = DlmLogger.of(ViewMembership.class);
@@ -39,8 +40,8 @@ final class ViewMembership implements Standing {
   private Stage stage = Stage.STABLE;
 
   /**
-   * Members that have not passed the view's stage, and since when this node has seen no progress
-   * from each.
+   * The members that have not passed the view's current stage, each with the time since which this
+   * node has seen no progress from it.
    */
   private final Map<Incarnation, Owed> owed = new HashMap<>();
 
@@ -55,7 +56,7 @@ final class ViewMembership implements Standing {
     lease = member.lease();
     self = entered.id();
     link = entered.link();
-    // what the view says of it: a later connection may have another
+    // Use the timeout recorded in the view, because a later connection may have a different one.
     sessionTimeout =
         Duration.ofMillis(link.view().view().member(self).orElseThrow().timeoutMillis());
     renewals =
@@ -90,9 +91,9 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Begins to renew the lease.
+   * Starts renewing the lease.
    *
-   * @param entered when the commit that made it a member was sent
+   * @param entered the time at which the commit that made this node a member was sent
    */
   void start(Moment entered) {
     lease.fix(ViewMember.leaseLength(sessionTimeout.toMillis()));
@@ -103,12 +104,15 @@ final class ViewMembership implements Standing {
     renewals.stop();
   }
 
-  /** Complete, on any thread, when nothing of this node settles any more. */
+  /**
+   * Returns a stage that completes, on any thread, when this node has no more work of the settle
+   * stage in progress.
+   */
   CompletionStage<Void> settled() {
     return work.settled();
   }
 
-  /** Commits asked for to renew the lease. */
+  /** Returns the number of commits that were requested to renew the lease. */
   long renewals() {
     return renewals.asked();
   }
@@ -123,7 +127,7 @@ final class ViewMembership implements Standing {
     return member.ports().env().ticker().read();
   }
 
-  // the lease
+  // The lease.
 
   private final class RenewalListener implements Renewals.Listener {
     @Override
@@ -140,7 +144,7 @@ final class ViewMembership implements Standing {
           member.phase() == ClusterMember.Phase.JOINING
               || member.phase() == ClusterMember.Phase.MEMBER;
       if (doesIo && !member.gate().causes().contains(HoldCause.LEASE)) {
-        LOG.log(Level.WARNING, "{0}: the lease is over, I/O is held", self);
+        LOG.log(Level.WARNING, "{0}: the lease has expired, I/O is paused", self);
         watched(member.gate().hold(HoldCause.LEASE));
       }
     }
@@ -152,9 +156,9 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Ejects members that had not kept up when a renewal, now answered, was sent: all events until
-   * then have been reported. If this node was paused, later events may still be in the loop's queue
-   * after the answer.
+   * Ejects the members that were lagging when a renewal, which has now been answered, was sent. All
+   * events up to that time have been delivered. If this node was paused, later events may still be
+   * in the loop's queue behind the reply.
    */
   private void judge(long sent) {
     View view = link.view().view();
@@ -180,14 +184,14 @@ final class ViewMembership implements Standing {
                 .services()
                 .poison(
                     other.id(),
-                    "it has not passed %s of epoch %d in %d ms"
+                    "it has not completed %s of epoch %d in %d ms"
                         .formatted(view.stage(), view.epoch(), settings.stageLimit().toMillis()));
       }
     }
     if (lags(view, me.get(), sent)) {
       member.halt(
           HaltCode.STALLED,
-          "%s of epoch %d was not passed in %d ms"
+          "%s of epoch %d was not completed in %d ms"
               .formatted(view.stage(), view.epoch(), settings.stageLimit().toMillis()));
     }
   }
@@ -197,7 +201,10 @@ final class ViewMembership implements Standing {
     return debt != null && at - debt.since() > stageLimit(view).toNanos();
   }
 
-  /** A regroup that begins again is no progress of those that did not get on in the one before. */
+  /**
+   * Updates the progress of each member. The restart of a regroup does not count as progress for
+   * members that made none in the previous regroup.
+   */
   private void noteProgress(View newer, boolean sameEpoch) {
     long now = now();
     Map<Incarnation, Owed> before = Map.copyOf(owed);
@@ -233,7 +240,7 @@ final class ViewMembership implements Standing {
         });
   }
 
-  // regroups
+  // Regroups.
 
   void viewChanged(View newer) {
     boolean sameEpoch = newer.epoch() == epoch;
@@ -256,7 +263,7 @@ final class ViewMembership implements Standing {
     act(newer);
   }
 
-  /** Does this node's part of the stage, if it has not yet. */
+  /** Performs this node's part of the current stage, unless it has already done so. */
   private void drive(View now) {
     Optional<ViewMember> me = now.member(self);
     if (working
@@ -279,7 +286,7 @@ final class ViewMembership implements Standing {
     if (isOver()) {
       return;
     }
-    // what became of a stage that has been begun anew since is of no use any more
+    // The outcome of a stage that has since been restarted is irrelevant.
     if (failure != null && at.epoch() == epoch) {
       member.callbackFailed(failure);
       return;
@@ -287,7 +294,8 @@ final class ViewMembership implements Standing {
     loop.when(
         member.change(now -> Regroup.passed(now, self, at.epoch(), at.stage(), vote)),
         outcome -> {
-          // else its part is over, and others may know that it has passed: it does no more
+          // Otherwise this node's membership has ended, and other nodes may know that it has passed
+          // the stage, so it does no more work.
           if (outcome instanceof Outcome.Done) {
             working = false;
             if (!isOver()) {
@@ -298,8 +306,8 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Removes members that are surely dead or have left from the view, and continues without those
-   * that are away.
+   * Removes members that are confirmed dead or have left from the view, and continues without
+   * unreachable members.
    */
   void act(View now) {
     Optional<String> poison = link.peers().poison(self);
@@ -317,7 +325,7 @@ final class ViewMembership implements Standing {
           outcome -> {
             removing = false;
             if (outcome instanceof Outcome.Done && !isOver()) {
-              // what came in between
+              // Handle the changes that arrived in the meantime.
               act(link.view().view());
             }
           });
@@ -335,7 +343,7 @@ final class ViewMembership implements Standing {
     }
   }
 
-  // what the lockspaces ask
+  // Methods for the lockspaces.
 
   @Override
   public int node() {

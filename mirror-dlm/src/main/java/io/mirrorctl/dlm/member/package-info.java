@@ -1,5 +1,5 @@
 /**
- * Which nodes are in the cluster: joining, leaving, ejecting, leases, regroups and {@code Deaths}.
+ * Cluster membership: joining, leaving, ejection, leases, regroups and {@code Deaths}.
  *
  * <ul>
  *   <li>{@code ClusterMember} represents this node in the cluster and connects the classes below.

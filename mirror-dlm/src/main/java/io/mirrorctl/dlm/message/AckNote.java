@@ -6,7 +6,8 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * An answer with the message it is to: the note in a receiver's entry on its {@code ack}; see
+ * A receiver's answer, together with the sequence number of the message that it answers. It is
+ * stored as the note of the receiver's entry on its {@code ack} resource; see
  * docs/reference/formats.md.
  */
 record AckNote(int sequence, Answer answer) {
@@ -18,18 +19,18 @@ record AckNote(int sequence, Answer answer) {
     return Bytes.of(b.putInt(sequence).put(said.buffer()).flip());
   }
 
-  /** Whether the note is a reply to that message. */
+  /** Returns whether the note is a reply to the message with the given sequence number. */
   static boolean isTo(int sequence, Bytes note) {
     return note.size() >= AT_ANSWER
         && note.buffer().order(ByteOrder.LITTLE_ENDIAN).getInt(0) == sequence;
   }
 
-  /** What is answered by a note that is a reply. */
+  /** Decodes the answer from a note that is a reply. */
   static Answer answer(Bytes note) {
     return Answer.decode(Bytes.of(note.buffer().position(AT_ANSWER)));
   }
 
-  /** Bytes that are left for the answer. */
+  /** Returns the number of bytes in a note that are available for the answer. */
   static int room() {
     return LockRequest.NOTE_BYTES - AT_ANSWER;
   }

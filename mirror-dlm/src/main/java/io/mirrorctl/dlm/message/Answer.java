@@ -7,20 +7,22 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * What a receiver answers when it has processed a message. On the wire: at most 36 bytes of the
- * note in its entry on its {@code ack}; see docs/reference/formats.md.
+ * The response of a receiver that has processed a message. It is encoded in at most 36 bytes of the
+ * note of the receiver's entry on its {@code ack} resource; see docs/reference/formats.md.
  */
 public sealed interface Answer {
-  /** Bytes of the longest answer. */
+  /** The maximum size of an encoded answer, in bytes. */
   int MAX_BYTES = 36;
 
-  /** Processed. */
+  /** The receiver has processed the message. */
   record Accepted() implements Answer {}
 
   /**
-   * Not possible here, and nothing of it is applied; an answer to a proposal only.
+   * The receiver cannot apply the message and has applied no part of it. Only a proposal may be
+   * refused.
    *
-   * @param reason at most 36 bytes of UTF-8 without control characters: {@link #refused} cuts
+   * @param reason at most 36 bytes of UTF-8 without control characters; {@link #refused} truncates
+   *     longer text
    */
   record Refused(String reason) implements Answer {
     public Refused {
@@ -28,23 +30,31 @@ public sealed interface Answer {
           !reason.isEmpty()
               && Bytes.utf8(reason).size() <= MAX_BYTES
               && reason.codePoints().allMatch(Answer::isText),
-          "\"%s\" is no reason of 1 to %s bytes",
+          "invalid reason \"%s\": it must be text of 1 to %s bytes",
           reason,
           MAX_BYTES);
     }
   }
 
-  /** Processed, and the change has to go by this: an answer to {@link ClusterMessage.Hold}. */
+  /**
+   * The receiver has processed a {@link ClusterMessage.Hold} and reports failed members or missed
+   * writes, which the change of members must take into account.
+   */
   record Lost(MemberReport losses) implements Answer {
-    /** Of a node on its way out, which does not know, or cannot report, what its writes missed. */
+    /**
+     * The answer of a departing node that does not know, or cannot report, which members its writes
+     * missed.
+     */
     public static final Lost UNTOLD = new Lost(new MemberReport(Bits256.NONE, true));
 
     public Lost {
-      checkArgument(!losses.equals(MemberReport.NONE), "nothing is lost");
+      checkArgument(
+          !losses.equals(MemberReport.NONE),
+          "the report contains no failing member and no missed write");
     }
   }
 
-  /** A refusal with as much of the reason as an answer can hold. */
+  /** Returns a refusal whose reason is truncated to fit into an answer. */
   static Refused refused(String reason) {
     var kept = new StringBuilder();
     int bytes = 0;
@@ -64,7 +74,7 @@ public sealed interface Answer {
         && (point < Character.MIN_SURROGATE || point > Character.MAX_SURROGATE);
   }
 
-  /** The bytes of an answer. */
+  /** Encodes an answer. */
   static Bytes encode(Answer answer) {
     return switch (answer) {
       case Accepted() -> Bytes.EMPTY;
@@ -78,7 +88,9 @@ public sealed interface Answer {
     };
   }
 
-  /** Reads an answer; one that no version of ours writes counts as a refusal. */
+  /**
+   * Decodes an answer. An encoding that no version of mirrorctl produces is treated as a refusal.
+   */
   static Answer decode(Bytes note) {
     if (note.size() == 0) {
       return new Accepted();
@@ -96,9 +108,12 @@ public sealed interface Answer {
     return refused(note.text());
   }
 
-  /** First byte of a note that names members that fail; no text begins with it. */
+  /** The first byte of a note that lists failing members. No text begins with this byte. */
   byte FAILING = 1;
 
-  /** The same where a write has not reached every member, and there may be none to name. */
+  /**
+   * The first byte of a note that reports that a write did not reach every member. Its list of
+   * failing members may be empty.
+   */
   byte MISSED = 2;
 }

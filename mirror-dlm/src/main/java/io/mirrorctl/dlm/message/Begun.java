@@ -1,11 +1,14 @@
 package io.mirrorctl.dlm.message;
 
-/** Whether a transaction has begun. */
+/** The outcome of a request to begin a transaction. */
 public sealed interface Begun {
 
-  /** This node holds the token: nobody else sends until {@link Transaction#end}. */
+  /**
+   * The transaction has begun. This node holds the token, so no other node sends until {@link
+   * Transaction#end}.
+   */
   record Open(Transaction transaction) implements Begun {}
 
-  /** It has not, and will not. */
+  /** The transaction has not begun and will never begin. */
   record Not(String reason) implements Begun {}
 }

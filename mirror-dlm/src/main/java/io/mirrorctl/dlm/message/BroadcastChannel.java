@@ -12,27 +12,29 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * Broadcasts among the members of a lockspace, by the exchange of token, message and ack of Linux's
- * md-cluster (docs/protocols/messages.md).
+ * A channel for broadcasting messages among the members of a lockspace. It uses the token, message
+ * and ack lock protocol of Linux's md-cluster (docs/protocols/messages.md).
  *
- * <p>Contract: every message is applied by every member exactly once, in one order, before its
- * sender goes on (invariant I6). A node never receives while it sends and does not receive its own
- * messages. If a sender dies, a message that any member may have seen is brought to all of them
- * before the next; a proposal is then undone. A transaction that its holder did not live to end
- * shows in the next ones: {@link Transaction#interrupted}.
+ * <p>Every member applies every message exactly once, in the same order, before the sender
+ * continues (invariant I6). A node never receives while it is sending, and does not receive its own
+ * messages. If a sender dies, a message that any member may have seen is delivered to all members
+ * before the next message; if that message is a proposal, it is then undone. If a node dies during
+ * a transaction, later transactions report this through {@link Transaction#interrupted}.
  *
- * <p>A node takes part from {@link #join} on and has to be a listener of its lockspace before: the
- * caller passes every callback of the {@link LockspaceListener} on to this object first.
+ * <p>A node participates from {@link #join} onward. The channel must already receive the events of
+ * its lockspace before that call: the caller forwards every {@link LockspaceListener} callback to
+ * this object first.
  *
- * <p>Waiting: for the token without limit, until cancelled. Members that keep a message waiting for
- * longer than the limit are reported for ejection, and the sender waits until they are out of the
- * lockspace. A node that has to stop before that, or in a transaction in which it has sent
- * something, halts as a member of the cluster. To leave the lockspace does not do, as that gives up
- * the token as if nothing was half done, also if its slot needs takeover.
+ * <p>A sender waits for the token indefinitely, unless the request is cancelled. Members that delay
+ * a message for longer than the timeout are reported for ejection, and the sender waits until they
+ * are out of the lockspace. A node that has to stop during that wait, or during a transaction in
+ * which it has sent a message, halts as a member of the cluster. Leaving the lockspace is not
+ * sufficient, because that releases the token as if no work were incomplete, even if the node's
+ * slot needs a takeover.
  *
- * <p>Callable from any thread; futures complete and the listener is called on the loop, which has
- * to be that of the lockspace. A channel that {@code LockManager} returns uses callback threads
- * instead.
+ * <p>Methods may be called from any thread. Futures complete and the listener is called on the
+ * event loop, which must be the loop of the lockspace. A channel that {@code LockManager} returns
+ * uses callback threads instead.
  */
 public final class BroadcastChannel implements LockspaceListener {
   private final ChannelState state;
@@ -45,10 +47,10 @@ public final class BroadcastChannel implements LockspaceListener {
   private boolean releasing;
 
   /**
-   * A channel that has not joined yet.
+   * Creates a channel that has not joined yet.
    *
-   * @param limit how long a member may take to answer: the time-out of a member disk plus five
-   *     seconds, as a rule
+   * @param limit how long a member may take to answer; typically the timeout of a member disk plus
+   *     five seconds
    */
   public static BroadcastChannel of(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
@@ -74,15 +76,16 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /**
-   * Takes this node's place in the exchange. In the transaction that this begins it reads what it
-   * has to know (view, superblocks, value blocks), so that nothing can change in between; from its
-   * end on the node receives, and has to answer at once.
+   * Makes this node a participant of the channel and begins a transaction. In that transaction the
+   * node reads the state that it needs (view, superblocks, value blocks), so that nothing can
+   * change in the meantime. Once the transaction ends, the node receives messages and must answer
+   * them promptly.
    */
   public Pending<Begun> join() {
     return begin(true);
   }
 
-  /** Begins a transaction, when those before it have ended. */
+  /** Begins a transaction once all earlier transactions have ended. */
   public Pending<Begun> begin() {
     return begin(false);
   }
@@ -103,17 +106,18 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /**
-   * Hands the channel to an application: from now on, futures complete outside the loop, and
-   * abandoning one withdraws its request. This method is not part of the public API.
+   * Prepares the channel for use by an application. After this call, futures complete outside the
+   * event loop, and abandoning a future withdraws its request. This method is not part of the
+   * public API.
    */
   public void relayThrough(Callbacks caller) {
     callbacks = Optional.of(caller);
   }
 
   /**
-   * Broadcasts one message. With the outcome {@link Delivery.Delivered}, every other member has
-   * applied it. With {@link Delivery.Refused}, one has refused it, and the others have received an
-   * {@link ClusterMessage.Abort} with its number.
+   * Broadcasts one message. The outcome {@link Delivery.Delivered} means that every other member
+   * has applied the message. {@link Delivery.Refused} means that a member has refused it, and that
+   * the others have received an {@link ClusterMessage.Abort} with its sequence number.
    */
   public Pending<Delivery> send(ClusterMessage message) {
     var delivery = new CompletableFuture<Delivery>();
@@ -122,7 +126,8 @@ public final class BroadcastChannel implements LockspaceListener {
 
   private <T> Pending<T> pending(SendRequest turn, CompletableFuture<T> outcome) {
     if (closed.isDone()) {
-      turn.notBegun(state.end().orElse("the channel is closed")); // the loop may be, too
+      // The event loop may be closed as well.
+      turn.notBegun(state.end().orElse("the channel is closed"));
     } else {
       state.onLoop(() -> sending.add(turn));
     }
@@ -146,9 +151,9 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /**
-   * Stops taking part: what waits for the token is given up, a message on its way is seen through,
-   * a transaction that is open is waited for. Complete when this node keeps nobody waiting any
-   * more.
+   * Stops participating in the channel. Requests that are waiting for the token are cancelled, a
+   * message in flight is completed, and an open transaction is awaited. The future completes when
+   * this node no longer blocks any other node.
    */
   public CompletableFuture<Void> close() {
     state.onLoop(() -> {
@@ -162,22 +167,22 @@ public final class BroadcastChannel implements LockspaceListener {
     return callbacks.map(caller -> caller.relay(closed)).orElse(closed);
   }
 
-  /** The resource by which this node hears of messages. */
+  /** Returns the lock resource through which this node is notified of messages. */
   String ownAck() {
     return exchange.ownAck();
   }
 
-  /** Number of the last message that was applied here or sent from here. */
+  /** Returns the sequence number of the last message that this node applied or sent. */
   int sequence() {
     return state.sequence();
   }
 
-  /** Whether this node is the one that sends. */
+  /** Returns whether this node holds the token and is therefore the sender. */
   boolean holdsToken() {
     return sending.holdsToken();
   }
 
-  /** Somebody wants {@code ack} EX. */
+  /** Handles another node's request for the {@code ack} lock in EX mode. */
   void ackWanted() {
     state.onLoop(() -> {
       receiving.wanted();

@@ -21,24 +21,26 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * Binds a lockspace, the broadcasts in it and the membership of its node to each other:
+ * The wiring between a lockspace, its broadcast channel and the node's cluster membership.
  *
  * <ul>
- *   <li>callbacks of the lockspace go to the channel, then to the listener of the node above;
- *   <li>a member that keeps a message waiting is ejected from the cluster: the incarnation that has
- *       the slot, and no later one of its node;
- *   <li>a node that cannot follow the others, or whose part in the lockspace is over, halts as a
- *       member ({@link Membership#halt}), so that its I/O ends and its locks are purged;
- *   <li>the lockspace is notified when members are gone and when this incarnation is over.
+ *   <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer
+ *       above.
+ *   <li>A member that delays a message too long is ejected from the cluster. The ejection applies
+ *       to the incarnation that holds the slot, never to a later incarnation of the same node.
+ *   <li>A node that cannot stay consistent with the others, or whose participation in the lockspace
+ *       has ended, halts as a member ({@link Membership#halt}), so that its I/O stops and its locks
+ *       are purged.
+ *   <li>The lockspace is notified when members are gone and when this incarnation ends.
  * </ul>
  *
- * <p>One binding is for one lockspace. Nothing blocks; everything happens on the loop, which is
- * that of membership and lockspace.
+ * <p>A binding serves one lockspace. No method blocks; all work runs on the event loop that the
+ * membership and the lockspace share.
  */
 public final class ChannelBinding {
   private static final System.Logger LOG = DlmLogger.of(ChannelBinding.class);
 
-  /** After so long an ejection is asked for again that the servers did not hear. */
+  /** The delay before retrying an ejection request that did not reach the servers. */
   private static final Duration RETRY = Duration.ofSeconds(1);
 
   private final Membership membership;
@@ -49,11 +51,11 @@ public final class ChannelBinding {
   private volatile Optional<LockspaceChannel> joined = Optional.empty();
 
   /**
-   * A binding of a lockspace that is not joined yet.
+   * Creates a binding for a lockspace that has not been joined yet.
    *
-   * @param node with the standing, the session and the loop of the membership
-   * @param above is notified when members join or go, after the channel
-   * @param receiver applies the messages
+   * @param node the local node, with the standing, the session and the event loop of the membership
+   * @param above the listener that is notified, after the channel, when members join or leave
+   * @param receiver the listener that applies the messages
    */
   public ChannelBinding(
       Membership membership,
@@ -67,10 +69,10 @@ public final class ChannelBinding {
   }
 
   /**
-   * Joins the lockspace. {@link #channel} has its channel when the outcome is {@link
-   * JoinOutcome.Joined}; that one takes part from its own {@link BroadcastChannel#join} on.
+   * Joins the lockspace. If the outcome is {@link JoinOutcome.Joined}, {@link #channel} returns the
+   * channel, which participates only once {@link BroadcastChannel#join} has been called on it.
    *
-   * @param limit as of {@link BroadcastChannel#of}
+   * @param limit the answer timeout; see {@link BroadcastChannel#of}
    */
   public CompletableFuture<JoinOutcome> join(
       String name, LockspaceSettings settings, Duration limit) {
@@ -90,7 +92,7 @@ public final class ChannelBinding {
     lockspace.nodesGone();
   }
 
-  /** The lockspace and its channel, once joined. */
+  /** Returns the lockspace and its channel. The lockspace must have been joined. */
   public LockspaceChannel channel() {
     Invariant.check(joined.isPresent(), "the lockspace is not joined");
     return joined.get();
@@ -112,7 +114,7 @@ public final class ChannelBinding {
   }
 
   private void eject(int slot, Incarnation victim, String reason) {
-    LOG.log(Level.WARNING, "lockspace {0}: {1} is ejected: {2}", name(), victim, reason);
+    LOG.log(Level.WARNING, "lockspace {0}: ejecting {1}: {2}", name(), victim, reason);
     Background.onSuccess(
         membership.eject(victim, Membership.Vouch.NO, reason),
         result -> node.loop().hop(() -> asked(slot, victim, reason, result)));
@@ -130,7 +132,7 @@ public final class ChannelBinding {
                     }
                   });
     } else {
-      // if it is still there later, the channel says so again
+      // If the member is still present later, the channel requests the ejection again.
       ejecting.remove(victim);
     }
   }
@@ -139,7 +141,7 @@ public final class ChannelBinding {
     return channel().lockspace().name();
   }
 
-  /** What the channel has to say. */
+  /** The listener for the channel's callbacks. */
   private final class Reporting implements ChannelListener {
     @Override
     public CompletableFuture<Answer> receive(Envelope envelope) {
@@ -157,7 +159,7 @@ public final class ChannelBinding {
     }
   }
 
-  /** What the lockspace has to say. */
+  /** The listener for the lockspace's callbacks. */
   private final class Forwarding implements LockspaceListener {
     @Override
     public boolean takesOver() {
@@ -203,8 +205,8 @@ public final class ChannelBinding {
     @Override
     public void halted(String reason) {
       channel(channel -> channel.halted(reason));
-      // before the node above acts on it: nothing may be written from here on
-      membership.halt("its lockspace is over: " + reason);
+      // Halt before notifying the layer above, because no write is allowed from this point on.
+      membership.halt("the node's lockspace has halted: " + reason);
       above.halted(reason);
     }
   }

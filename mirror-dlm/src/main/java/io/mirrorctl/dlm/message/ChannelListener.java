@@ -1,19 +1,21 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * What a node does with what the channel brings; called on the loop. {@link ChannelBinding} is one
- * that hands ejections and halts to the membership.
+ * The callbacks through which a channel delivers messages and requests ejections and halts. They
+ * are called on the event loop. {@link ChannelBinding} provides an implementation that forwards
+ * ejections and halts to the membership.
  */
 public interface ChannelListener extends MessageListener {
   /**
-   * A member does not answer, or cannot follow a fact, and has to be ejected; called again while it
-   * does not answer. The sender waits until the member is out of the lockspace.
+   * Requests the ejection of a member that does not answer or cannot apply a fact. This method is
+   * called repeatedly while the member does not answer. The sender waits until the member is out of
+   * the lockspace.
    */
   void eject(int slot, String reason);
 
   /**
-   * This node cannot follow the others: it has to stop its I/O and leave as one that died. The last
-   * call.
+   * Reports that this node cannot stay consistent with the others. The node must stop its I/O and
+   * leave as if it had died. No further callbacks follow.
    */
   void halt(String reason);
 }

@@ -9,18 +9,20 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
-/** The locks of the exchange, as the channel uses them. Futures complete on the loop. */
+/**
+ * The channel's interface to the locks of the message protocol. Futures complete on the event loop.
+ */
 interface ChannelLocks {
-  /** Resource whose holder of EX is the one sender. */
+  /** The resource that determines the sender: only the node that holds it in EX mode may send. */
   String TOKEN = "token";
 
-  /** Resource whose value block is the message. */
+  /** The resource whose value block contains the message. */
   String MESSAGE = "message";
 
-  /** Resources whose names begin so stand for receivers. */
+  /** The name prefix of the resources that represent receivers. */
   String ACK = "ack";
 
-  /** What is asked of the lock on a resource. */
+  /** A lock request for a named resource. */
   record Ask(String resource, LockRequest request) {
     static Ask of(String resource, LockMode mode) {
       return new Ask(resource, LockRequest.to(mode));
@@ -47,27 +49,27 @@ interface ChannelLocks {
     }
   }
 
-  /** This node's slot. */
+  /** Returns this node's slot. */
   int slot();
 
-  /** The slots of all members of the lockspace. */
+  /** Returns the slots of all members of the lockspace. */
   Set<Integer> members();
 
-  /** As {@link io.mirrorctl.dlm.lock.Lockspace#run}. */
+  /** Executes the requests; see {@link io.mirrorctl.dlm.lock.Lockspace#run}. */
   CompletableFuture<RunOutcome> run(List<Ask> asks);
 
-  /** As {@link io.mirrorctl.dlm.lock.Lock#read}. */
+  /** Reads the value block of a resource; see {@link io.mirrorctl.dlm.lock.Lock#read}. */
   CompletableFuture<ValueBlock> read(String resource);
 
-  /** As {@link io.mirrorctl.dlm.lock.Lock#cancel}. */
+  /** Cancels the pending request for a resource; see {@link io.mirrorctl.dlm.lock.Lock#cancel}. */
   void cancel(String resource);
 
   /**
-   * The slots that keep this node's requests of {@code message} or {@code ack} waiting; empty if
-   * none waits.
+   * Returns the slots that block this node's requests for {@code message} or {@code ack}. The set
+   * is empty if no request is waiting.
    */
   CompletableFuture<Set<Integer>> heldUpBy();
 
-  /** Gives all of them up. */
+  /** Releases all locks of the channel. */
   CompletableFuture<Void> release();
 }

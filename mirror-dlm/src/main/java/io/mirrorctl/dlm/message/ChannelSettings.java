@@ -10,18 +10,22 @@ import java.util.concurrent.CompletionStage;
 import java.util.function.Function;
 
 /**
- * How a node joins a lockspace and its broadcasts.
+ * The settings with which a node joins a lockspace and its broadcast channel.
  *
- * @param lockspace must be the same on all members
+ * @param lockspace the lockspace settings, which must be the same on all members
  * @param limit how long a member may take to answer a message
- * @param first what this node has to learn before it hears its first message, as a state that
- *     messages change: run on the loop in the transaction of its join, in which nobody else sends;
- *     the transaction is ended when the stage completes
+ * @param first an action that loads the state that this node needs before it receives its first
+ *     message, such as state that messages modify. It runs on the event loop in the join
+ *     transaction, during which no other node sends. The transaction ends when the returned stage
+ *     completes.
  */
 public record ChannelSettings(
     LockspaceSettings lockspace, Duration limit, Function<Transaction, CompletionStage<?>> first) {
 
-  /** A lockspace of 64 slots, 30 s for an answer, and nothing to be learnt first. */
+  /**
+   * The default settings: a lockspace of 64 slots, an answer timeout of 30 s, and no initial
+   * action.
+   */
   public static final ChannelSettings DEFAULT =
       new ChannelSettings(
           new LockspaceSettings(64, Map.of()),
@@ -29,20 +33,21 @@ public record ChannelSettings(
           _ -> CompletableFuture.completedFuture(null));
 
   public ChannelSettings {
-    checkArgument(limit.isPositive(), "the limit for an answer is %s", limit);
+    checkArgument(
+        limit.isPositive(), "the time limit for an answer must be positive, but is %s", limit);
   }
 
-  /** These, with another lockspace. */
+  /** Returns a copy with the given lockspace settings. */
   public ChannelSettings with(LockspaceSettings other) {
     return new ChannelSettings(other, limit, first);
   }
 
-  /** These, with another limit. */
+  /** Returns a copy with the given answer timeout. */
   public ChannelSettings withLimit(Duration other) {
     return new ChannelSettings(lockspace, other, first);
   }
 
-  /** These, with something to be learnt first. */
+  /** Returns a copy with the given action for loading the initial state. */
   public ChannelSettings learning(Function<Transaction, CompletionStage<?>> other) {
     return new ChannelSettings(lockspace, limit, other);
   }

@@ -14,7 +14,10 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** What sending and receiving of one node share. Touched on the loop only. */
+/**
+ * The state that the sending and receiving sides of a node's channel share. It is accessed only on
+ * the event loop.
+ */
 final class ChannelState {
   private final ChannelLocks locks;
   private final Loop loop;
@@ -39,25 +42,25 @@ final class ChannelState {
     return listener;
   }
 
-  /** Of the last message that was applied here or sent from here. */
+  /** Returns the sequence number of the last message that this node applied or sent. */
   int sequence() {
     return sequence;
   }
 
-  /** What this node answered to it. */
+  /** Returns this node's answer to the last message. */
   Answer answer() {
     return answer;
   }
 
-  /** This node has got as far as this message, and gave this answer to it. */
+  /** Records the last message that this node has processed and the answer that it gave. */
   void applied(int newSequence, Answer given) {
     sequence = newSequence;
     answer = given;
   }
 
   /**
-   * Whether no message can be half-way but one whose sender is alive: not so from a death until
-   * this node has held the token.
+   * Returns whether it is certain that no dead sender has left a partly delivered message. The
+   * result is false from the death of a member until this node has held the token.
    */
   boolean verified() {
     return verified;
@@ -67,7 +70,10 @@ final class ChannelState {
     verified = now;
   }
 
-  /** Why nothing is done any more, if so. Callable from any thread. */
+  /**
+   * Returns the reason why the channel has stopped, if it has. This method may be called from any
+   * thread.
+   */
   Optional<String> end() {
     return end;
   }
@@ -76,7 +82,7 @@ final class ChannelState {
     onEnd.add(told);
   }
 
-  /** Nothing is done from here on. */
+  /** Stops the channel permanently. */
   void end(String reason) {
     if (end.isEmpty()) {
       end = Optional.of(reason);
@@ -84,7 +90,7 @@ final class ChannelState {
     }
   }
 
-  /** This node cannot go on as a member. */
+  /** Stops the channel and reports that this node cannot continue as a member. */
   void halt(String reason) {
     if (end.isEmpty()) {
       end(reason);
@@ -92,9 +98,12 @@ final class ChannelState {
     }
   }
 
-  /** Makes the requests; what comes next does not run when the channel's end comes first. */
+  /**
+   * Executes the lock requests and passes the outcome to {@code next}, unless the channel stops
+   * first.
+   */
   void run(List<Ask> asks, Consumer<RunOutcome> next) {
-    Invariant.check(!asks.isEmpty(), "nothing is asked for");
+    Invariant.check(!asks.isEmpty(), "the list of lock requests is empty");
     then(
         locks.run(asks),
         ran -> {
@@ -115,12 +124,15 @@ final class ChannelState {
         });
   }
 
-  /** Reads a value block; what comes next does not run when the channel's end comes first. */
+  /** Reads a value block and passes it to {@code next}, unless the channel stops first. */
   void read(String resource, Consumer<ValueBlock> next) {
     then(locks.read(resource), next);
   }
 
-  /** Applies a message here; what comes next does not run when this node cannot follow. */
+  /**
+   * Applies a message on this node and passes the answer to {@code next}. If the message is a fact
+   * that cannot be applied, the node halts instead.
+   */
   void apply(Envelope envelope, Consumer<Answer> next) {
     CompletableFuture<Answer> applying;
     try {
@@ -141,7 +153,10 @@ final class ChannelState {
         });
   }
 
-  /** What a stage throws would be lost in its future: it is a bug and goes to the loop. */
+  /**
+   * Runs {@code next} on the event loop when the stage completes. An exception indicates a bug and
+   * is rethrown on the loop, because it would otherwise be lost in the future.
+   */
   private <T> void then(CompletableFuture<T> stage, Consumer<T> next) {
     Background.onCompletion(
         stage,

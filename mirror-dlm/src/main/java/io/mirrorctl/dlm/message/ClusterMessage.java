@@ -12,35 +12,39 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * What a node broadcasts to the other members of a lockspace. Nodes that share an array say the
- * messages of Linux's md-cluster, and those by which the set of member disks changes in three steps
- * (docs/protocols/array.md, A change of members); programs with a lockspace of their own say {@link
- * Application}.
+ * A message that a node broadcasts to the other members of a lockspace. Nodes that share an array
+ * send the messages of Linux's md-cluster, and the messages that change the set of member disks in
+ * three steps (docs/protocols/array.md, A change of members). Programs with their own lockspace
+ * send {@link Application} messages.
  *
- * <p>A {@link Proposal} may be refused by any receiver and is then undone by all. A {@link Fact}
- * has happened: a node that cannot apply it halts (docs/protocols/messages.md, Answers).
+ * <p>Any receiver may refuse a {@link Proposal}, and all nodes then undo it. A {@link Fact} reports
+ * something that has already happened, so a node that cannot apply it halts
+ * (docs/protocols/messages.md, Answers).
  *
- * <p>Sizes are in sectors of 512 bytes; the number of a member disk is from 0 to 255.
+ * <p>Sizes are in sectors of 512 bytes. Member disks are numbered from 0 to 255.
  *
  * <p>Later releases may add cases and record components. Give every {@code switch} a {@code
  * default} branch, and use accessors instead of record patterns.
  */
 public sealed interface ClusterMessage {
 
-  /** May be refused. */
+  /** A message that a receiver may refuse. */
   sealed interface Proposal extends ClusterMessage {}
 
-  /** May not be refused. */
+  /** A message that a receiver must not refuse. */
   sealed interface Fact extends ClusterMessage {}
 
   /**
-   * A disk is about to become member {@code number}, or, as that, to receive writes again: accepted
-   * by nodes that have or find the disk. Refused while old I/O to it is out.
+   * Proposes that a disk become member {@code number}, or receive writes again as that member. A
+   * node accepts if it has the disk or can find it. A node refuses while earlier I/O to the disk is
+   * still in flight.
    *
-   * @param device its UUID, as in its superblock
+   * @param device the UUID of the disk, as stored in its superblock
    */
   record NewDisk(UUID device, int number) implements Proposal {
-    /** The reason with which a node refuses if it does not find the disk: it may be asked again. */
+    /**
+     * The reason with which a node refuses if it cannot find the disk. The proposal may be retried.
+     */
     public static final String NOT_FOUND = "not found";
 
     public NewDisk {
@@ -49,26 +53,32 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * A part of the name under which the sender knows the disk of the {@link NewDisk} that follows.
+   * One part of the name under which the sender knows the disk of the following {@link NewDisk}
+   * message.
    *
-   * @param part from 0
-   * @param parts how many there are
-   * @param text UTF-8, which may be cut inside a character; 1 to 48 bytes, none of them 0
+   * @param part the index of this part, counted from 0
+   * @param parts the total number of parts
+   * @param text 1 to 48 non-zero bytes of UTF-8, which may be split in the middle of a character
    */
   record DiskName(int part, int parts, Bytes text) implements Proposal {
     static final int MAX_BYTES = 48;
 
     public DiskName {
       checkArgument(
-          part >= 0 && part < parts && parts <= 0xFFFF, "part %s of %s of a name", part, parts);
+          part >= 0 && part < parts && parts <= 0xFFFF,
+          "invalid part %s of %s of a name",
+          part,
+          parts);
       checkArgument(
-          text.size() >= 1 && text.size() <= MAX_BYTES, "%s bytes of a name", text.size());
+          text.size() >= 1 && text.size() <= MAX_BYTES,
+          "invalid part of a name: %s bytes",
+          text.size());
       for (byte one : text.toArray()) {
-        checkArgument(one != 0, "a name with a zero in it");
+        checkArgument(one != 0, "the name contains a zero byte");
       }
     }
 
-    /** All parts of a name. */
+    /** Splits a disk name into its parts. */
     public static List<DiskName> of(String disk) {
       byte[] bytes = disk.getBytes(StandardCharsets.UTF_8);
       int parts = Math.ceilDiv(bytes.length, MAX_BYTES);
@@ -86,7 +96,7 @@ public sealed interface ClusterMessage {
     }
   }
 
-  /** A member that has no role is about to leave the array. */
+  /** Proposes to remove a member that has no role from the array. */
   record Remove(int number) implements Proposal {
     public Remove {
       checkNumber(number);
@@ -94,9 +104,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * A member fails on the sender and is about to be failed for all. A node that reaches the member
-   * refuses with the word {@code reached}. A node that does not, or cannot find out in time,
-   * accepts.
+   * Proposes to fail, on all nodes, a member that is failing on the sender. A node that can reach
+   * the member refuses with the reason {@code reached}. A node that cannot reach it, or cannot
+   * determine this in time, accepts.
    */
   record Probe(int number) implements Proposal {
     public Probe {
@@ -105,9 +115,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * The sender has lost its session with a member's disk server. A node that has had the server cut
-   * that session, and reaches the member, refuses with the word {@code cut}. Any other node
-   * accepts.
+   * Reports that the sender has lost its session with a member's disk server. A node that has made
+   * the server terminate that session, and that can reach the member, refuses with the reason
+   * {@code cut}. Any other node accepts.
    */
   record Cut(int number, LostSession session) implements Proposal {
     public Cut {
@@ -116,20 +126,23 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * The array, and with it the bitmaps, is about to have so many sectors: each node makes ready for
-   * that, or refuses.
+   * Proposes to resize the array, and therefore its bitmaps, to the given number of sectors. Each
+   * node prepares for the new size or refuses.
    *
-   * @param chunkSectors what one bit stands for, a power of two
+   * @param chunkSectors the number of sectors that one bit covers; a power of two
    */
   record BitmapResize(long sectors, long chunkSectors) implements Proposal {
     private static final String TOO_SMALL = "too small: ";
 
-    /** What is refused with if this member has no room for that. */
+    /** Returns the refusal reason for a member that is too small for the new size. */
     public static String tooSmall(int member) {
       return TOO_SMALL + member;
     }
 
-    /** Which member a refusal is about, if it is about the room of one. */
+    /**
+     * Returns the number of the member that a refusal reports as too small, or an empty result for
+     * any other reason.
+     */
     public static OptionalInt tooSmall(String reason) {
       try {
         return reason.startsWith(TOO_SMALL)
@@ -144,42 +157,45 @@ public sealed interface ClusterMessage {
       checkSectors(sectors);
       checkArgument(
           Long.bitCount(chunkSectors) == 1 && chunkSectors <= 1L << 31,
-          "%s sectors are no chunk",
+          "%s sectors is not a valid chunk size",
           chunkSectors);
     }
   }
 
   /**
-   * What a program says to itself on the other nodes; nothing here reads it. In the lockspace of an
-   * array, and by nodes of the first release, it is refused.
+   * A message from an application to its instances on the other nodes. The channel does not
+   * interpret the content. The message is refused in the lockspace of an array, and by nodes that
+   * run the first release.
    *
    * @param content at most {@link #MAX_BYTES} bytes
    */
   record Application(Bytes content) implements Proposal {
-    /** What fits into a message. */
+    /** The maximum size of the content, in bytes. */
     public static final int MAX_BYTES = 55;
 
     public Application {
       checkArgument(
           content.size() <= MAX_BYTES,
-          "a message of %s bytes: it can have %s; send several in one transaction, or where to find the rest",
+          "a message of %s bytes exceeds the limit of %s; send several messages in one"
+              + " transaction, or send a reference to the data",
           content.size(),
           MAX_BYTES);
     }
   }
 
   /**
-   * The sender has the {@code resync} lock and begins: a spare that waited may become active. Of
-   * md-cluster: arrays neither send it nor act on it, as the lock says the same.
+   * Announces that the sender holds the {@code resync} lock and is starting to resync, so a waiting
+   * spare may become active. This message comes from md-cluster. Arrays neither send it nor act on
+   * it, because the lock conveys the same information.
    */
   record ResyncStart() implements Proposal {}
 
   /**
-   * First step of a change of the members: no new member I/O begins, I/O to members that stay is
-   * waited for, I/O to the failing ones is given up.
+   * The first step of a change of members. Receivers start no new member I/O, wait for I/O to the
+   * remaining members, and abandon I/O to the failing members.
    *
-   * @param events what the superblocks will show at the next step
-   * @param failing numbers of members that are lost; empty in other changes
+   * @param events the event count that the superblocks will have at the next step
+   * @param failing the numbers of the failed members; empty for other kinds of change
    */
   record Hold(Change change, long events, Bits256 failing) implements Fact {
     public Hold {
@@ -189,22 +205,23 @@ public sealed interface ClusterMessage {
     }
   }
 
-  /** What changes in the set of members. */
+  /** The kind of change to the set of members. */
   enum Change {
-    /** Members are lost. */
+    /** Members have failed. */
     FAILED,
-    /** Anything else: members come in, become active, change places. */
+    /** Any other change: members are added, become active or change roles. */
     OTHER,
-    /** Superblocks are made agree after a node died in the middle of a change. */
+    /** The superblocks are reconciled after a node died in the middle of a change. */
     REGROUPED
   }
 
   /**
-   * Superblocks have changed and are durable on all remaining members: read them and go by them.
-   * Second step of a change of the members; alone, a change that touches no I/O.
+   * Announces that the superblocks have changed and are durable on all remaining members. Receivers
+   * read and adopt them. This is the second step of a change of members; it is sent alone for a
+   * change that does not affect I/O.
    *
-   * @param events what they show
-   * @param source number of a member that has them
+   * @param events the event count in the new superblocks
+   * @param source the number of a member that has the new superblock
    */
   record MetadataUpdated(long events, int source) implements Fact {
     public MetadataUpdated {
@@ -214,9 +231,9 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * Last step of a change of the members: I/O runs.
+   * The last step of a change of members, which resumes I/O.
    *
-   * @param events those of the step before
+   * @param events the event count of the previous step
    */
   record Resume(long events) implements Fact {
     public Resume {
@@ -225,45 +242,51 @@ public sealed interface ClusterMessage {
   }
 
   /**
-   * A proposal was refused, or its sender is gone: nodes that applied it undo it.
+   * Announces that a proposal was refused or that its sender is gone. Nodes that applied the
+   * proposal undo it.
    *
-   * @param sequence that of the proposal
+   * @param sequence the sequence number of the proposal
    */
   record Abort(int sequence) implements Fact {}
 
-  /** What the sender is resyncing now, in place of what it said before. */
+  /**
+   * Announces the ranges that the sender is now resyncing. They replace the ranges that it
+   * announced earlier.
+   */
   record Resyncing(ResyncWindows windows) implements Fact {}
 
-  /** The sender resyncs nothing any more. */
+  /** Announces that the sender is no longer resyncing. */
   record ResyncFinished() implements Fact {}
 
   /**
-   * The sender leaves with bits set. Of md-cluster: arrays neither send it nor act on it, as the
-   * state of the slot says the same.
+   * Announces that the sender is leaving with bits set in its bitmap. This message comes from
+   * md-cluster. Arrays neither send it nor act on it, because the state of the slot conveys the
+   * same information.
    *
-   * @param slot whose bitmap has to be taken over, 0 to 65535
+   * @param slot the slot whose bitmap must be taken over, from 0 to 65535
    */
   record BitmapNeedsSync(int slot) implements Fact {
     public BitmapNeedsSync {
-      checkArgument(slot >= 0 && slot <= 0xFFFF, "%s is no slot", slot);
+      checkArgument(slot >= 0 && slot <= 0xFFFF, "%s is not a valid slot", slot);
     }
   }
 
   /**
-   * Something older may have been written over what the members record about the array: each
-   * receiver writes its slot once more, and one of them the superblocks too.
+   * Announces that stale data may have overwritten the array's metadata on the members. Each
+   * receiver rewrites its own slot, and one receiver also rewrites the superblocks.
    *
-   * @param slot whose node writes the superblocks, 0 to 65535
+   * @param slot the slot of the node that rewrites the superblocks, from 0 to 65535
    */
   record Rewrite(int slot) implements Fact {
     public Rewrite {
-      checkArgument(slot >= 0 && slot <= 0xFFFF, "%s is no slot", slot);
+      checkArgument(slot >= 0 && slot <= 0xFFFF, "%s is not a valid slot", slot);
     }
   }
 
   /**
-   * All bitmaps cover this size: clients may see it. Of md-cluster: arrays neither send it nor act
-   * on it, as the superblocks say the same.
+   * Announces that all bitmaps cover the given size, so clients may see that size. This message
+   * comes from md-cluster. Arrays neither send it nor act on it, because the superblocks convey the
+   * same information.
    */
   record ChangeCapacity(long sectors) implements Fact {
     public ChangeCapacity {

@@ -1,31 +1,35 @@
 package io.mirrorctl.dlm.message;
 
-/** What became of a message. */
+/** The outcome of sending a message. */
 public sealed interface Delivery {
 
   /**
-   * Every member of the lockspace has applied it, or is gone. A proposal that was the last message
-   * of its turn is final: the token is released. Within a transaction it is final with the next
-   * message or the end; if its sender dies before, it is undone.
+   * Every member of the lockspace has applied the message or is gone. A proposal that was the
+   * sender's last message under the token is final, because the token has been released. Within a
+   * transaction, a proposal becomes final with the next message or with the end of the transaction;
+   * it is undone if the sender dies before then.
    *
-   * @param losses what receivers of a {@link ClusterMessage.Hold} have answered
+   * @param losses the failures that the receivers of a {@link ClusterMessage.Hold} reported
    */
   record Delivered(MemberReport losses) implements Delivery {}
 
   /**
-   * A proposal that a member could not follow; by now all have undone it except the sender, which
-   * undoes it itself.
+   * A member refused the proposal. All receivers have already undone it; the sender must undo it
+   * locally.
    *
-   * @param slot the first that refused
+   * @param slot the slot of the first member that refused
    */
   record Refused(int slot, String reason) implements Delivery {}
 
-  /** Nobody has seen it, nobody will: it was cancelled, or the channel is closed. */
+  /**
+   * No node has seen the message or will see it, because it was cancelled or the channel is closed.
+   */
   record NotSent(String reason) implements Delivery {}
 
   /**
-   * This node's part in the lockspace ended before all had answered. If some member saw it, all
-   * will; a proposal is then undone, unless only the answer to the release of the token is missing.
+   * This node's participation in the lockspace ended before all members had answered. If any member
+   * saw the message, all members will. A proposal is then undone, unless only the response to the
+   * release of the token is missing.
    */
   record Lost(String reason) implements Delivery {}
 }

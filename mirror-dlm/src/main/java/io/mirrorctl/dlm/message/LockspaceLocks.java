@@ -15,7 +15,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
-/** The locks of the exchange in a lockspace. */
+/** The implementation of {@link ChannelLocks} on a lockspace. */
 final class LockspaceLocks implements ChannelLocks {
   private final Lockspace lockspace;
   private final Map<String, Lock> locks = new HashMap<>();
@@ -25,9 +25,9 @@ final class LockspaceLocks implements ChannelLocks {
   }
 
   /**
-   * To be called once, before anything else.
+   * Creates the lock on this node's ack resource. Must be called once, before any other method.
    *
-   * @param ackWanted run when another node wants {@code ownAck} EX
+   * @param ackWanted called when another node requests {@code ownAck} in EX mode
    */
   void open(String ownAck, Runnable ackWanted) {
     locks.put(ownAck, lockspace.lock(ownAck, _ -> ackWanted.run()));
@@ -56,7 +56,7 @@ final class LockspaceLocks implements ChannelLocks {
   @Override
   public CompletableFuture<ValueBlock> read(String resource) {
     CompletableFuture<ValueBlock> value = new CompletableFuture<>();
-    // a read fails only when the lockspace is over, which is reported through its listener
+    // A read fails only when the lockspace has ended, which is reported through its listener.
     Background.onSuccess(lock(resource).read(), value::complete);
     return value;
   }

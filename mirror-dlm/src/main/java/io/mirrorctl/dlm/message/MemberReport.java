@@ -1,16 +1,17 @@
 package io.mirrorctl.dlm.message;
 
 /**
- * What receivers of a {@link ClusterMessage.Hold} have to say of the members.
+ * The failures of member disks that the receivers of a {@link ClusterMessage.Hold} report.
  *
- * @param failing numbers of those that fail there too
- * @param missed whether a write has not reached every member: none becomes in sync by the change
+ * @param failing the numbers of the members that are failing on the receivers as well
+ * @param missed whether a write did not reach every member, in which case the change marks no
+ *     member as in sync
  */
 public record MemberReport(Bits256 failing, boolean missed) {
-  /** Nothing. */
+  /** A report without failures. */
   public static final MemberReport NONE = new MemberReport(Bits256.NONE, false);
 
-  /** What any of the two says. */
+  /** Returns the union of this report and the other report. */
   MemberReport or(MemberReport other) {
     return new MemberReport(failing.or(other.failing), missed || other.missed);
   }

@@ -31,13 +31,14 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * Messages as the 64 bytes of a value block; the tables stand in docs/reference/formats.md.
+ * The encoder and decoder for messages, each of which occupies the 64 bytes of a value block. The
+ * layout is defined in docs/reference/formats.md.
  *
- * <p>The first eight bytes mean the same in every version, so that a node can answer a message that
- * it does not understand.
+ * <p>The first eight bytes have the same meaning in every version, so that a node can answer a
+ * message that it does not understand.
  */
 public final class MessageCodec {
-  /** Bytes of a message. */
+  /** The size of an encoded message, in bytes. */
   public static final int BYTES = 64;
 
   static final int VERSION = 1;
@@ -47,10 +48,10 @@ public final class MessageCodec {
   static final int AT_SENDER = 2;
   static final int AT_SEQUENCE = 4;
 
-  /** Kinds from here on are facts. */
+  /** The lowest message kind that denotes a fact. */
   static final int FACTS = 0x80;
 
-  // no number is used again; 0x03 was ReAdd, which NewDisk replaces
+  // Numbers are never reused. 0x03 was ReAdd, which NewDisk replaces.
   static final int NEW_DISK = 0x01;
   static final int REMOVE = 0x02;
   static final int BITMAP_RESIZE = 0x04;
@@ -80,7 +81,7 @@ public final class MessageCodec {
 
   private MessageCodec() {}
 
-  /** The 64 bytes of a message. */
+  /** Encodes a message into 64 bytes. */
   public static Bytes encode(Envelope envelope) {
     ByteBuffer b = ByteBuffer.allocate(BYTES).order(ByteOrder.LITTLE_ENDIAN);
     b.put(AT_VERSION, (byte) VERSION);
@@ -91,7 +92,10 @@ public final class MessageCodec {
     return Bytes.of(b);
   }
 
-  /** Reads a message; bytes of any content and number end in one of the three answers. */
+  /**
+   * Decodes a message. Input of any content and length yields one of the three kinds of {@link
+   * MessageRead}.
+   */
   public static MessageRead decode(Bytes bytes) {
     if (bytes.size() != BYTES) {
       return new MessageRead.Unreadable(
@@ -179,7 +183,10 @@ public final class MessageCodec {
     }
   }
 
-  /** Throws what the message's own constructor throws at values that cannot be. */
+  /**
+   * Decodes the body of a message. For invalid values, the exception from the message's constructor
+   * is propagated.
+   */
   private static ClusterMessage message(ByteBuffer b, int kind) {
     return switch (kind) {
       case NEW_DISK -> new NewDisk(uuid(b, 16), number(b));
@@ -211,7 +218,7 @@ public final class MessageCodec {
     };
   }
 
-  /** Up to the first zero. */
+  /** Returns the text up to the first zero byte. */
   private static Bytes text(ByteBuffer b) {
     int end = AT_TEXT;
     while (end < BYTES && b.get(end) != 0) {
@@ -264,22 +271,22 @@ public final class MessageCodec {
     return new Bits256(b.getLong(at), b.getLong(at + 8), b.getLong(at + 16), b.getLong(at + 24));
   }
 
-  /** What the value block of {@code message} holds. */
+  /** The result of decoding the value block of the {@code message} resource. */
   public sealed interface MessageRead {
 
-    /** A message. */
+    /** A valid message. */
     record Valid(Envelope envelope) implements MessageRead {}
 
-    /** Nothing was ever sent. */
+    /** No message has ever been sent. */
     record None() implements MessageRead {}
 
     /**
-     * A message that this version of the program cannot take in.
+     * A message that this version of the program cannot decode.
      *
-     * @param sender its slot
-     * @param sequence its place in the order
-     * @param fact whether it is one that cannot be refused
-     * @param reason what is wrong with it
+     * @param sender the slot of the sender
+     * @param sequence the sequence number of the message
+     * @param fact whether the message is a fact, which cannot be refused
+     * @param reason why the message cannot be decoded
      */
     record Unreadable(int sender, int sequence, boolean fact, String reason)
         implements MessageRead {}

@@ -18,7 +18,10 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.function.Consumer;
 
-/** What the holder of the token does to bring one message to all and their answers back. */
+/**
+ * The procedure by which the token holder delivers one message to all members and collects their
+ * answers.
+ */
 final class MessageDelivery {
   private final ChannelState state;
   private final MessageExchange exchange;
@@ -32,25 +35,25 @@ final class MessageDelivery {
     this.watchdog = watchdog;
   }
 
-  /** A wait for others begins. */
+  /** Starts the watchdog for a wait on other nodes. */
   void waiting() {
     watchdog.start();
   }
 
-  /** It is over. */
+  /** Stops the watchdog after a wait on other nodes. */
   void waited() {
     watchdog.stop();
   }
 
-  /** The message with the next number. */
+  /** Wraps the message in an envelope with the next sequence number. */
   Envelope envelope(ClusterMessage message) {
     return new Envelope(state.locks().slot(), state.sequence() + 1, message);
   }
 
   /**
-   * Broadcasts; to be closed when the answers are reported.
+   * Broadcasts a message. The caller must call {@link #close} once the outcome has been reported.
    *
-   * @param exclusive whether {@code message} is held EX already
+   * @param exclusive whether this node already holds {@code message} in EX mode
    */
   void publish(ClusterMessage message, boolean exclusive, Consumer<Delivery> told) {
     var envelope = envelope(message);
@@ -61,7 +64,10 @@ final class MessageDelivery {
         answers -> answered(envelope, answers, told));
   }
 
-  /** Waits for the answers to a message that was published by a larger run. */
+  /**
+   * Waits for the answers to a message that was published as part of a larger batch of lock
+   * requests.
+   */
   void published(Envelope envelope, RunOutcome ran, Consumer<Delivery> told) {
     collect(ran, envelope.sequence(), answers -> answered(envelope, answers, told));
   }
@@ -72,7 +78,10 @@ final class MessageDelivery {
     state.run(
         exchange.publish(value, exclusive),
         ran -> {
-          Invariant.check(ran.complete(), "a message that may be seen was taken back: %s", ran);
+          Invariant.check(
+              ran.complete(),
+              "the publication of a message that may already be visible was cancelled: %s",
+              ran);
           collect(ran, envelope.sequence(), answered);
         });
   }
@@ -110,7 +119,7 @@ final class MessageDelivery {
     }
   }
 
-  /** Back to rest, but for the token. */
+  /** Returns all locks except the token to their idle modes. */
   void close(Runnable next) {
     List<Ask> asks = exchange.close();
     if (asks.isEmpty()) {
@@ -121,14 +130,15 @@ final class MessageDelivery {
   }
 
   /**
-   * Completes a message whose sender died: nodes that have applied it answer as before. A proposal
-   * is then undone, as nobody would go on with it.
+   * Completes the delivery of a message whose sender died. Nodes that have already applied the
+   * message repeat their answer. A proposal is then undone, because no node would follow up on it.
    *
-   * @param joined whether this node joined after it was written, and has nothing to apply
+   * @param joined whether this node joined after the message was written, and therefore has nothing
+   *     to apply
    */
   void complete(Bytes value, boolean exclusive, boolean joined, Runnable next) {
     switch (MessageCodec.decode(value)) {
-      case MessageRead.None() -> state.halt("the value block of message was emptied");
+      case MessageRead.None() -> state.halt("the value block of the message lock was emptied");
       case MessageRead.Valid(var envelope) -> {
         if (joined || envelope.sequence() == state.sequence()) {
           complete(envelope, value, exclusive, joined, next);
@@ -203,7 +213,10 @@ final class MessageDelivery {
     return all;
   }
 
-  /** Members that say they cannot follow a fact are no members. */
+  /**
+   * Ejects the members that refused a fact, and runs {@code next} once they are out of the
+   * lockspace.
+   */
   private void awaitGone(Map<Integer, String> refusals, Fact fact, Runnable next) {
     refusers.addAll(refusals.keySet());
     refusers.retainAll(state.locks().members());
@@ -213,11 +226,11 @@ final class MessageDelivery {
     }
     whenGone = Optional.of(next);
     for (int slot : ImmutableSet.copyOf(refusers)) {
-      state.listener().eject(slot, "cannot follow %s: %s".formatted(fact, refusals.get(slot)));
+      state.listener().eject(slot, "cannot apply %s: %s".formatted(fact, refusals.get(slot)));
     }
   }
 
-  /** The member of the slot is out of the lockspace. */
+  /** Handles the departure of the given slot's member from the lockspace. */
   void gone(int slot) {
     if (refusers.remove(slot) && refusers.isEmpty()) {
       Runnable next = whenGone.orElseThrow();

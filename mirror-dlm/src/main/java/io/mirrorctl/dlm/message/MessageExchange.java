@@ -9,37 +9,47 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * Which modes of which locks carry a message from the holder of the token to the receivers and
- * their answers back; drawn in docs/protocols/messages.md.
+ * The locking protocol that carries a message from the token holder to the receivers, and their
+ * answers back. An implementation defines which locks are requested in which modes. See the diagram
+ * in docs/protocols/messages.md.
  */
 interface MessageExchange {
-  /** The resource by which this node hears of messages: it rests in CR there. */
+  /**
+   * Returns the lock resource through which this node is notified of messages. While idle, the node
+   * holds it in CR mode.
+   */
   String ownAck();
 
-  /** The requests that publish a message; those that end with its being readable come first. */
+  /**
+   * Returns the lock requests that publish a message. The requests that make the message readable
+   * come first.
+   */
   List<Ask> publish(Bytes value, boolean exclusive);
 
   /**
    * Waits until every receiver has answered.
    *
-   * @param ran what became of a run that ends with {@link #publish}
-   * @param sequence of the message
-   * @param told the answers by slot; {@link Answer.Lost#UNTOLD} may stand for one that nobody gave
+   * @param ran the outcome of a batch that ends with the requests from {@link #publish}
+   * @param sequence the sequence number of the message
+   * @param told receives the answers by slot; {@link Answer.Lost#UNTOLD} may be substituted for a
+   *     missing answer
    */
   void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told);
 
-  /** The requests by which the sender lets go of what it had of the receivers. */
+  /**
+   * Returns the lock requests with which the sender releases its locks on the receivers' resources.
+   */
   List<Ask> close();
 
-  /** Reads the message that this node was notified of. */
+  /** Reads the message of which this node was notified. */
   void read(Consumer<ValueBlock> told);
 
-  /** The requests of a receiver that has processed the message. */
+  /** Returns the lock requests of a receiver that has processed the message. */
   List<Ask> answer(Bytes note);
 
-  /** The requests of a receiver that found nothing to process. */
+  /** Returns the lock requests of a receiver that found nothing to process. */
   List<Ask> passOver();
 
-  /** The resource on which a receiver that has answered waits for the sender to be done. */
+  /** Returns the resource on which a receiver that has answered waits for the sender to finish. */
   String waitsOn();
 }

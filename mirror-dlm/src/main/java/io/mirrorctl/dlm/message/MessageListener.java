@@ -3,20 +3,23 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** Applies the messages of other nodes; called on the loop. */
+/** A listener that applies the messages of other nodes. It is called on the event loop. */
 @FunctionalInterface
 public interface MessageListener {
   /**
-   * Applies a message of another node, or refuses a proposal. The sender goes on when the future is
-   * complete everywhere; one that stays open gets this node ejected. A fact that is refused, or
-   * whose future fails, halts this node; a proposal whose future fails is refused.
+   * Applies a message from another node, or refuses a proposal. The sender continues when the
+   * future has completed on every receiver; if the future does not complete, this node is ejected.
+   * If a fact is refused or its future fails, this node halts. If the future of a proposal fails,
+   * the proposal is refused.
    *
-   * <p>Each message comes once, in the same order on all nodes, never while another is being
-   * applied, and never in a transaction of this node.
+   * <p>Each message is delivered once and in the same order on all nodes. A message is never
+   * delivered while another is being applied, or during a transaction of this node.
    */
   CompletableFuture<Answer> receive(Envelope envelope);
 
-  /** For messages that are applied at once, without waiting for anything; none is refused. */
+  /**
+   * Returns a listener that applies each message immediately, without waiting, and refuses none.
+   */
   static MessageListener applying(Consumer<Envelope> action) {
     return envelope -> {
       action.accept(envelope);

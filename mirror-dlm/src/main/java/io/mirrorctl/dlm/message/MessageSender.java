@@ -15,11 +15,13 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sender's side: one turn at a time has the token.
+ * The sending side of a broadcast channel. It queues send requests and acquires the token for one
+ * request at a time.
  *
- * <p>As long as no sender can have died unnoticed, a message goes out with the commit that takes
- * the token. Otherwise the node looks first whether {@code message} holds one that not all have
- * answered, and sees that through before anything else: see docs/protocols/messages.md.
+ * <p>As long as no sender can have died unnoticed, a message is published in the same commit that
+ * acquires the token. Otherwise the node first checks whether {@code message} holds a message that
+ * not all members have answered, and completes that delivery before anything else. See
+ * docs/protocols/messages.md.
  */
 final class MessageSender {
   private final ChannelState state;
@@ -30,14 +32,20 @@ final class MessageSender {
   private final Deque<SendRequest> queue = new ArrayDeque<>();
   private Optional<SendRequest> current = Optional.empty();
 
-  /** Asked for with the message, so that the commit of the token may be that of the message. */
+  /**
+   * Whether the token was requested together with the message, so that one commit can both grant
+   * the token and publish the message.
+   */
   private boolean asksForAll;
 
   private boolean asks;
   private boolean cancelled;
   private boolean holds;
 
-  /** The token may be another's already, or the whole lockspace's: only the answer is missing. */
+  /**
+   * Whether the release of the token has been requested but not yet confirmed. The token may
+   * already be free or held by another node.
+   */
   private boolean lettingGo;
 
   private Optional<Runnable> whenReleased = Optional.empty();
@@ -64,7 +72,7 @@ final class MessageSender {
     return holds;
   }
 
-  /** Whether locks of the receiver's side may be asked for. */
+  /** Returns whether the receiving side may request its locks. */
   boolean leavesReceiverAlone() {
     return !holds && !asksForAll;
   }
@@ -78,7 +86,9 @@ final class MessageSender {
   }
 
   void settled(SendRequest by) {
-    Invariant.check(current.equals(Optional.of(by)) && holds, "settled without the token");
+    Invariant.check(
+        current.equals(Optional.of(by)) && holds,
+        "a transaction was marked as settled without holding the token");
     token = new TokenBlock(token.sequence(), false);
   }
 
@@ -93,7 +103,7 @@ final class MessageSender {
     }
   }
 
-  /** Takes a turn back if its message cannot have been seen. */
+  /** Cancels a send request if no node can have seen its message. */
   void cancel(SendRequest turn) {
     if (queue.remove(turn)) {
       turn.notBegun("cancelled");
@@ -103,7 +113,7 @@ final class MessageSender {
     }
   }
 
-  /** Nothing new begins; what waits for the token is given up. */
+  /** Rejects new requests and cancels the requests that are waiting for the token. */
   void close() {
     closing = true;
     var dropped = List.copyOf(queue);
@@ -112,7 +122,10 @@ final class MessageSender {
     current.ifPresent(this::cancel);
   }
 
-  /** A member died: its message may be half-way unless this node has the token for sure. */
+  /**
+   * Handles the death of a member. Its message may be partly delivered, unless this node is certain
+   * to hold the token.
+   */
   void deathSeen() {
     if (joined && (!holds || lettingGo)) {
       state.verified(false);
@@ -122,12 +135,12 @@ final class MessageSender {
     }
   }
 
-  /** Member is out of the lockspace. */
+  /** Handles the departure of a member from the lockspace. */
   void gone(int slot) {
     rounds.gone(slot);
   }
 
-  /** The receiver's side rests. */
+  /** Resumes sending after the receiving side has become idle. */
   void armed() {
     whenArmed.ifPresent(task -> {
       whenArmed = Optional.empty();
@@ -163,7 +176,8 @@ final class MessageSender {
     asks = true;
     state.run(
         List.of(
-            // conversions go before new requests: those of members that never stop sending, too
+            // Conversions take precedence over new requests, so start in NL to avoid starvation by
+            // members that send continuously.
             Ask.token(LockMode.NL),
             Ask.token(LockMode.EX),
             Ask.message(LockMode.NL),
@@ -186,7 +200,10 @@ final class MessageSender {
         });
   }
 
-  /** The way of most messages: one commit, if the token is free. */
+  /**
+   * Requests the token and publishes the message in one batch. This is the common path, which takes
+   * one commit if the token is free.
+   */
   private void askForAll(ClusterMessage message) {
     asks = true;
     asksForAll = true;
@@ -213,9 +230,10 @@ final class MessageSender {
             default -> {
               Invariant.check(
                   sequenceOf(grants.get(1).value().content()) == envelope.sequence() - 1,
-                  "message %d went over another",
+                  "message %d overwrote an unexpected message",
                   envelope.sequence());
-              // it was published before any death reported since, or would have been cancelled
+              // The message was published before any death reported since then; otherwise it would
+              // have been cancelled.
               state.verified(true);
               rounds.published(envelope, ran, this::answered);
             }
@@ -232,7 +250,7 @@ final class MessageSender {
     onChange.run();
   }
 
-  /** Waits for the token, and meanwhile receives. */
+  /** Waits for the token. The node keeps receiving in the meantime. */
   private void ask() {
     asks = true;
     state.run(
@@ -257,7 +275,9 @@ final class MessageSender {
     }
   }
 
-  /** Has the token; makes sure that no message of a dead sender is half-way. */
+  /**
+   * Ensures that no message of a dead sender is partly delivered. This node must hold the token.
+   */
   private void verify() {
     if (state.end().isPresent()) {
       return;
@@ -283,10 +303,10 @@ final class MessageSender {
   }
 
   /**
-   * Looks at what {@code message} holds.
+   * Examines the value block of {@code message} and completes any partly delivered message.
    *
-   * @param exclusive whether this node holds it EX; NL otherwise
-   * @param joining whether this node was no member when it was written
+   * @param exclusive whether this node holds the lock in EX mode rather than NL
+   * @param joining whether this node was not a member when the value was written
    */
   private void inspect(Bytes value, boolean exclusive, boolean joining) {
     if (state.end().isPresent()) {
@@ -346,14 +366,17 @@ final class MessageSender {
     }
   }
 
-  /** The message of a single turn has its answers. */
+  /** Handles the answers to a message that was sent outside a transaction. */
   private void answered(Delivery delivery) {
     if (current.orElseThrow() instanceof SendRequest.Single(var message, var told)) {
       endTurn(message, () -> told.complete(delivery));
     }
   }
 
-  /** A proposal is final only when the token is released, and is reported then. */
+  /**
+   * Releases the token and reports the outcome. A proposal is final only once the token is
+   * released, so its outcome is reported then.
+   */
   private void endTurn(ClusterMessage last, Runnable told) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;
     if (isProposal) {
@@ -365,7 +388,7 @@ final class MessageSender {
     }
   }
 
-  /** For the transaction that has the token. */
+  /** Publishes a message for the transaction that holds the token. */
   void publish(ClusterMessage message, boolean last, Consumer<Delivery> told) {
     rounds.publish(
         message,
@@ -396,7 +419,7 @@ final class MessageSender {
   }
 
   private void released(RunOutcome ran) {
-    Invariant.check(ran.complete(), "the token was not let go: %s", ran);
+    Invariant.check(ran.complete(), "the token was not released: %s", ran);
     holds = false;
     lettingGo = false;
     whenReleased.ifPresent(Runnable::run);
@@ -407,7 +430,7 @@ final class MessageSender {
     drop("cancelled");
   }
 
-  /** The turn is over; an outcome that was already reported stands. */
+  /** Finishes the current request. An outcome that has already been reported is not changed. */
   private void drop(String reason) {
     SendRequest over = current.orElseThrow();
     current = Optional.empty();

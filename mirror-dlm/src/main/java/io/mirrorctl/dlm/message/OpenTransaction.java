@@ -5,7 +5,10 @@ import java.util.Deque;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
-/** A turn of several messages, as its user has it. */
+/**
+ * The implementation of {@link Transaction}: a send request that keeps the token for several
+ * messages.
+ */
 final class OpenTransaction implements Transaction, SendRequest {
   private final MessageSender sending;
   private final ChannelState state;
@@ -24,7 +27,7 @@ final class OpenTransaction implements Transaction, SendRequest {
     this.joining = joining;
   }
 
-  /** Whether the node takes its place in the exchange with it. */
+  /** Returns whether the node joins the channel with this transaction. */
   boolean joining() {
     return joining;
   }
@@ -33,7 +36,7 @@ final class OpenTransaction implements Transaction, SendRequest {
     return begun;
   }
 
-  /** The token is had. */
+  /** Opens the transaction once the token has been acquired. */
   void open() {
     interrupted = sending.interrupted();
     begun.complete(new Begun.Open(this));
@@ -70,7 +73,9 @@ final class OpenTransaction implements Transaction, SendRequest {
       if (ending || underWay.isPresent()) {
         delivery.completeExceptionally(
             new IllegalStateException(
-                ending ? "the transaction has ended" : "a message of it is under way"));
+                ending
+                    ? "the transaction has ended"
+                    : "a message of this transaction is still in flight"));
         return;
       }
       ending = last;
@@ -99,7 +104,10 @@ final class OpenTransaction implements Transaction, SendRequest {
     return ended;
   }
 
-  /** The previous message's locks are still being released when its delivery is reported. */
+  /**
+   * Runs the task once the locks are idle. The locks of the previous message are still being
+   * released when its delivery is reported.
+   */
   private void whenIdle(Runnable task) {
     if (busy) {
       waiting.add(task);
@@ -109,7 +117,7 @@ final class OpenTransaction implements Transaction, SendRequest {
     }
   }
 
-  /** The locks rest, but for the token. */
+  /** Records that all locks except the token are idle, and runs the next waiting task. */
   void idle() {
     busy = false;
     if (!waiting.isEmpty()) {
@@ -117,7 +125,7 @@ final class OpenTransaction implements Transaction, SendRequest {
     }
   }
 
-  /** The token is let go. */
+  /** Completes the transaction after the token has been released. */
   void ended() {
     ended.complete(null);
   }

@@ -12,12 +12,13 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * The exchange with an {@code ack} of each receiver's own, so that no two receivers ever change the
- * same record: what it costs does not grow with them (decision 6).
+ * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever
+ * change the same record, so the cost does not grow with the number of receivers (decision 6).
  *
- * <p>A receiver needs no lock on {@code message}: nobody writes there before it has answered to
- * what stands there. It may read a message before it is asked; so an answer names the message it is
- * to, and a receiver answers again when it is asked about what it has applied.
+ * <p>A receiver needs no lock on {@code message}, because no node overwrites a message before the
+ * receiver has answered it. A receiver may read a message before its answer is requested. An answer
+ * therefore names the message that it belongs to, and a receiver repeats its answer when it is
+ * asked about a message that it has already applied.
  */
 final class OwnAcks implements MessageExchange {
   private final ChannelState state;
@@ -46,7 +47,10 @@ final class OwnAcks implements MessageExchange {
     return asks;
   }
 
-  /** A node that is not a member now cannot join the exchange before the token is released. */
+  /**
+   * Collects the answers of the current members. A node that is not a member now cannot join the
+   * exchange before the token is released.
+   */
   @Override
   public void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told) {
     int own = state.locks().slot();
@@ -68,7 +72,10 @@ final class OwnAcks implements MessageExchange {
     }
   }
 
-  /** Until the answer is one to this message, and not to the one before, given late. */
+  /**
+   * Requests the receiver's answer, and repeats the request as long as the result is a late answer
+   * to the previous message.
+   */
   private void ask(
       int slot, List<Ask> asks, int sequence, Map<Integer, Answer> answers, Runnable answered) {
     state.run(
@@ -80,7 +87,8 @@ final class OwnAcks implements MessageExchange {
             ask(slot, again, sequence, answers, answered);
             return;
           }
-          // without a note it has closed its channel, and nobody may have taken over its slot yet
+          // A receiver without a note has closed its channel, and its slot may not have been taken
+          // over yet.
           answers.put(slot, note.size() > 0 ? AckNote.answer(note) : Answer.Lost.UNTOLD);
           answered.run();
         });
@@ -105,8 +113,8 @@ final class OwnAcks implements MessageExchange {
   }
 
   /**
-   * The node that wanted {@code ack} may have died: if the lock stayed as it is, this node would
-   * not be notified of the next request.
+   * Returns the requests that repeat the last answer. The node that requested {@code ack} may have
+   * died; if the lock stayed unchanged, this node would not be notified of the next request.
    */
   @Override
   public List<Ask> passOver() {

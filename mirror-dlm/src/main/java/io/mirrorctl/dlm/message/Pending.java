@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import java.util.concurrent.CompletableFuture;
 
-/** Something that was asked of the channel and may still be taken back. */
+/** A handle for a request to the channel that may still be cancelled. */
 public final class Pending<T> {
   private final CompletableFuture<T> outcome;
   private final Runnable cancel;
@@ -21,8 +21,8 @@ public final class Pending<T> {
   }
 
   /**
-   * Takes it back if that is still possible, which the outcome shows: a message that anybody may
-   * have seen is completed.
+   * Cancels the request if that is still possible; the outcome shows whether it was. A message that
+   * any node may have seen is delivered to completion.
    */
   public void cancel() {
     cancel.run();

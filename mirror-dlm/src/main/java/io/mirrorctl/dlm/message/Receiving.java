@@ -6,16 +6,17 @@ import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
 /**
- * The receiver's side: a round for each time that somebody wants its {@code ack} EX. The message is
- * read, applied completely, and answered; this node will hear of the next one before its sender can
- * take the answer to the last for one to it.
+ * The receiving side of a broadcast channel. It runs one round whenever another node requests this
+ * node's {@code ack} in EX mode. In each round the message is read, applied completely, and
+ * answered. This node is notified of the next message before the sender of that message can mistake
+ * the previous answer for a new one.
  */
 final class Receiving {
   private enum Stage {
-    /** Hears of the next message. */
+    /** The receiver is idle and will be notified of the next message. */
     ARMED,
     APPLYING,
-    /** Has answered; waits for the sender to be done. */
+    /** The receiver has answered and is waiting for the sender to finish. */
     ANSWERED
   }
 
@@ -35,7 +36,7 @@ final class Receiving {
     return stage == Stage.ARMED;
   }
 
-  /** Somebody wants {@code ack} EX. */
+  /** Records that another node has requested {@code ack} in EX mode. */
   void wanted() {
     wanted = true;
   }
@@ -44,14 +45,14 @@ final class Receiving {
     return wanted;
   }
 
-  /** What was wanted so far is over. */
+  /** Discards all requests for {@code ack} that have been recorded so far. */
   void forget() {
     wanted = false;
   }
 
   /**
-   * Ends the wait for a sender that does not get done; not for one that has more to read in the
-   * answer than that there is one.
+   * Stops waiting for a sender that does not finish. The wait continues if the answer is more than
+   * a plain acceptance, because the sender still has to read it.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {
@@ -87,7 +88,10 @@ final class Receiving {
     }
   }
 
-  /** Deals with a message that is not. */
+  /**
+   * Returns whether the message is the next in sequence. Otherwise, this method repeats the answer
+   * to a duplicate, or halts the node if a message was missed.
+   */
   private boolean isNew(int sequence) {
     if (sequence == state.sequence() + 1) {
       return true;
@@ -98,7 +102,8 @@ final class Receiving {
               .formatted(
                   Integer.toUnsignedLong(sequence), Integer.toUnsignedLong(state.sequence())));
     } else {
-      // asked late, or again by the node that completes it for a sender that died
+      // The request is late, or was repeated by the node that completes the message for a dead
+      // sender.
       answer(state.answer());
     }
     return false;

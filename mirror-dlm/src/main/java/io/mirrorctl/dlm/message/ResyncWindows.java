@@ -9,19 +9,19 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * Everything that one node is resyncing (docs/protocols/array.md, Copying): each list replaces the
- * earlier one of the same node.
+ * The complete list of ranges that one node is resyncing (docs/protocols/array.md, Copying). Each
+ * list replaces the previous list from the same node.
  *
- * @param ranges one or two, of 1 to 2^32 - 1 sectors each, none overlapping; the one announced last
- *     comes last
- * @param mask which granules of the last range are meant, the first being number 0; empty if all of
- *     it is
+ * @param ranges one or two non-overlapping ranges of 1 to 2^32 - 1 sectors each, with the most
+ *     recently announced range last
+ * @param mask the granules of the last range that are being resynced, numbered from 0; empty if the
+ *     whole range is being resynced
  */
 public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
-  /** The most ranges of one node. */
+  /** The maximum number of ranges per node. */
   public static final int MAX_RANGES = 2;
 
-  /** Sectors of the longest range. */
+  /** The maximum length of a range, in sectors. */
   public static final long MAX_SECTORS = 0xFFFF_FFFFL;
 
   public ResyncWindows {
@@ -33,7 +33,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
     for (SectorRange range : ranges) {
       checkArgument(
           !range.isEmpty() && range.length() <= MAX_SECTORS,
-          "window %s has not 1 to %s sectors",
+          "window %s must be 1 to %s sectors long",
           range,
           MAX_SECTORS);
     }
@@ -50,8 +50,9 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * These windows. Of the parts of the last one the mask is made, which covers them and, where it
-   * is coarser, more. The parts of the first window were announced when it was the last.
+   * Creates the announcement for the given windows. The mask is derived from the parts of the last
+   * window. It covers those parts, and more where its granularity is coarser. The parts of the
+   * first window were announced when that window was the last.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();
@@ -71,14 +72,14 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
     return Bits256.of(granules.distinct().toArray());
   }
 
-  /** The ranges, all of them. */
+  /** Creates an announcement that covers the given ranges completely. */
   public static ResyncWindows of(SectorRange... ranges) {
     return new ResyncWindows(List.of(ranges), Bits256.NONE);
   }
 
   /**
-   * Sectors that one bit of the mask stands for in a range of this length: the smallest power of
-   * two of which 256 cover it.
+   * Returns the number of sectors that one mask bit covers in a range of the given length. This is
+   * the smallest power of two for which 256 granules cover the range.
    */
   public static long granuleSectors(long rangeSectors) {
     long least = Math.ceilDiv(rangeSectors, (long) Bits256.SIZE);
@@ -86,7 +87,10 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
     return power == least ? power : power << 1;
   }
 
-  /** What is meant of the last range: rising and apart from each other. */
+  /**
+   * Returns the parts of the last range that the mask selects, in ascending order and with adjacent
+   * parts merged.
+   */
   public List<SectorRange> lastParts() {
     SectorRange last = ranges.getLast();
     if (mask.isEmpty()) {

@@ -2,16 +2,16 @@ package io.mirrorctl.dlm.message;
 
 import java.util.concurrent.CompletableFuture;
 
-/** A node's use of the token, from the wish for it until it is let go. */
+/** One use of the token by this node, from the request for the token until its release. */
 sealed interface SendRequest permits SendRequest.Single, SendRequest.Inspection, OpenTransaction {
 
-  /** It will not be. */
+  /** Reports that the request will not be executed. */
   void notBegun(String reason);
 
-  /** The channel ended. */
+  /** Reports that the channel stopped while the request was being executed. */
   void lost(String reason);
 
-  /** One message. */
+  /** A request to send one message. */
   record Single(ClusterMessage message, CompletableFuture<Delivery> delivery)
       implements SendRequest {
     @Override
@@ -25,7 +25,10 @@ sealed interface SendRequest permits SendRequest.Single, SendRequest.Inspection,
     }
   }
 
-  /** None: a look whether a sender that died has left a message half-way. */
+  /**
+   * A request that sends no message of its own, and only checks whether a dead sender has left a
+   * partly delivered message.
+   */
   record Inspection() implements SendRequest {
     @Override
     public void notBegun(String reason) {}

@@ -6,11 +6,12 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of {@code token}, written by each holder as it lets go. If its sequence is not
- * that of {@code message}, a sender died before all had answered.
+ * The value block of the {@code token} lock, which each holder writes when it releases the token.
+ * If its sequence number differs from the one in {@code message}, a sender died before all members
+ * had answered.
  *
- * @param sequence that of the last message that every member has applied
- * @param interrupted whether a holder died and nobody has settled what it left open
+ * @param sequence the sequence number of the last message that every member has applied
+ * @param interrupted whether a holder died and no node has yet settled its incomplete work
  */
 record TokenBlock(int sequence, boolean interrupted) {
   private static final byte VERSION = 1;
@@ -24,9 +25,9 @@ record TokenBlock(int sequence, boolean interrupted) {
   }
 
   /**
-   * Reads the block; an invalid one means that its last holder died with the token.
+   * Decodes the block. An invalid block means that the last holder died while holding the token.
    *
-   * @throws IllegalArgumentException if another version wrote it
+   * @throws IllegalArgumentException if another version wrote the block
    */
   static TokenBlock decode(ValueBlock block) {
     if (block.content().equals(ValueBlock.ZERO.content())) {
@@ -36,7 +37,8 @@ record TokenBlock(int sequence, boolean interrupted) {
     var read = new TokenBlock(b.getInt(AT_SEQUENCE), b.get(AT_FLAGS) == 1);
     if (!read.encode().equals(block.content())) {
       throw new IllegalArgumentException(
-          "the value block of token is not of version %d: %s".formatted(VERSION, block.content()));
+          "the value block of the token lock is not of version %d: %s"
+              .formatted(VERSION, block.content()));
     }
     return new TokenBlock(read.sequence(), read.interrupted() || !block.valid());
   }

@@ -3,26 +3,34 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Several messages of one node with no other node's between them: the node holds the token. One
- * message at a time: another one, or one after the end, fails with {@link IllegalStateException}.
- * Callable from any thread; futures complete on the loop.
+ * A sequence of messages from one node that is not interleaved with messages from other nodes,
+ * because the node holds the token throughout. Only one message may be in flight at a time. Sending
+ * another message concurrently, or after the end of the transaction, fails with {@link
+ * IllegalStateException}. Methods may be called from any thread; futures complete on the event
+ * loop.
  */
 public interface Transaction {
   /**
-   * Whether a node died in its transaction and nobody has called {@link #settled} since: what it
-   * did may be half done.
+   * Returns whether a node died during its transaction and no node has called {@link #settled}
+   * since. The work of the dead node may be incomplete.
    */
   boolean interrupted();
 
-  /** What an earlier transaction left half done has been put right. */
+  /** Records that the incomplete work of an earlier transaction has been resolved. */
   void settled();
 
-  /** Broadcasts; complete when everybody has applied it or a refusal is undone. */
+  /**
+   * Broadcasts a message. The future completes when all members have applied the message, or when a
+   * refused proposal has been undone.
+   */
   CompletableFuture<Delivery> send(ClusterMessage message);
 
-  /** The same as the last message, and {@link #end}: one commit less. */
+  /**
+   * Broadcasts the last message and ends the transaction. This is equivalent to {@link #send}
+   * followed by {@link #end}, but saves one commit.
+   */
   CompletableFuture<Delivery> finish(ClusterMessage message);
 
-  /** Releases the token, once the message under way has its outcome. */
+  /** Releases the token once the message in flight, if any, has completed. */
   CompletableFuture<Void> end();
 }

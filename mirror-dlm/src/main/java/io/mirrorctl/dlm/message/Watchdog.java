@@ -5,7 +5,10 @@ import io.mirrorctl.core.env.Loop;
 import java.time.Duration;
 import java.util.Set;
 
-/** Repeatedly reports members that keep a sender waiting for longer than the limit. */
+/**
+ * A timer that repeatedly requests the ejection of members that keep a sender waiting for longer
+ * than the timeout.
+ */
 final class Watchdog {
   private final ChannelState state;
   private final Loop loop;
@@ -19,7 +22,7 @@ final class Watchdog {
     this.patience = patience;
   }
 
-  /** A wait begins. */
+  /** Starts timing a new wait. */
   void start() {
     stop();
     look(wait);

@@ -1,21 +1,25 @@
 package io.mirrorctl.dlm.record;
 
-/** What became of a change of a record. */
+/** The outcome of a change to a shared record. */
 public sealed interface PutOutcome {
 
   /**
-   * It was made.
+   * The change was committed.
    *
-   * @param version that the record has now; of no use if it was removed
+   * @param version the new version of the record; meaningless if the record was removed
    */
   record Done(int version) implements PutOutcome {}
 
   /**
-   * The record has another version than was expected, and this change is not in it. If the
-   * connection was lost meanwhile it may have been, before another writer's.
+   * The record does not have the expected version and does not contain this change. If the
+   * connection was lost in the meantime, the change may have been committed and then overwritten by
+   * another writer.
    */
   record Outdated() implements PutOutcome {}
 
-  /** Nothing has changed: this incarnation of the node is over, and its cluster goes on without. */
+  /**
+   * Nothing was changed, because this incarnation of the node has ended and the cluster continues
+   * without it.
+   */
   record Over() implements PutOutcome {}
 }

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.record;
 
 /**
- * A record as it was read.
+ * The content and version of a shared record at the time it was read.
  *
- * @param version rises by one with every change, from 0
+ * @param version a counter that starts at 0 and increases by one with every change
  */
 public record SharedRecord(String text, int version) {}

@@ -25,19 +25,19 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * Records of one kind, which the nodes of a cluster share: texts of at most {@link #MOST_BYTES}, by
- * name.
+ * A collection of named text records of one kind that the nodes of a cluster share. Each record
+ * holds at most {@link #MOST_BYTES} bytes.
  *
- * <p>A change stands only if the record has the version that its writer expects and the writer is
- * still in the cluster, by one commit. Versions begin anew with a record that was removed: a node
- * that removes one holds a lock that keeps other writers out.
+ * <p>A change succeeds only if the record has the version that the writer expects and the writer is
+ * still in the cluster; one commit checks both conditions. Versions restart when a record is
+ * removed, so a node that removes a record must hold a lock that excludes other writers.
  *
- * <p>Threading: callable from anywhere; futures complete, and changes are reported, on the node's
- * loop. While the servers are away all waits for them. When the session is lost, everything fails
- * with a {@link StoreException}.
+ * <p>Threading: methods may be called from any thread. Futures complete, and changes are reported,
+ * on the node's event loop. While the servers are unreachable, all operations wait. Once the
+ * session is lost, all operations fail with a {@link StoreException}.
  */
 public final class SharedRecords {
-  /** The longest text, in UTF-8. */
+  /** The maximum size of a record's text, in bytes of UTF-8. */
   public static final int MOST_BYTES = 80 << 10;
 
   private static final String MAGIC = "mirrorctl-record 1 ";
@@ -47,7 +47,9 @@ public final class SharedRecords {
   private final String home;
 
   /**
-   * @param kind one name for all of them
+   * Creates access to the records of one kind.
+   *
+   * @param kind the name of the collection
    */
   public SharedRecords(Lockspace.Node node, String kind) {
     this.node = node;
@@ -55,16 +57,16 @@ public final class SharedRecords {
   }
 
   private String path(String name) {
-    checkArgument(name.indexOf('/') < 0, "'%s' is no name of a record", name);
+    checkArgument(name.indexOf('/') < 0, "'%s' is not a valid record name", name);
     return StorePath.entry(home + "/" + name);
   }
 
-  /** All names, in no order. */
+  /** Returns the names of all records, in no particular order. */
   public CompletableFuture<List<String>> names() {
     return node.store().children(home);
   }
 
-  /** A record; empty if there is none. */
+  /** Reads a record. The result is empty if the record does not exist. */
   public CompletableFuture<Optional<SharedRecord>> read(String name) {
     String path = path(name);
     return node.store()
@@ -94,7 +96,7 @@ public final class SharedRecords {
   /**
    * Writes a record.
    *
-   * @param expected the version that it is to replace; empty if there is to be none
+   * @param expected the version to replace, or empty if the record must not exist yet
    * @throws IllegalArgumentException if the text is too long
    */
   public CompletableFuture<PutOutcome> put(String name, String text, OptionalInt expected) {
@@ -116,14 +118,14 @@ public final class SharedRecords {
     return new Commit(change, next, mark).run();
   }
 
-  /** Removes a record that has this version. */
+  /** Removes a record if it has the expected version. */
   public CompletableFuture<PutOutcome> remove(String name, int expected) {
     return new Commit(new Op.Delete(path(name), expected), expected, "").run();
   }
 
   /**
-   * Runs a task whenever a record may have changed, from when this is complete until the watch is
-   * closed.
+   * Runs a task whenever a record may have changed. The watch is active from the completion of the
+   * returned future until it is closed.
    */
   public CompletableFuture<Watch> watch(Runnable task) {
     node.store()
@@ -135,19 +137,21 @@ public final class SharedRecords {
     return node.store().watch(home, WatchDepth.SUBTREE, _ -> task.run());
   }
 
-  /** One change, until it is known what became of it. */
+  /** One change to a record, which is retried until its outcome is known. */
   private final class Commit {
     private final Op change;
     private final int next;
     private final String mark;
     private final CompletableFuture<PutOutcome> outcome = new CompletableFuture<>();
 
-    /** Whether an answer was lost: the change may have been made by then. */
+    /** Whether a response was lost, in which case the change may already have been committed. */
     private boolean mayBeDone;
 
     /**
-     * @param next the version that it makes
-     * @param mark begins what this change writes, and nothing else
+     * Creates a change that has not been submitted yet.
+     *
+     * @param next the version that the change produces
+     * @param mark a prefix that uniquely identifies the data that this change writes
      */
     Commit(Op change, int next, String mark) {
       this.change = change;
@@ -171,7 +175,8 @@ public final class SharedRecords {
             if (failure == null) {
               then.accept(result);
             } else if (OutcomeUnknownException.isIn(failure)) {
-              // once a later commit is answered, this one does not come any more
+              // Once a later commit has received its response, this commit can no longer take
+              // effect.
               mayBeDone = true;
               var _ = node.loop().after(PAUSE, this::ask);
             } else {
@@ -205,8 +210,8 @@ public final class SharedRecords {
     }
 
     /**
-     * The first record of its kind. If another node creates its home at the same time, that is just
-     * as good.
+     * Creates the parent entry for the first record of this kind. It is harmless if another node
+     * creates the entry concurrently.
      */
     private void makeHome() {
       commit(
@@ -214,7 +219,10 @@ public final class SharedRecords {
           _ -> ask());
     }
 
-    /** Was it refused as it had been made before? */
+    /**
+     * Checks whether the change was refused only because an earlier attempt had already committed
+     * it.
+     */
     private void look(int index, Reason reason) {
       Background.onCompletion(
           node.store().read(change.path()),

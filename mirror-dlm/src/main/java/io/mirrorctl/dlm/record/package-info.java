@@ -1,5 +1,6 @@
 /**
- * Small texts that the nodes of a cluster share, with versions: docs/reference/formats.md, Records.
+ * Small versioned text records that the nodes of a cluster share. See docs/reference/formats.md,
+ * Records.
  *
  * <p>Not API: may change in any release.
  */

@@ -5,9 +5,9 @@ import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 import java.util.HexFormat;
 
-/** A run of bytes that never changes; equal to every other of the same content. */
+/** An immutable sequence of bytes. Two instances are equal if they have the same content. */
 public final class Bytes {
-  /** No bytes. */
+  /** The empty sequence. */
   public static final Bytes EMPTY = new Bytes(new byte[0]);
 
   private final byte[] content;
@@ -16,19 +16,22 @@ public final class Bytes {
     this.content = content;
   }
 
-  /** A copy of the array. */
+  /** Returns an instance that holds a copy of the array. */
   public static Bytes of(byte[] content) {
     return content.length == 0 ? EMPTY : new Bytes(content.clone());
   }
 
-  /** What remains in the buffer, copied; the buffer's position stays. */
+  /**
+   * Returns an instance that holds a copy of the buffer's remaining bytes. The buffer's position is
+   * not changed.
+   */
   public static Bytes of(ByteBuffer content) {
     byte[] copy = new byte[content.remaining()];
     content.duplicate().get(copy);
     return new Bytes(copy);
   }
 
-  /** The text in UTF-8. */
+  /** Returns the UTF-8 encoding of the text. */
   public static Bytes utf8(String text) {
     return new Bytes(text.getBytes(StandardCharsets.UTF_8));
   }
@@ -37,17 +40,17 @@ public final class Bytes {
     return content.length;
   }
 
-  /** A copy. */
+  /** Returns a copy of the content. */
   public byte[] toArray() {
     return content.clone();
   }
 
-  /** A view that cannot be written to, big-endian until the caller says otherwise. */
+  /** Returns a read-only view of the content, initially in big-endian byte order. */
   public ByteBuffer buffer() {
     return ByteBuffer.wrap(content).asReadOnlyBuffer();
   }
 
-  /** As UTF-8; what is none shows as replacement characters. */
+  /** Decodes the content as UTF-8. Malformed input is shown as replacement characters. */
   public String text() {
     return new String(content, StandardCharsets.UTF_8);
   }
@@ -62,7 +65,7 @@ public final class Bytes {
     return Arrays.hashCode(content);
   }
 
-  /** In hexadecimal. */
+  /** Returns the content in hexadecimal. */
   @Override
   public String toString() {
     return HexFormat.of().formatHex(content);

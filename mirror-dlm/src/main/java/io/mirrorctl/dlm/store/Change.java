@@ -1,9 +1,12 @@
 package io.mirrorctl.dlm.store;
 
-/** That an entry changed; what it is now has to be read. */
+/**
+ * A notification that a store entry has changed. The recipient must read the entry to obtain its
+ * current state.
+ */
 public record Change(String path, Kind kind) {
 
-  /** What happened to it. */
+  /** The type of change. */
   public enum Kind {
     CREATED,
     CHANGED,

@@ -1,34 +1,34 @@
 package io.mirrorctl.dlm.store;
 
-/** What became of a commit. */
+/** The outcome of a commit. */
 public sealed interface CommitResult {
 
   /**
-   * All of it was done.
+   * All operations were applied.
    *
-   * @param order number of the commit in the one order of all commits; rises. It is 0 on a borrowed
-   *     ZooKeeper session, which does not report it
+   * @param order the position of the commit in the total order of all commits, which increases
+   *     monotonically. It is 0 on a borrowed ZooKeeper session, which does not report it.
    */
   record Committed(long order) implements CommitResult {}
 
   /**
-   * Nothing was done.
+   * No operation was applied.
    *
-   * @param index of the first part that did not stand
+   * @param index the index of the first operation whose precondition failed
    */
   record Refused(int index, Reason reason) implements CommitResult {}
 
-  /** Why a part did not stand. */
+  /** The reason why an operation failed. */
   enum Reason {
-    /** The entry, or for a creation its parent, does not exist. */
+    /** The entry does not exist or, for a creation, its parent does not exist. */
     NO_ENTRY,
-    /** The entry to be created exists. */
+    /** The entry to be created already exists. */
     EXISTS,
-    /** The entry has another version. */
+    /** The entry does not have the expected version. */
     OTHER_VERSION,
-    /** The entry to be deleted has entries below it. */
+    /** The entry to be deleted has children. */
     NOT_EMPTY,
-    /** The parent of the entry to be created ends with a session. */
+    /** The parent of the entry to be created is ephemeral. */
     PARENT_EPHEMERAL
   }
 }

@@ -2,19 +2,19 @@ package io.mirrorctl.dlm.store;
 
 import java.util.List;
 
-/** A part of a commit. */
+/** One operation of a commit to a {@link Store}. */
 public sealed interface Op {
-  /** The path it is about. */
+  /** Returns the path of the entry to which the operation applies. */
   String path();
 
   /**
-   * The parts of a commit, as they are.
+   * Validates the operations of a commit and returns an immutable copy of the list.
    *
-   * @throws IllegalArgumentException as {@link Store#commit} says
+   * @throws IllegalArgumentException under the conditions described at {@link Store#commit}
    */
   static List<Op> checked(List<Op> ops) {
     if (ops.isEmpty()) {
-      throw new IllegalArgumentException("a commit without parts");
+      throw new IllegalArgumentException("a commit must have at least one operation");
     }
     long size = 0;
     for (Op op : ops) {
@@ -33,7 +33,7 @@ public sealed interface Op {
     }
     if (size > Store.COMMIT_BYTES) {
       throw new IllegalArgumentException(
-          "a commit of %d parts and %d bytes on %s ...: at most %d"
+          "a commit of %d parts and %d bytes on %s ... is too large: at most %d"
               .formatted(ops.size(), size, ops.getFirst().path(), Store.COMMIT_BYTES));
     }
     return List.copyOf(ops);
@@ -41,28 +41,34 @@ public sealed interface Op {
 
   private static Bytes nothing(String path, int version) {
     if (version == Versions.NONE) {
-      throw new IllegalArgumentException("version %d of %s".formatted(version, path));
+      throw new IllegalArgumentException("invalid version %d of %s".formatted(version, path));
     }
     return Bytes.EMPTY;
   }
 
-  /** Stands only if the entry has this version. */
+  /** Succeeds only if the entry has the given version. */
   record Check(String path, int version) implements Op {}
 
-  /** Stands only if there is no entry; its parent must exist. */
+  /** Creates an entry. Succeeds only if the entry does not exist and its parent does. */
   record Create(String path, Bytes data, Life life) implements Op {}
 
-  /** Stands only if the entry has this version, which then {@linkplain Versions#next advances}. */
+  /**
+   * Replaces the data of an entry. Succeeds only if the entry has the given version, which then
+   * {@linkplain Versions#next advances}.
+   */
   record Put(String path, Bytes data, int version) implements Op {}
 
-  /** Stands only if the entry has this version and none below it. */
+  /** Deletes an entry. Succeeds only if the entry has the given version and has no children. */
   record Delete(String path, int version) implements Op {}
 
-  /** How long a created entry lives. */
+  /** The lifetime of a created entry. */
   enum Life {
-    /** Until it is deleted. */
+    /** The entry exists until it is deleted. */
     PERSISTENT,
-    /** Until it is deleted or the session that created it ends. Can have no entries below. */
+    /**
+     * The entry exists until it is deleted or the session that created it ends. It cannot have
+     * children.
+     */
     EPHEMERAL
   }
 }

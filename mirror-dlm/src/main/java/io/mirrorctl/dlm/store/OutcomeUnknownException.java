@@ -2,7 +2,10 @@ package io.mirrorctl.dlm.store;
 
 import com.google.common.base.Throwables;
 
-/** The connection was lost before the answer: the commit was done, or was not, or still will be. */
+/**
+ * Signals that the connection was lost before the response to a commit arrived. The commit may have
+ * been applied, may not have been, or may still be applied.
+ */
 public final class OutcomeUnknownException extends StoreException {
   private static final long serialVersionUID = 1;
 
@@ -10,7 +13,7 @@ public final class OutcomeUnknownException extends StoreException {
     super(Kind.OUTCOME_UNKNOWN, message, cause);
   }
 
-  /** Whether the failure is one, or is caused by one. */
+  /** Returns whether the failure or any of its causes is an exception of this type. */
   public static boolean isIn(Throwable failure) {
     return Throwables.getCausalChain(failure).stream()
         .anyMatch(OutcomeUnknownException.class::isInstance);

@@ -1,13 +1,19 @@
 package io.mirrorctl.dlm.store;
 
-/** What happened to the session. */
+/** A change in the state of a store session. */
 public enum SessionEvent {
-  /** No server answers; the session may live on or end without our hearing of it. */
+  /**
+   * No server responds. The session may survive, or may expire without this node being notified.
+   */
   SUSPENDED,
-  /** A server answers again and the session has lived on. Changes in between were not reported. */
+  /**
+   * A server responds again, and the session has survived. Changes made in the meantime were not
+   * reported.
+   */
   RECONNECTED,
   /**
-   * The session is over, as the servers said or as nothing was heard for too long. The last event.
+   * The session has ended, either because the servers reported so or because they were silent for
+   * too long. No further events follow.
    */
   LOST
 }

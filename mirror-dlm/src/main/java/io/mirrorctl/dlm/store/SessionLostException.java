@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.store;
 
-/** The session is over. */
+/** Signals that the store session has ended. */
 public final class SessionLostException extends StoreException {
   private static final long serialVersionUID = 1;
 

@@ -7,84 +7,96 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * A small tree of versioned entries which several nodes share, seen through one session of this
- * node. Paths are absolute, {@code /a/b} (see {@link StorePath}); what they mean below the store's
- * own root is its affair.
+ * A small tree of versioned entries that several nodes share, accessed through one session of this
+ * node. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation
+ * decides how they map to locations below its own root.
  *
- * <p>Commits of all sessions have one order. A session sees them in that order, though perhaps
- * late: a read may miss commits of other sessions, never one's own, and nothing that an earlier
- * answer or change of this session showed.
+ * <p>The commits of all sessions are totally ordered. A session sees them in that order, but
+ * possibly late. A read may miss commits of other sessions, but never misses the session's own
+ * commits or anything that an earlier response or change notification in this session revealed.
  *
- * <p>An instance is one session. When the session is lost, everything under way and all that is
- * asked later fails with {@link SessionLostException}; another instance begins anew.
+ * <p>An instance represents one session. When the session is lost, all requests in flight and all
+ * later requests fail with {@link SessionLostException}. A new session requires a new instance.
  *
- * <p>Threading: callable from anywhere. Futures complete, and changes and session events are
- * reported, on the loop the store was made with, in the order in which they came from the servers.
- * A change is reported before the answer of any read that saw it, and before the answer of any
- * later commit. The change of one's own commit is reported before that commit's answer.
+ * <p>Threading: methods may be called from any thread. Futures complete, and changes and session
+ * events are reported, on the event loop with which the store was created, in the order in which
+ * they arrived from the servers. A change is reported before the response to any read that saw it,
+ * and before the response to any later commit. A change made by this session's own commit is
+ * reported before the response to that commit.
  */
 public interface Store extends AutoCloseable {
   /**
-   * How large a commit may be: paths, data, and {@link #PART_BYTES} for each part. ZooKeeper's
-   * servers break the connection at 1,048,575 bytes, unless their {@code jute.maxbuffer} is larger.
+   * The maximum size of a commit, counting paths, data, and {@link #PART_BYTES} for each operation.
+   * ZooKeeper servers close the connection at 1,048,575 bytes, unless their {@code jute.maxbuffer}
+   * is larger.
    */
   int COMMIT_BYTES = 1_000_000;
 
-  /** What a part of a commit counts besides its path and its data. */
+  /**
+   * The overhead that is counted for each operation of a commit, in addition to its path and data.
+   */
   int PART_BYTES = 200;
 
-  /** Number of this session, never used again by the servers. */
+  /** Returns the ID of this session, which the servers never reuse. */
   long sessionId();
 
   /**
-   * How long the servers wait for a sign of life before they end the session: what they granted,
-   * not what was asked for.
+   * Returns how long the servers wait for a heartbeat before they expire the session. This is the
+   * negotiated timeout, not the requested one.
    */
   Duration sessionTimeout();
 
   /**
-   * An entry, or empty if there is none. Asked again by the store when the connection was lost, so
-   * it fails only with the session.
+   * Reads an entry. The result is empty if the entry does not exist. The store retries the read
+   * after a lost connection, so the read fails only if the session is lost.
    */
   CompletableFuture<Optional<Entry>> read(String path);
 
-  /** The last parts of the paths right below, in no order; empty also where there is no entry. */
+  /**
+   * Returns the names of the direct children of the path, in no particular order. The list is also
+   * empty if the entry does not exist.
+   */
   CompletableFuture<List<String>> children(String path);
 
   /**
-   * Does all of this or nothing, as one commit. Never asked again by the store: when the connection
-   * is lost before the answer, the future fails with {@link OutcomeUnknownException}, and the
-   * caller reads what became of it once the session is {@link SessionEvent#RECONNECTED}: from then
-   * on it does not come any more. So does, at once, a commit that is asked for in between.
+   * Applies the operations atomically, as one commit. The store never retries a commit. If the
+   * connection is lost before the response arrives, the future fails with {@link
+   * OutcomeUnknownException}. The caller determines the outcome by reading once the session is
+   * {@link SessionEvent#RECONNECTED}; from then on the commit can no longer take effect. A commit
+   * that is requested while the connection is down fails immediately with the same exception.
    *
-   * <p>A part may build on those before it: an entry that is put twice has risen by one version in
-   * between.
+   * <p>An operation may depend on earlier operations in the list. For example, if an entry is put
+   * twice, its version has advanced by one between the two operations.
    *
-   * @param ops at least one
-   * @throws IllegalArgumentException if there is none, one has a negative version, or all together
-   *     are larger than {@link #COMMIT_BYTES}
+   * @param ops at least one operation
+   * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
+   *     Versions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
    */
   CompletableFuture<CommitResult> commit(List<Op> ops);
 
   /**
-   * Reports every commit from now on that creates, changes or deletes the entry at the path, or,
-   * with {@link WatchDepth#SUBTREE}, also an entry below it; perhaps also earlier ones that this
-   * session had not seen. Changes made while the connection was lost are not reported: after {@link
-   * SessionEvent#RECONNECTED} the watch is in place again and its owner reads what it cares for.
+   * Reports every future commit that creates, changes or deletes the entry at the path or, with
+   * {@link WatchDepth#SUBTREE}, any entry below it. Earlier commits that this session had not yet
+   * seen may be reported too. Changes made while the connection was down are not reported. After
+   * {@link SessionEvent#RECONNECTED} the watch is active again, and its owner must reread the
+   * entries that it depends on.
    *
-   * @return complete once no later commit can be missed
+   * @return a future that completes once no later commit can be missed
    */
   CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange);
 
-  /** Reports every session event from now on. */
+  /** Registers a listener for all future session events. */
   void onSession(Consumer<SessionEvent> listener);
 
-  /** What this session has cost so far; callable from anywhere. */
+  /**
+   * Returns the operation counts of this session so far. This method may be called from any thread.
+   */
   StoreCounts counts();
 
   /**
-   * Ends the session, and with it its ephemeral entries; returns at once. If the servers are away,
-   * they end it when its time is over. No session event is reported any more.
+   * Ends the session, which deletes its ephemeral entries, and returns immediately. If the servers
+   * are unreachable, they end the session when it times out. No further session events are
+   * reported.
    */
   @Override
   void close();

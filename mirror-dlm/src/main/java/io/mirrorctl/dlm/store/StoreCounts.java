@@ -1,22 +1,23 @@
 package io.mirrorctl.dlm.store;
 
 /**
- * What a session has cost so far.
+ * The operation counts of a store session.
  *
- * @param commits asked for, whatever became of them
- * @param reads of entries and of children, without repetitions after a lost connection
- * @param changes reported by its watches
+ * @param commits the number of commits requested, regardless of their outcome
+ * @param reads the number of reads of entries and of children, excluding retries after a lost
+ *     connection
+ * @param changes the number of changes that the session's watches reported
  */
 public record StoreCounts(long commits, long reads, long changes) {
   public static final StoreCounts NONE = new StoreCounts(0, 0, 0);
 
-  /** What has been added since an earlier count. */
+  /** Returns the difference between these counts and earlier counts. */
   public StoreCounts since(StoreCounts earlier) {
     return new StoreCounts(
         commits - earlier.commits, reads - earlier.reads, changes - earlier.changes);
   }
 
-  /** Both together. */
+  /** Returns the sum of these counts and the other counts. */
   public StoreCounts plus(StoreCounts other) {
     return new StoreCounts(commits + other.commits, reads + other.reads, changes + other.changes);
   }

@@ -1,32 +1,36 @@
 package io.mirrorctl.dlm.store;
 
-/** The store could not do what was asked; the message says what and why. */
+/** Signals that a store operation failed. The message says what failed and why. */
 public class StoreException extends Exception {
   private static final long serialVersionUID = 1;
 
-  /** What is wrong, for programs. */
+  /** The machine-readable cause of the failure. */
   public enum Kind {
-    /** No server of the ensemble answers. */
+    /** No server of the ensemble responds. */
     UNREACHABLE(false),
-    /** There are servers, but they give no session: too few of them, or too slow. */
+    /**
+     * Servers are running but do not grant a session, because too few are up or they are too slow.
+     */
     NO_QUORUM(false),
-    /** The servers, or our own entries, are open to another user than this one. */
+    /** The servers, or the store's entries, deny access to the configured user. */
     USER_REFUSED(true),
-    /** The place where the store should be holds something else, which is left as it is. */
+    /** The store's root path holds unrelated data, which is left unchanged. */
     FOREIGN_ROOT(true),
-    /** The store was made by another version of this program. */
+    /** The store was created by another version of this program. */
     OTHER_FORMAT(true),
-    /** Most servers and this node do not trust each other, or only one of them speaks TLS. */
+    /**
+     * This node and a majority of the servers do not trust each other, or only one side uses TLS.
+     */
     TLS_REFUSED(true),
-    /** The servers are of a version that cannot do what is needed. */
+    /** The servers run a version that lacks a required feature. */
     TOO_OLD(true),
-    /** A file of this node, with its user or its keys, cannot be used. */
+    /** A local file that contains this node's user or keys cannot be used. */
     FILE_UNUSABLE(true),
     /** See {@link OutcomeUnknownException}. */
     OUTCOME_UNKNOWN(false),
     /** See {@link SessionLostException}. */
     SESSION_LOST(false),
-    /** Anything else. */
+    /** Any other failure. */
     OTHER(false);
 
     private final boolean permanent;
@@ -35,7 +39,7 @@ public class StoreException extends Exception {
       this.permanent = permanent;
     }
 
-    /** Whether another try fails in the same way until somebody changes the set-up. */
+    /** Returns whether a retry will fail in the same way until the configuration is changed. */
     public boolean isPermanent() {
       return permanent;
     }
@@ -60,7 +64,7 @@ public class StoreException extends Exception {
     this.kind = kind;
   }
 
-  /** What is wrong. */
+  /** Returns the cause of the failure as a machine-readable value. */
   public Kind kind() {
     return kind;
   }

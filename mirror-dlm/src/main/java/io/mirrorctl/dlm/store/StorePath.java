@@ -1,28 +1,34 @@
 package io.mirrorctl.dlm.store;
 
-/** Paths in a {@link Store}: {@code /a/b}; {@code /} is the root, which is always there. */
+/**
+ * Utilities for paths in a {@link Store}, such as {@code /a/b}. The root is {@code /} and always
+ * exists.
+ */
 public final class StorePath {
-  /** Where everything is. Can be watched and its children listed, but not read or changed. */
+  /**
+   * The root path. It can be watched and its children can be listed, but it cannot be read or
+   * changed.
+   */
   public static final String ROOT = "/";
 
   private StorePath() {}
 
   /**
-   * The path of an entry, as it is.
+   * Validates the path of an entry and returns it unchanged.
    *
-   * @throws IllegalArgumentException for the root and for what is no path
+   * @throws IllegalArgumentException if the path is the root or is malformed
    */
   public static String entry(String path) {
     if (path.equals(ROOT)) {
-      throw new IllegalArgumentException("the root of a store is no entry");
+      throw new IllegalArgumentException("the root of a store is not an entry");
     }
     return any(path);
   }
 
   /**
-   * The path, as it is.
+   * Validates a path, which may be the root, and returns it unchanged.
    *
-   * @throws IllegalArgumentException for what is no path
+   * @throws IllegalArgumentException if the path is malformed
    */
   public static String any(String path) {
     if (!path.equals(ROOT)) {
@@ -32,7 +38,8 @@ public final class StorePath {
       for (String part : path.substring(1).split("/", -1)) {
         if (part.isEmpty() || part.equals(".") || part.equals("..") || !isPlain(part)) {
           throw new IllegalArgumentException(
-              "path \"%s\" has a part that is empty, \".\", \"..\" or not plain".formatted(path));
+              "path \"%s\" has a part that is empty, is \".\" or \"..\", or is not plain ASCII without spaces"
+                  .formatted(path));
         }
       }
     }
@@ -43,18 +50,18 @@ public final class StorePath {
     return part.chars().allMatch(c -> c > ' ' && c < 0x7f);
   }
 
-  /** The path above an entry's. */
+  /** Returns the path of an entry's parent. */
   public static String parent(String entry) {
     int slash = entry.lastIndexOf('/');
     return slash == 0 ? ROOT : entry.substring(0, slash);
   }
 
-  /** The last part of an entry's path. */
+  /** Returns the last component of an entry's path. */
   public static String name(String entry) {
     return entry.substring(entry.lastIndexOf('/') + 1);
   }
 
-  /** Whether an entry is at the path or below it. */
+  /** Returns whether an entry is at the given path or below it. */
   public static boolean isWithin(String entry, String path) {
     return path.equals(ROOT) || entry.equals(path) || entry.startsWith(path + "/");
   }

@@ -1,8 +1,8 @@
 package io.mirrorctl.dlm.store;
 
-/** A watch that is in place. */
+/** A handle for a registered watch on a store path. */
 public interface Watch extends AutoCloseable {
-  /** Nothing more is reported from here on. */
+  /** Removes the watch. No further changes are reported. */
   @Override
   void close();
 }

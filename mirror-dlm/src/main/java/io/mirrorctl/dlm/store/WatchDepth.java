@@ -1,9 +1,9 @@
 package io.mirrorctl.dlm.store;
 
-/** How far down a watch looks. */
+/** The scope of a watch. */
 public enum WatchDepth {
-  /** The entry at the path alone. */
+  /** Only the entry at the path. */
   ENTRY,
-  /** The entry at the path and all below it. */
+  /** The entry at the path and all its descendants. */
   SUBTREE
 }

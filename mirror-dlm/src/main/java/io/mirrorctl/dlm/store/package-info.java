@@ -1,5 +1,6 @@
 /**
- * What the lock manager asks of ZooKeeper: versioned entries that several nodes share.
+ * The abstraction of ZooKeeper that the lock manager uses: versioned entries that several nodes
+ * share.
  *
  * <p>API: {@link Bytes}. The rest may change in any release.
  */

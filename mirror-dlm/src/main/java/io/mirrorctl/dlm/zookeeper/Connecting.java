@@ -26,12 +26,18 @@ import org.apache.zookeeper.common.X509Util;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.server.auth.DigestLoginModule;
 
-/** How a session begins: what may block runs on a thread of its own. */
+/**
+ * The procedure that establishes a ZooKeeper session. The steps that may block run on a dedicated
+ * thread.
+ */
 final class Connecting {
   private static final byte[] NOBODY = {};
   private static final String JAAS_SECTION = "Client";
 
-  /** Of the longest answer: the names of a million entries. ZooKeeper's own limit is 1 MB. */
+  /**
+   * The maximum size of a response, which is enough for the names of a million entries. ZooKeeper's
+   * default limit is 1 MB.
+   */
   private static final int ANSWER_BYTES = 64 << 20;
 
   private final String configured;
@@ -96,7 +102,7 @@ final class Connecting {
     }
   }
 
-  /** On the loop. */
+  /** Completes the result. Runs on the event loop. */
   private void complete(ZooKeeperStore store, Throwable cause) {
     if (cause != null) {
       result.completeExceptionally(cause);
@@ -135,7 +141,10 @@ final class Connecting {
     }
   }
 
-  /** Old servers refuse it; they would do all else, and fail a node that is a member by then. */
+  /**
+   * Verifies that the servers support persistent watches. Old servers reject only this request, so
+   * without the check a node would fail after it has already become a member.
+   */
   private static void tryWatch(SessionClient connection, Root root) throws Exception {
     Watcher nobody = _ -> {};
     connection
@@ -162,8 +171,9 @@ final class Connecting {
     }
     return options
         .user()
-        .map(file -> "the user in %s: another owner, or another password".formatted(file))
-        .orElse("a client without a user: it wants one");
+        .map(file ->
+            "the user in %s: another user owns the data, or the password is wrong".formatted(file))
+        .orElse("a client without a user: authentication is required");
   }
 
   private String servers() {
@@ -203,20 +213,21 @@ final class Connecting {
     if (options.sasl()) {
       config.setProperty(ZKClientConfig.LOGIN_CONTEXT_NAME_KEY, JAAS_SECTION);
       if (hasDigest() && System.getProperty(X509Util.FIPS_MODE_PROPERTY) == null) {
-        // else ZooKeeper's client leaves DIGEST-MD5 out, and has no other way to log in
+        // Otherwise ZooKeeper's client disables DIGEST-MD5 and has no other mechanism with which to
+        // log in.
         config.setProperty(X509Util.FIPS_MODE_PROPERTY, "false");
       }
     }
     return config;
   }
 
-  /** Whether the login is by name and password. */
+  /** Returns whether the JAAS login uses a user name and password. */
   private static boolean hasDigest() throws StoreException {
     String file = System.getProperty("java.security.auth.login.config", "(none)");
     try {
       AppConfigurationEntry[] logins =
           Configuration.getConfiguration().getAppConfigurationEntry(JAAS_SECTION);
-      if (logins == null) { // ZooKeeper's client would go on as nobody
+      if (logins == null) { // ZooKeeper's client would continue unauthenticated.
         throw new StoreException(
             Kind.FILE_UNUSABLE,
             "JAAS configuration %s has no section %s".formatted(file, JAAS_SECTION));
@@ -232,7 +243,7 @@ final class Connecting {
     }
   }
 
-  /** Why a file cannot be read. */
+  /** Returns a description of why a file cannot be read. */
   static String problem(IOException e) {
     return switch (e) {
       case NoSuchFileException _ -> "no such file";

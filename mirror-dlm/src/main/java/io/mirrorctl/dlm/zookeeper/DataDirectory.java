@@ -12,7 +12,10 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
-/** The directory of an embedded server, ours alone for as long as its lock file is open. */
+/**
+ * The data directory of an embedded ZooKeeper server. This process has exclusive use of it as long
+ * as the lock file is open.
+ */
 final class DataDirectory {
   private static final String LOCK = "mirrorctl-zookeeper.lock";
   private static final String PORT = "mirrorctl-zookeeper.port";
@@ -20,7 +23,10 @@ final class DataDirectory {
 
   private static final int MOST_PORT = 0xffff;
 
-  /** Closing any channel of a file gives up all locks that the process has on it. */
+  /**
+   * The directories that this process has locked. They are tracked here because closing any channel
+   * of a file releases all locks that the process holds on that file.
+   */
   private static final Set<Path> CLAIMED = ConcurrentHashMap.newKeySet();
 
   private final Path path;
@@ -100,7 +106,7 @@ final class DataDirectory {
     return path;
   }
 
-  /** Where the server listened the last time; 0 if that is not known. */
+  /** Returns the port on which the server last listened, or 0 if it is unknown. */
   int lastPort() {
     try {
       int port = Integer.parseInt(Files.readString(path.resolve(PORT)).strip());
@@ -110,7 +116,7 @@ final class DataDirectory {
     }
   }
 
-  /** The server listens here. */
+  /** Records the port on which the server listens. */
   void keepPort(int port) throws StoreException {
     try {
       Files.writeString(path.resolve(PORT), port + "\n");
@@ -120,12 +126,12 @@ final class DataDirectory {
     }
   }
 
-  /** Lets another process have it. */
+  /** Releases the directory so that another process can use it. */
   void release() {
     try {
       lock.close();
     } catch (IOException _) {
-      // the lock goes with the process
+      // The lock is released when the process exits.
     } finally {
       CLAIMED.remove(path);
     }

@@ -28,18 +28,24 @@ import org.apache.zookeeper.common.ClientX509Util;
 import org.apache.zookeeper.common.SSLContextAndOptions;
 import org.apache.zookeeper.common.X509Exception;
 
-/** Asks each server itself why there is no session with them. */
+/**
+ * A diagnostic that probes each ZooKeeper server directly to find out why no session can be
+ * established.
+ */
 final class Diagnosis {
   private static final int PATIENCE_MILLIS = 2000;
   private static final int REFUSAL_MILLIS = 500;
   private static final int ANSWER_BYTES = 4096;
   private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
 
-  /** Servers send one of many; {@code unknown_ca} is the only one without the word. */
+  /**
+   * Matches the TLS alerts about certificates. Servers send one of many alerts; {@code unknown_ca}
+   * is the only one that does not contain the word "certificate".
+   */
   private static final Pattern CERTIFICATE_ALERT =
       Pattern.compile("fatal alert: (\\w*certificate\\w*|unknown_ca)");
 
-  /** It brought persistent watches. */
+  /** The oldest supported ZooKeeper version, which introduced persistent watches. */
   private static final String OLDEST = "3.6";
 
   private static final String NO_QUORUM = "up, but serves nobody for want of a quorum";
@@ -53,7 +59,7 @@ final class Diagnosis {
     this.config = config;
   }
 
-  /** What to say when the servers did not answer in time. */
+  /** Returns the exception to report when the servers did not respond in time. */
   StoreException ofSilence() {
     String[] servers = options.connectString().split(",", -1);
     List<String> findings = new ArrayList<>();
@@ -87,7 +93,7 @@ final class Diagnosis {
                 String.join("; ", findings)));
   }
 
-  /** What to say when a server did not know a request. */
+  /** Returns the exception to report when a server did not implement a request. */
   StoreException ofOldServers() {
     String versions =
         Stream.of(options.connectString().split(",", -1))
@@ -98,7 +104,10 @@ final class Diagnosis {
         "ZooKeeper is too old, %s or later is required: %s".formatted(OLDEST, versions));
   }
 
-  /** Whether a ZooKeeper is there that this node can talk to. */
+  /**
+   * Returns whether a ZooKeeper server with which this node can communicate is running at the
+   * address.
+   */
   boolean isUp(String server) {
     return ask(server).server == Server.UP;
   }
@@ -110,14 +119,14 @@ final class Diagnosis {
   }
 
   private enum Server {
-    /** It talks to us. */
+    /** The server responds. */
     UP,
-    /** It, or we, will have no TLS with the other, and that stays so. */
+    /** The server or this node rejects the TLS connection, and a retry will not help. */
     DISTRUST,
     AWAY
   }
 
-  /** What one server has to say. */
+  /** The result of probing one server. */
   private record Finding(Server server, String text) {}
 
   private Finding ask(String server) {
@@ -141,7 +150,10 @@ final class Diagnosis {
     }
   }
 
-  /** A server without TLS may just close the connection, as one does that goes down. */
+  /**
+   * Classifies a failed TLS handshake. A server without TLS may simply close the connection, just
+   * like a server that is shutting down.
+   */
   private Finding ofFailedHandshake(InetSocketAddress address, IOException failure) {
     if (server(failure) == Server.DISTRUST) {
       return new Finding(Server.DISTRUST, "TLS failed: " + reason(failure));
@@ -153,7 +165,7 @@ final class Diagnosis {
         return new Finding(Server.DISTRUST, "TLS failed: it answers without TLS");
       }
     } catch (IOException _) {
-      // it is away by now
+      // The server has become unreachable in the meantime.
     }
     return new Finding(Server.AWAY, "TLS failed: it closed the connection; its log may say why");
   }
@@ -188,7 +200,8 @@ final class Diagnosis {
                   tls.getSSLContext()
                       .getSocketFactory()
                       .createSocket(socket, address.getHostString(), address.getPort(), false)) {
-        SSLParameters parameters = sample.getSSLParameters(); // what ZooKeeper's client offers
+        // Use the parameters that ZooKeeper's client offers.
+        SSLParameters parameters = sample.getSSLParameters();
         parameters.setEndpointIdentificationAlgorithm("HTTPS");
         secure.setSSLParameters(parameters);
         try {
@@ -203,7 +216,10 @@ final class Diagnosis {
     }
   }
 
-  /** With TLS 1.3 a server judges our certificate when the handshake is over for us. */
+  /**
+   * Queries a server after the handshake. With TLS 1.3, the server verifies the client certificate
+   * only after the client has completed the handshake.
+   */
   private Finding askedAfterHandshake(SSLSocket socket) {
     try {
       awaitRefusal(socket);
@@ -219,7 +235,10 @@ final class Diagnosis {
     }
   }
 
-  /** Before anything is sent: a connection that breaks under it may lose the server's alert. */
+  /**
+   * Waits briefly for a TLS alert before anything is sent, because the server's alert may be lost
+   * if the connection breaks during a write.
+   */
   private static void awaitRefusal(SSLSocket socket) throws IOException {
     socket.setSoTimeout(REFUSAL_MILLIS);
     try {
@@ -227,12 +246,15 @@ final class Diagnosis {
         throw new EOFException("connection closed after the handshake");
       }
     } catch (SocketTimeoutException _) {
-      // it waits for us, as it should
+      // The server is waiting for a request, as expected.
     }
     socket.setSoTimeout(PATIENCE_MILLIS);
   }
 
-  /** A handshake that was only cut off may succeed the next time. */
+  /**
+   * Classifies a TLS failure. A handshake that was merely interrupted may succeed on the next
+   * attempt.
+   */
   private static Server server(IOException e) {
     Throwable first = Throwables.getRootCause(e);
     return first instanceof SSLException || first instanceof GeneralSecurityException
@@ -260,7 +282,10 @@ final class Diagnosis {
     return new Finding(Server.AWAY, "does not answer as ZooKeeper does" + hint());
   }
 
-  /** As in {@code Zookeeper version: 3.8.4-9316c2a..., built on ...}. */
+  /**
+   * Extracts the version from a response such as {@code Zookeeper version: 3.8.4-9316c2a..., built
+   * on ...}.
+   */
   private static String version(String answer) {
     Matcher version = VERSION.matcher(answer);
     return version.find() ? " (version %s)".formatted(version.group(1)) : "";
@@ -269,16 +294,16 @@ final class Diagnosis {
   private String hint() {
     return options.tls().isPresent()
         ? ""
-        : " (does this port want TLS? If so, use --zookeeper-tls-ca)";
+        : " (does this port require TLS? If so, use --zookeeper-tls-ca)";
   }
 
-  /** The servers' own reason for a refusal, with the znode if one is known. */
+  /** Returns the servers' reason for rejecting a request, including the znode if it is known. */
   static String words(KeeperException refusal) {
     return "ZooKeeper says \"%s\""
         .formatted(refusal.getMessage().replace("KeeperErrorCode = ", ""));
   }
 
-  /** What went wrong first. */
+  /** Returns the message of the root cause. */
   static String innermost(Throwable e) {
     Throwable first = Throwables.getRootCause(e);
     return first.getMessage() == null ? first.toString() : first.getMessage();

@@ -18,46 +18,52 @@ import org.apache.zookeeper.server.ZooKeeperServerMain;
 import org.apache.zookeeper.util.ServiceUtils;
 
 /**
- * A ZooKeeper server of its own for nodes that all run on this host. What it has answered is on the
- * disk: the log is flushed before each answer. It is no ensemble; when this process ends, the store
- * is away until it is started again.
+ * An in-process ZooKeeper server for nodes that all run on this host. Every acknowledged change is
+ * durable, because the log is flushed before each response. The server is not an ensemble: when
+ * this process exits, the store is unavailable until the server is started again.
  *
- * <p>There is no user and no TLS: any client that reaches the port may do everything, so it listens
- * on the loopback address unless configured otherwise.
+ * <p>The server has no authentication and no TLS. Any client that can reach the port has full
+ * access, so the server listens on the loopback address unless configured otherwise.
  *
- * <p>For the whole process it turns ZooKeeper's admin server off, and keeps ZooKeeper from ending
- * the process when a disk fails: {@link #ended} reports the failure.
+ * <p>This class disables ZooKeeper's admin server for the whole process, and prevents ZooKeeper
+ * from exiting the process when a disk fails; {@link #ended} reports such a failure.
  *
- * <p>Threading: start and close block; safe from any thread.
+ * <p>Threading: {@code start} and {@code close} block. All methods are safe to call from any
+ * thread.
  */
 public final class EmbeddedZooKeeper implements AutoCloseable {
   /**
-   * What to run.
+   * The configuration of an embedded server.
    *
-   * @param directory where its data are; made when it is missing, and used by one process at a time
-   * @param host address to listen on
-   * @param port 0 takes the one that the directory had the last time, if that is free, else any
-   * @param tick sessions get a timeout of 2 to 20 ticks
+   * @param directory the data directory, which is created if it is missing and can be used by only
+   *     one process at a time
+   * @param host the address to listen on
+   * @param port the port to listen on; 0 selects the port last used with the directory if that port
+   *     is free, and any free port otherwise
+   * @param tick the tick time; session timeouts range from 2 to 20 ticks
    */
   public record Options(Path directory, String host, int port, Duration tick) {
     private static final Duration TICK = Duration.ofSeconds(2);
 
-    /** On the loopback address, at a free port, with ticks of 2 s. */
+    /**
+     * Returns options for a server on the loopback address, with a free port and a tick time of 2
+     * s.
+     */
     public static Options in(Path directory) {
       return new Options(directory, "127.0.0.1", 0, TICK);
     }
 
-    /** The same at another port. */
+    /** Returns a copy with the given port. */
     public Options withPort(int other) {
       return new Options(directory, host, other, tick);
     }
 
-    /** The same on another address. */
+    /** Returns a copy with the given listen address. */
     public Options withHost(String other) {
       return new Options(directory, other, port, tick);
     }
 
-    /** The same with other ticks. */
+    /** Returns a copy with the given tick time. */
     public Options withTick(Duration other) {
       return new Options(directory, host, port, other);
     }
@@ -83,10 +89,10 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   }
 
   /**
-   * Starts a server and waits until it serves.
+   * Starts a server and waits until it is serving.
    *
-   * @throws StoreException if the directory is in use or holds something else, the port is taken,
-   *     or the data are damaged
+   * @throws StoreException if the directory is in use or holds unrelated files, the port is in use,
+   *     or the data is corrupt
    */
   public static EmbeddedZooKeeper start(Options options) throws StoreException {
     if ("no".equals(System.getProperty("zookeeper.forceSync"))) {
@@ -95,7 +101,10 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
     System.setProperty("zookeeper.admin.enableServer", "false");
     ServiceUtils.setSystemExitProcedure(code ->
-        LOG.log(Level.ERROR, "ZooKeeper wanted this process to exit with code {0,number,#}", code));
+        LOG.log(
+            Level.ERROR,
+            "ZooKeeper requested that this process exit with status {0,number,#}",
+            code));
     DataDirectory directory = DataDirectory.claim(options.directory());
     boolean serves = false;
     try {
@@ -151,7 +160,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
       throw failed(e.getCause());
     } catch (TimeoutException e) {
       throw new StoreException(
-          "ZooKeeper in %s does not serve after %d s".formatted(directory, START_SECONDS), e);
+          "ZooKeeper in %s is still not serving after %d s".formatted(directory, START_SECONDS), e);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new StoreException("ZooKeeper in %s: start interrupted".formatted(directory), e);
@@ -171,7 +180,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
   private void serve() {
     try {
       server.runFromConfig(new Config());
-      started.completeExceptionally(new IOException("ended at once"));
+      started.completeExceptionally(new IOException("the server stopped immediately"));
     } catch (Exception | Error e) {
       if (!started.completeExceptionally(e)) {
         LOG.log(Level.ERROR, "ZooKeeper in %s failed".formatted(directory), e);
@@ -198,23 +207,26 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     }
   }
 
-  /** How to reach it from this host. */
+  /** Returns the connect string with which clients on this host reach the server. */
   public String connectString() {
     boolean everywhere = new InetSocketAddress(options.host(), 1).getAddress().isAnyLocalAddress();
     return "%s:%d".formatted(everywhere ? "127.0.0.1" : options.host(), port());
   }
 
-  /** The port it listens on. */
+  /** Returns the port on which the server listens. */
   public int port() {
     return server.getClientPort();
   }
 
-  /** Complete when it serves no longer, closed or failed; the log says why it failed. */
+  /**
+   * Returns a future that completes when the server has stopped, either because it was closed or
+   * because it failed. The cause of a failure is logged.
+   */
   public CompletableFuture<Void> ended() {
     return ended.copy();
   }
 
-  /** Stops serving; what was answered is kept for the next start. */
+  /** Stops the server. All acknowledged changes are kept for the next start. */
   @Override
   public void close() {
     stop();

@@ -7,15 +7,16 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * What an ensemble says of itself in {@code /zookeeper/config}.
+ * The configuration that an ensemble publishes in {@code /zookeeper/config}.
  *
- * @param members where clients reach its servers: {@code host:port}
+ * @param members the client addresses of the servers, as {@code host:port}
  */
 record EnsembleConfiguration(long version, Set<String> members) {
   private static final String HOST = "(\\[[^]]+]|[^:;|\\[]+)";
 
   /**
-   * {@code server.1=host:2888:3888:participant;0.0.0.0:2181}; the part for clients may be missing.
+   * Matches a line such as {@code server.1=host:2888:3888:participant;0.0.0.0:2181}. The client
+   * address may be missing.
    */
   private static final Pattern SERVER =
       Pattern.compile(
@@ -28,10 +29,11 @@ record EnsembleConfiguration(long version, Set<String> members) {
   private static final Pattern THIS_HOST = Pattern.compile("localhost|127\\..*|\\[[0:]+:0*1]");
 
   /**
-   * Leaves out servers whose address says nothing to clients.
+   * Parses a configuration, omitting the servers whose address is unusable for clients.
    *
-   * @param port of all servers for this client, if it is not the one that they announce; else empty
-   * @param local whether servers on the loopback address can be meant
+   * @param port the port that this client uses for all servers, or empty to use the ports that the
+   *     servers announce
+   * @param local whether loopback addresses are usable
    */
   static EnsembleConfiguration parse(String text, Optional<String> port, boolean local) {
     Set<String> members = new LinkedHashSet<>();

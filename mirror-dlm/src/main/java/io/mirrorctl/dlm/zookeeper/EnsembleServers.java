@@ -21,24 +21,27 @@ import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
 
 /**
- * The servers of an ensemble while they are replaced one by one, by dynamic reconfiguration. What
- * is configured here counts; a server that joins the ensemble is added if it answers at the address
- * given in its configuration, and one that leaves is left out. So addresses that lead nowhere from
- * this host change nothing.
+ * A tracker for the servers of an ensemble, which may be replaced one by one through dynamic
+ * reconfiguration. The locally configured list is the starting point. A server that joins the
+ * ensemble is added if it responds at the address given in its configuration, and a server that
+ * leaves is removed. Addresses that are unreachable from this host therefore have no effect.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class EnsembleServers {
   private static final System.Logger LOG = DlmLogger.of(EnsembleServers.class);
 
-  /** Of this process, by the servers that were configured: a new session needs them too. */
+  /**
+   * The known ensembles, keyed by the configured connect string. The map is process-wide because
+   * new sessions need the current servers too.
+   */
   private static final Map<String, Known> KNOWN = new ConcurrentHashMap<>();
 
   /**
-   * What is known of an ensemble.
+   * The known state of an ensemble.
    *
-   * @param servers to connect to
-   * @param members as its configuration names them
+   * @param servers the servers to connect to
+   * @param members the servers as named in the ensemble's configuration
    */
   private record Known(long version, List<String> servers, Set<String> members) {
     static Known first(List<String> configured, EnsembleConfiguration configuration) {
@@ -50,7 +53,7 @@ final class EnsembleServers {
   private final ZooKeeper session;
   private final ZooKeeperOptions options;
   private final Diagnosis diagnosis;
-  private String used; // guarded by KNOWN
+  private String used; // Guarded by KNOWN.
 
   EnsembleServers(
       String configured, ZooKeeper session, ZooKeeperOptions options, Diagnosis diagnosis) {
@@ -61,18 +64,23 @@ final class EnsembleServers {
     this.used = options.connectString();
   }
 
-  /** The present servers of the ensemble that was configured by these. */
+  /**
+   * Returns the current servers of the ensemble that was configured with the given connect string.
+   */
   static String of(String configured) {
     Known known = KNOWN.get(configured);
     return known == null ? configured : String.join(",", known.servers);
   }
 
-  /** Whether changes of the ensemble would be noticed by now. */
+  /**
+   * Returns whether the ensemble's configuration has been read, so that changes to it will be
+   * detected.
+   */
   static boolean isKnown(String configured) {
     return KNOWN.containsKey(configured);
   }
 
-  /** From now on the session learns of changes. */
+  /** Starts watching the ensemble's configuration, so that the session follows changes. */
   void follow() {
     session.getConfig(
         (Watcher) this::changed,
@@ -81,7 +89,9 @@ final class EnsembleServers {
             String text = new String(data, StandardCharsets.UTF_8);
             Thread.ofPlatform().name("zookeeper-servers").daemon(true).start(() -> learn(text));
           } else if (code == Code.CONNECTIONLOSS.intValue() && session.getState().isAlive()) {
-            follow(); // it waits for the next connection; else no change would be reported any more
+            // The retry waits for the next connection. Without it, no further change would be
+            // reported.
+            follow();
           }
         },
         null);
@@ -107,7 +117,10 @@ final class EnsembleServers {
     }
   }
 
-  /** The configuration does not include the TLS port: it is assumed to be the same everywhere. */
+  /**
+   * Returns the TLS port, if TLS is used. The configuration does not include this port, so it is
+   * assumed to be the same on all servers.
+   */
   private Optional<String> securePort() {
     return options.tls().map(_ -> port(servers(configured).findFirst().orElseThrow()));
   }

@@ -15,20 +15,20 @@ import org.apache.zookeeper.proto.ReplyHeader;
 import org.apache.zookeeper.proto.RequestHeader;
 
 /**
- * ZooKeeper's own client of one session. Commits are sent here and not through Curator, which would
- * send them on whatever session it has by then; a handle like this one has never more than one.
+ * A ZooKeeper client that is bound to a single session. Commits are sent through this client rather
+ * than through Curator, which would send them on whichever session it has at the time.
  */
-@SuppressWarnings("try") // closing may be interrupted, as ZooKeeper declares it
+@SuppressWarnings("try") // ZooKeeper declares that close() may throw InterruptedException.
 final class OneSession extends ZooKeeper {
 
-  /** What became of a transaction. */
+  /** A callback that receives the outcome of a transaction. */
   interface Answer {
     /**
-     * Called on ZooKeeper's event thread.
+     * Receives the outcome on ZooKeeper's event thread.
      *
-     * @param code of {@link org.apache.zookeeper.KeeperException.Code}
-     * @param zxid of the transaction, if it was done
-     * @param results of its parts, or null if there was no answer
+     * @param code a value of {@link org.apache.zookeeper.KeeperException.Code}
+     * @param zxid the ID of the transaction, if it was committed
+     * @param results the results of the operations, or null if there was no response
      */
     void of(int code, long zxid, List<OpResult> results);
   }
@@ -43,7 +43,10 @@ final class OneSession extends ZooKeeper {
     super(connectString, sessionTimeout, watcher, canBeReadOnly, config);
   }
 
-  /** As {@code multi}, which does not return the zxid of a transaction of checks and deletions. */
+  /**
+   * Submits a transaction like {@code multi}, but also reports the zxid, which {@code multi} does
+   * not return for a transaction that consists of checks and deletions.
+   */
   void commit(List<Op> parts, Answer answer) {
     var header = new RequestHeader();
     header.setType(ZooDefs.OpCode.multi);

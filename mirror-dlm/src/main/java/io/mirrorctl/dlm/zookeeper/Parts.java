@@ -13,7 +13,9 @@ import org.apache.zookeeper.KeeperException.Code;
 import org.apache.zookeeper.OpResult;
 import org.apache.zookeeper.data.ACL;
 
-/** Commits in ZooKeeper's words. */
+/**
+ * The translation between the operations of a store commit and ZooKeeper's operations and results.
+ */
 final class Parts {
   private static final int ANY_VERSION = -1;
 
@@ -67,7 +69,10 @@ final class Parts {
     };
   }
 
-  /** Empty if what did not stand has no name in the store's terms. */
+  /**
+   * Translates the results of a failed transaction into a refusal. Returns an empty result if the
+   * error has no equivalent in the store's API.
+   */
   static Optional<CommitResult> refusal(List<OpResult> results) {
     for (int i = 0; i < results.size(); i++) {
       if (results.get(i) instanceof OpResult.ErrorResult error && error.getErr() != 0) {

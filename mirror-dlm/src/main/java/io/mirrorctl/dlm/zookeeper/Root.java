@@ -12,7 +12,7 @@ import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
-/** The znode below which a store keeps its entries; its data say that it is ours. */
+/** The znode below which a store keeps its entries. Its data identifies it as a mirrorctl store. */
 record Root(String path) {
   private static final String MAGIC = "mirrorctl store";
   private static final String MARK = MAGIC + " 1\n";
@@ -22,15 +22,15 @@ record Root(String path) {
     return entry.equals(StorePath.ROOT) ? path : path + entry;
   }
 
-  /** The entry's path, or {@link StorePath#ROOT} for the root itself. */
+  /** Returns the entry path of a znode, or {@link StorePath#ROOT} for the root itself. */
   String entry(String znode) {
     return znode.length() == path.length() ? StorePath.ROOT : znode.substring(path.length());
   }
 
   /**
-   * Makes sure that the root is there and ours.
+   * Ensures that the root exists and is marked as a mirrorctl store.
    *
-   * @throws StoreException if it belongs to somebody else
+   * @throws StoreException if the znode belongs to another application
    */
   void claim(CuratorFramework curator, Function<String, List<ACL>> owner) throws Exception {
     byte[] mark = MARK.getBytes(StandardCharsets.UTF_8);
@@ -48,7 +48,7 @@ record Root(String path) {
       } catch (KeeperException.NoNodeException _) {
         make(curator, path, owner, mark);
       } catch (KeeperException.BadVersionException | KeeperException.NodeExistsException _) {
-        // another node was faster
+        // Another node changed the znode first, so retry.
       }
     }
   }
@@ -57,7 +57,10 @@ record Root(String path) {
     return (data == null || data.length == 0) && stat.getNumChildren() == 0;
   }
 
-  /** What is above it may be closed to us where it exists, so it is not touched unless missing. */
+  /**
+   * Creates a znode and any missing ancestors. Existing ancestors may be inaccessible to this user,
+   * so they are not accessed unless they are missing.
+   */
   private static void make(
       CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)
       throws Exception {
@@ -67,11 +70,11 @@ record Root(String path) {
       make(curator, StorePath.parent(znode), owner, new byte[0]);
       make(curator, znode, owner, data);
     } catch (KeeperException.NodeExistsException _) {
-      // made by another node, or by ourselves before a lost answer
+      // The znode was created by another node, or by an earlier attempt whose response was lost.
     } catch (KeeperException.NoAuthException e) {
       throw new StoreException(
           Kind.USER_REFUSED,
-          "znode %s is missing, and this user is not allowed to make it: have it made for this user"
+          "znode %s is missing, and this user is not allowed to create it; ask an administrator to create it for this user"
               .formatted(znode),
           e);
     }
@@ -92,13 +95,13 @@ record Root(String path) {
       String start = data.substring(0, Math.min(SHOWN, data.length()));
       throw new StoreException(
           Kind.FOREIGN_ROOT,
-          "znode %s exists and is not ours: it holds \"%s\" and not \"%s\"; choose another root"
+          "znode %s exists and is not a mirrorctl store: it holds \"%s\" and not \"%s\"; choose another root"
               .formatted(path, start.strip(), MARK.strip()));
     }
     if (!data.equals(MARK)) {
       throw new StoreException(
           Kind.OTHER_FORMAT,
-          "znode %s is a \"%s\", this program knows \"%s\" only"
+          "znode %s is a \"%s\", but this program supports only \"%s\""
               .formatted(path, data.strip(), MARK.strip()));
     }
   }

@@ -25,10 +25,10 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.client.ZKClientConfig;
 
 /**
- * Curator's client, bound to one session: it gets the only handle there will ever be, so that
- * nothing can be sent on a session that came later (CURATOR-604). Curator looks after connections,
- * the user, and a session of which nothing was heard for too long; the end of the session is
- * reported only to us.
+ * A Curator client that is bound to one session. Curator receives exactly one ZooKeeper handle, so
+ * that no request can be sent on a later session (CURATOR-604). Curator manages connections,
+ * authentication, and the expiry of a session whose servers have been silent for too long. The end
+ * of the session is reported only to this class, not to Curator.
  */
 final class SessionClient implements SessionHandle {
   private static final int RETRY_PAUSE_MILLIS = 200;
@@ -38,7 +38,7 @@ final class SessionClient implements SessionHandle {
   private final CuratorFramework curator;
   private final CompletableFuture<KeeperState> first = new CompletableFuture<>();
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
-  // guarded by this
+  // Guarded by this.
   private OneSession session;
   private Consumer<WatchedEvent> listener = _ -> {};
   private boolean over;
@@ -51,7 +51,7 @@ final class SessionClient implements SessionHandle {
             .connectString(servers)
             .sessionTimeoutMs((int) options.sessionTimeout().toMillis())
             .connectionTimeoutMs((int) options.connectTimeout().toMillis())
-            // for the root alone; commits do not pass here
+            // This policy applies only to setting up the root; commits bypass Curator.
             .retryPolicy(new Patience((int) options.connectTimeout().toMillis()))
             .ensembleTracker(false)
             .dontUseContainerParents()
@@ -66,7 +66,7 @@ final class SessionClient implements SessionHandle {
     curator = builder.build();
   }
 
-  /** Also with servers that are overloaded. */
+  /** A retry policy that also retries requests that overloaded servers have throttled. */
   private static final class Patience extends RetryUntilElapsed {
     Patience(int millis) {
       super(millis, RETRY_PAUSE_MILLIS);
@@ -82,7 +82,8 @@ final class SessionClient implements SessionHandle {
     @Override
     public ZooKeeper newZooKeeper(
         String connectString, int sessionTimeout, Watcher watcher, boolean canBeReadOnly) {
-      throw new UnsupportedOperationException("a client without configuration");
+      throw new UnsupportedOperationException(
+          "cannot create a ZooKeeper client without a configuration");
     }
 
     @Override
@@ -96,7 +97,7 @@ final class SessionClient implements SessionHandle {
       synchronized (SessionClient.this) {
         if (session != null) {
           throw new IllegalStateException(
-              "session 0x%x is not followed by another".formatted(session.getSessionId()));
+              "session 0x%x cannot be replaced by a new session".formatted(session.getSessionId()));
         }
         session =
             new OneSession(
@@ -123,7 +124,7 @@ final class SessionClient implements SessionHandle {
       over |= ended;
     }
     if (!ended) {
-      // of an end Curator would make a new beginning
+      // Curator would react to the end of the session by opening a new one.
       curators.process(event);
     }
     told.accept(event);
@@ -142,9 +143,10 @@ final class SessionClient implements SessionHandle {
   }
 
   /**
-   * Starts and waits for a first answer.
+   * Starts the client and waits for the first response.
    *
-   * @return SyncConnected or what was said instead; Disconnected if there was no answer in time
+   * @return SyncConnected or the state that was reported instead; Disconnected if there was no
+   *     response in time
    */
   KeeperState start(Duration timeout) throws InterruptedException, StoreException {
     curator.start();
@@ -163,7 +165,8 @@ final class SessionClient implements SessionHandle {
   }
 
   /**
-   * From now on the listener is notified of session events, also if the session has already ended.
+   * Sets the listener for session events. The listener is also notified if the session has already
+   * ended.
    */
   @Override
   public void tellTo(Consumer<WatchedEvent> events) {
@@ -177,7 +180,9 @@ final class SessionClient implements SessionHandle {
     }
   }
 
-  /** Ends the session on a thread of its own, which keeps the process alive until it is done. */
+  /**
+   * Ends the session on a dedicated thread, which keeps the process alive until it has finished.
+   */
   @Override
   public void close() {
     synchronized (this) {

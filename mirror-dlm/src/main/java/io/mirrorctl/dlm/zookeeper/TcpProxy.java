@@ -15,10 +15,10 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * Stands between a client and a ZooKeeper server, and can break what passes: for tests of what
- * happens when a node is cut off.
+ * A TCP proxy between a client and a ZooKeeper server that can inject network faults. Tests use it
+ * to cut a node off from ZooKeeper.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class TcpProxy implements AutoCloseable {
   private static final int PING = -2;
@@ -39,7 +39,7 @@ public final class TcpProxy implements AutoCloseable {
   private boolean held;
   private volatile Fault fault = Fault.NONE;
 
-  /** A proxy at a free port before {@code host:port}. */
+  /** Creates a proxy that listens on a free port and forwards to {@code host:port}. */
   public TcpProxy(String server) {
     this(
         server.substring(0, server.lastIndexOf(':')),
@@ -47,8 +47,9 @@ public final class TcpProxy implements AutoCloseable {
   }
 
   /**
-   * A proxy at a free port before the same port of another address of this host: for clients that
-   * are given a name and a port, and look the name up.
+   * Creates a proxy that listens on a free port and forwards to the same port on another address of
+   * this host. It is intended for clients that are given a host name and a port, and resolve the
+   * name.
    */
   public static TcpProxy beforeSamePortOf(String host) {
     return new TcpProxy(host, 0);
@@ -72,18 +73,21 @@ public final class TcpProxy implements AutoCloseable {
     return "127.0.0.1:" + port();
   }
 
-  /** Breaks all connections and lets none through. */
+  /** Closes all connections and rejects new ones. */
   public void cut() {
     cut = true;
     closeAll();
   }
 
-  /** Lets nothing pass, and breaks no connection: each side hears the other one's silence. */
+  /**
+   * Stops forwarding data without closing any connection, so that each side sees the other as
+   * unresponsive.
+   */
   public synchronized void hold() {
     held = true;
   }
 
-  /** Ends {@link #cut} and {@link #hold}. */
+  /** Resumes normal operation after {@link #cut} or {@link #hold}. */
   public synchronized void restore() {
     cut = false;
     held = false;
@@ -101,22 +105,25 @@ public final class TcpProxy implements AutoCloseable {
     }
   }
 
-  /** Breaks the connection at the next request that is no ping, before the server gets it. */
+  /** Closes the connection at the next request other than a ping, before the server receives it. */
   public void loseNextRequest() {
     fault = Fault.LOSE_NEXT_REQUEST;
   }
 
-  /** Breaks the connection at the next answer that is to no ping, before the client gets it. */
+  /**
+   * Closes the connection at the next response other than a ping response, before the client
+   * receives it.
+   */
   public void loseNextAnswer() {
     fault = Fault.LOSE_NEXT_ANSWER;
   }
 
-  /** How many connections there have been. */
+  /** Returns the total number of connections that have been accepted. */
   public int connections() {
     return connections.get();
   }
 
-  /** Whether a client is connected through it. */
+  /** Returns whether a client is connected through this proxy. */
   public boolean isUsed() {
     return !sockets.isEmpty();
   }
@@ -131,7 +138,7 @@ public final class TcpProxy implements AutoCloseable {
           connect(client);
         }
       } catch (IOException _) {
-        // closed, or the server is away
+        // The listener was closed, or the server is unreachable.
       }
     }
   }
@@ -169,7 +176,7 @@ public final class TcpProxy implements AutoCloseable {
         out.flush();
       }
     } catch (IOException _) {
-      // one side has gone
+      // One side has closed the connection.
     } finally {
       close(from, to);
     }
@@ -185,7 +192,7 @@ public final class TcpProxy implements AutoCloseable {
       try {
         socket.close();
       } catch (IOException _) {
-        // gone
+        // The socket is unusable either way.
       }
     }
   }
@@ -200,7 +207,7 @@ public final class TcpProxy implements AutoCloseable {
     try {
       listener.close();
     } catch (IOException _) {
-      // gone
+      // The listener is unusable either way.
     }
     closeAll();
   }

@@ -19,11 +19,14 @@ import org.apache.zookeeper.common.KeyStoreFileType;
 import org.apache.zookeeper.common.X509Util;
 
 /**
- * What ZooKeeper's client has to know for TLS. Each file is checked here, because the client's own
- * errors do not say which file is wrong and what would mend it.
+ * The TLS configuration of the ZooKeeper client. Each file is validated here, because the client's
+ * own errors do not say which file is wrong or how to fix it.
  */
 final class TlsSettings {
-  /** Servers up to 3.8 accept only TLS 1.2 by default; our client would offer only 1.3. */
+  /**
+   * The enabled protocols. Servers up to 3.8 accept only TLS 1.2 by default, whereas the client
+   * would offer only TLS 1.3.
+   */
   private static final String PROTOCOLS = "TLSv1.3,TLSv1.2";
 
   private static final String CERTIFICATE = "CERTIFICATE-----";
@@ -36,7 +39,7 @@ final class TlsSettings {
     this.config = config;
   }
 
-  /** A file with keys or certificates. */
+  /** A file that contains keys or certificates. */
   private record Material(Path path, String type, String password, String text) {
     boolean isPem() {
       return type.equals(KeyStoreFileType.PEM.getPropertyValue());
@@ -59,7 +62,7 @@ final class TlsSettings {
     }
   }
 
-  /** Has the client use these files. */
+  /** Validates the TLS files and configures the client to use them. */
   static void set(ZKClientConfig config, ZooKeeperOptions.Tls tls) throws StoreException {
     config.setProperty(
         ZKClientConfig.ZOOKEEPER_CLIENT_CNXN_SOCKET, "org.apache.zookeeper.ClientCnxnSocketNetty");
@@ -87,7 +90,7 @@ final class TlsSettings {
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       throw file.unusable(e);
     }
-    if (!trustsAnybody) { // as what "openssl pkcs12" makes of an authority
+    if (!trustsAnybody) { // This is the case when "openssl pkcs12" has exported a CA certificate.
       throw file.unusable(
           "has no certificate that Java would trust; use the authority's certificate as a .pem file");
     }
@@ -133,7 +136,10 @@ final class TlsSettings {
     return new Material(file, type(file, text), secret, text);
   }
 
-  /** PEM files have many endings: .crt, .cer, .key. */
+  /**
+   * Returns the type of a key store file. PEM files are recognized by their content, because they
+   * have many extensions: .crt, .cer, .key.
+   */
   private static String type(Path file, String text) throws StoreException {
     if (text.contains("-----BEGIN ")) {
       return KeyStoreFileType.PEM.getPropertyValue();

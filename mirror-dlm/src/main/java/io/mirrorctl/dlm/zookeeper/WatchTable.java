@@ -15,20 +15,20 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 
 /**
- * The watches of a session. The servers keep one for each path and depth, however many ask for it:
- * ZooKeeper's client can take one watcher of several off a path only for itself, and the servers
- * would go on sending.
+ * The table of a session's watches. The servers keep one watch for each path and depth, regardless
+ * of the number of listeners. This is necessary because ZooKeeper's client can remove one of
+ * several watchers from a path only locally, and the servers would keep sending events.
  *
- * <p>Threading: the loop owns the table.
+ * <p>Threading: the table is confined to the event loop.
  */
 final class WatchTable {
   private record Key(String path, WatchDepth depth) {}
 
-  /** All that asked for one path and depth. */
+  /** The watcher that is shared by all listeners for one path and depth. */
   private final class Shared implements Watcher {
     private final List<Consumer<Change>> listeners = new ArrayList<>();
 
-    /** On ZooKeeper's event thread. */
+    /** Forwards an event to the loop. Called on ZooKeeper's event thread. */
     @Override
     public void process(WatchedEvent event) {
       change(event).ifPresent(change -> loop.execute(() -> tell(change)));
@@ -50,12 +50,12 @@ final class WatchTable {
     this.loop = loop;
   }
 
-  /** From now on the listener is notified, as soon as the watch has been {@link #place placed}. */
+  /** Adds a listener, which is notified as soon as the watch has been {@link #place registered}. */
   void add(String path, WatchDepth depth, Consumer<Change> listener) {
     shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);
   }
 
-  /** Asks the servers for it. */
+  /** Registers the watch with the servers. */
   void place(String path, WatchDepth depth, VoidCallback answered) {
     AddWatchMode mode =
         switch (depth) {
@@ -66,8 +66,8 @@ final class WatchTable {
   }
 
   /**
-   * The last of its path takes the watches away from the servers. One depth alone cannot be taken
-   * away from servers before 3.9.
+   * Removes a listener. Removing the last listener of a path removes the path's watches from the
+   * servers. Servers before 3.9 cannot remove the watch for a single depth.
    */
   void remove(String path, WatchDepth depth, Consumer<Change> listener) {
     var key = new Key(path, depth);

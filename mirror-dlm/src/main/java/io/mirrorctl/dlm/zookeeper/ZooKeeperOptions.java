@@ -7,20 +7,21 @@ import java.util.Optional;
 import java.util.regex.Pattern;
 
 /**
- * Where a store is and how to get there. A node has one connection, and two while it joins again:
- * the servers' {@code maxClientCnxns} has to admit them.
+ * The location of a store in ZooKeeper and the settings for connecting to it. A node has one
+ * connection, or two while it rejoins, and the servers' {@code maxClientCnxns} must allow for them.
  *
- * @param connectString {@code host:port}, several with commas: servers of one ensemble
- * @param root path of the znode below which everything is kept; made when it is missing
- * @param sessionTimeout what is asked for; the servers grant between 2 and 20 of their ticks
- * @param connectTimeout how long to try before giving up
- * @param user file with one line, {@code name:password}: the ZooKeeper user (scheme digest) that
- *     owns all znodes; without it they are open to any client that reaches the servers. The servers
- *     admit only users if they have {@code enforce.auth.enabled=true} and {@code
- *     enforce.auth.schemes=digest}
- * @param tls for servers that are reached by their secure port
- * @param sasl whether to log in by SASL, as the section {@code Client} of the JVM's JAAS
- *     configuration says; that user owns all znodes
+ * @param connectString the servers of one ensemble, as a comma-separated list of {@code host:port}
+ * @param root the path of the znode below which all data is stored; it is created if it is missing
+ * @param sessionTimeout the requested session timeout; the servers grant between 2 and 20 of their
+ *     ticks
+ * @param connectTimeout how long to keep trying to connect
+ * @param user a file with one line, {@code name:password}, that names the ZooKeeper user (scheme
+ *     digest) that owns all znodes. Without it, the znodes are open to any client that can reach
+ *     the servers. The servers reject unauthenticated clients if they have {@code
+ *     enforce.auth.enabled=true} and {@code enforce.auth.schemes=digest}.
+ * @param tls the TLS settings, for servers that are reached through their secure port
+ * @param sasl whether to log in with SASL, as specified in the section {@code Client} of the JVM's
+ *     JAAS configuration; that user owns all znodes
  */
 public record ZooKeeperOptions(
     String connectString,
@@ -32,16 +33,17 @@ public record ZooKeeperOptions(
     boolean sasl) {
 
   /**
-   * Key material in files; PEM, JKS or PKCS12 by their suffix ({@code .pem}, {@code .jks}, {@code
-   * .p12}). Host names of servers are checked against their certificates.
+   * The files that contain the TLS key material. The format is PEM, JKS or PKCS12, according to the
+   * suffix ({@code .pem}, {@code .jks}, {@code .p12}). The host names of the servers are verified
+   * against their certificates.
    *
-   * <p>TLS uses Netty, which makes the JVM warn of {@code sun.misc.Unsafe} unless it runs with
-   * {@code -Dio.netty.noUnsafe=true}.
+   * <p>TLS uses Netty, which causes the JVM to warn about {@code sun.misc.Unsafe} unless it runs
+   * with {@code -Dio.netty.noUnsafe=true}.
    *
-   * @param trustStore certificates of the authorities that are believed
-   * @param trustStorePassword file that holds its password
-   * @param keyStore this node's key and certificate, if the servers ask for one
-   * @param keyStorePassword file that holds its password
+   * @param trustStore the certificates of the trusted certificate authorities
+   * @param trustStorePassword a file that contains the password of the trust store
+   * @param keyStore this node's key and certificate, if the servers require a client certificate
+   * @param keyStorePassword a file that contains the password of the key store
    */
   public record Tls(
       Path trustStore,
@@ -54,11 +56,11 @@ public record ZooKeeperOptions(
   private static final Duration SESSION = Duration.ofSeconds(9);
   private static final Duration CONNECT = Duration.ofSeconds(15);
 
-  /** Refuses what cannot be meant. */
+  /** Validates the options. */
   public ZooKeeperOptions {
     if (!SERVERS.matcher(connectString).matches()) {
       throw new IllegalArgumentException(
-          "servers \"%s\": wanted host:port, several with commas and without a path"
+          "servers \"%s\": expected a comma-separated list of host:port, without a path"
               .formatted(connectString));
     }
     StorePath.entry(root);
@@ -69,7 +71,7 @@ public record ZooKeeperOptions(
     millis("connect timeout", connectTimeout);
   }
 
-  /** Without SASL. */
+  /** Creates options without SASL. */
   public ZooKeeperOptions(
       String connectString,
       String root,
@@ -83,46 +85,48 @@ public record ZooKeeperOptions(
   private static void millis(String name, Duration time) {
     if (time.toMillis() < LEAST_MILLIS || time.toMillis() > Integer.MAX_VALUE) {
       throw new IllegalArgumentException(
-          "%s of %d ms: wanted %d to %d"
+          "%s of %d ms: expected %d to %d"
               .formatted(name, time.toMillis(), LEAST_MILLIS, Integer.MAX_VALUE));
     }
   }
 
-  /** A session timeout of 9 s, 15 s to connect, no user, no TLS. */
+  /**
+   * Returns options with a session timeout of 9 s, a connect timeout of 15 s, no user and no TLS.
+   */
   public static ZooKeeperOptions of(String connectString, String root) {
     return new ZooKeeperOptions(
         connectString, root, SESSION, CONNECT, Optional.empty(), Optional.empty());
   }
 
-  /** The same with another session timeout. */
+  /** Returns a copy with the given session timeout. */
   public ZooKeeperOptions withSessionTimeout(Duration timeout) {
     return new ZooKeeperOptions(connectString, root, timeout, connectTimeout, user, tls, sasl);
   }
 
-  /** The same with another time to connect. */
+  /** Returns a copy with the given connect timeout. */
   public ZooKeeperOptions withConnectTimeout(Duration timeout) {
     return new ZooKeeperOptions(connectString, root, sessionTimeout, timeout, user, tls, sasl);
   }
 
-  /** The same with a user. */
+  /** Returns a copy that authenticates as the user in the given file. */
   public ZooKeeperOptions withUser(Path file) {
     return new ZooKeeperOptions(
         connectString, root, sessionTimeout, connectTimeout, Optional.of(file), tls, sasl);
   }
 
-  /** The same with TLS. */
+  /** Returns a copy that uses TLS. */
   public ZooKeeperOptions withTls(Tls material) {
     return new ZooKeeperOptions(
         connectString, root, sessionTimeout, connectTimeout, user, Optional.of(material), sasl);
   }
 
-  /** The same with a login by SASL. */
+  /** Returns a copy that logs in with SASL. */
   public ZooKeeperOptions withSasl() {
     return new ZooKeeperOptions(
         connectString, root, sessionTimeout, connectTimeout, user, tls, true);
   }
 
-  /** The same ensemble by other servers. */
+  /** Returns a copy that reaches the same ensemble through the given servers. */
   ZooKeeperOptions withServers(String servers) {
     return new ZooKeeperOptions(servers, root, sessionTimeout, connectTimeout, user, tls, sasl);
   }

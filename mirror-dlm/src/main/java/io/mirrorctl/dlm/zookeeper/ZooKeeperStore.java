@@ -40,39 +40,44 @@ import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
 /**
- * A session with ZooKeeper.
+ * A {@link Store} that is backed by one ZooKeeper session.
  *
- * <p>Reads are asked again over lost connections, commits never. After a lost connection a commit
- * that changes nothing goes ahead of all else, and {@link SessionEvent#RECONNECTED} is reported on
- * its answer: what was committed before anywhere is then seen by all reads, which ZooKeeper's
- * {@code sync} does not promise while leaders change; and what this session had sent before has
- * been done or never will be.
+ * <p>Reads are retried after a lost connection; commits never are. After a lost connection, a
+ * commit that changes nothing is sent before any other request, and {@link
+ * SessionEvent#RECONNECTED} is reported when its response arrives. From then on, all reads see
+ * everything that was committed earlier by any session, which ZooKeeper's {@code sync} does not
+ * guarantee during a leader change. In addition, every request that this session sent earlier has
+ * either been applied or never will be.
  *
- * <p>The promises of {@link Store} rest on these properties of ZooKeeper:
+ * <p>The guarantees of {@link Store} rest on these properties of ZooKeeper:
  *
  * <ul>
- *   <li>Every commit passes the leader's log, also one that fails. So its answer comes after all
- *       earlier changes.
- *   <li>On one connection, a server sends watch events before later answers.
- *   <li>A server refuses sessions that have seen more than it has. So no session sees the tree go
- *       back.
- *   <li>The leader refuses requests of sessions that have ended, and those that arrive through a
- *       server which the session has left.
- *   <li>After a reconnection, the client sets its watches again before it sends anything else.
+ *   <li>Every commit passes through the leader's log, even a commit that fails. Its response
+ *       therefore follows all earlier changes.
+ *   <li>On one connection, a server sends watch events before later responses.
+ *   <li>A server refuses sessions that have seen a newer state than its own, so no session sees the
+ *       tree revert.
+ *   <li>The leader refuses requests from sessions that have ended, and requests that arrive through
+ *       a server that the session has left.
+ *   <li>After reconnecting, the client registers its watches again before it sends anything else.
  * </ul>
  *
- * <p>Threading: the loop owns all state. A request from elsewhere goes there first; what the
- * servers say passes ZooKeeper's one event thread and goes on to the loop in its order.
+ * <p>Threading: all state is confined to the event loop. A request from another thread is first
+ * passed to the loop. Responses and events from the servers pass through ZooKeeper's single event
+ * thread and reach the loop in the same order.
  */
 public final class ZooKeeperStore implements Store {
   private enum State {
-    /** No connection, or no answer yet from the one that was made anew. */
+    /** There is no connection, or the new connection has not delivered a response yet. */
     SUSPENDED,
     CONNECTED,
     OVER
   }
 
-  /** Overloaded servers are left alone for one of them. */
+  /**
+   * The session timeout divided by this number is the retry delay after overloaded servers have
+   * throttled a request.
+   */
   private static final int PAUSES_IN_A_SESSION = 20;
 
   private final SessionHandle connection;
@@ -89,19 +94,20 @@ public final class ZooKeeperStore implements Store {
   private boolean closed;
 
   /**
-   * The last check sent on a connection; answers of earlier ones say nothing of what came after.
+   * The number of the most recent check. The responses to earlier checks prove nothing about the
+   * requests that were sent after them.
    */
   private int lastCheck;
 
   private volatile StoreCounts counts = StoreCounts.NONE;
 
   /**
-   * Opens a session; nothing blocks.
+   * Opens a session without blocking.
    *
-   * @param loop on which all results and events are delivered
-   * @return the store, or a {@link StoreException} whose kind and message say what is wrong:
-   *     servers that cannot be reached, have no quorum, refuse the user or the certificate, or a
-   *     root that is not ours
+   * @param loop the event loop on which all results and events are delivered
+   * @return a future for the store. It fails with a {@link StoreException} whose kind and message
+   *     identify the problem: the servers are unreachable, have no quorum, or refuse the user or
+   *     the certificate, or the root is not a mirrorctl store.
    */
   public static CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
     return Connecting.start(options, loop);
@@ -117,7 +123,9 @@ public final class ZooKeeperStore implements Store {
     this.watches = new WatchTable(connection, root, loop);
   }
 
-  /** Complete, on the loop, once the servers have answered a first commit. */
+  /**
+   * Returns a future that completes on the loop once the servers have responded to a first commit.
+   */
   CompletableFuture<ZooKeeperStore> open() {
     connection.tellTo(event -> loop.execute(() -> onEvent(event)));
     loop.execute(this::settle);
@@ -134,7 +142,7 @@ public final class ZooKeeperStore implements Store {
     return Duration.ofMillis(session.getSessionTimeout());
   }
 
-  /** For tests that have the servers end it. */
+  /** Returns the ZooKeeper client, for tests that make the servers expire the session. */
   ZooKeeper session() {
     return session;
   }
@@ -153,7 +161,7 @@ public final class ZooKeeperStore implements Store {
     listeners.add(listener);
   }
 
-  // requests
+  // Requests
 
   @Override
   public CompletableFuture<Optional<Entry>> read(String path) {
@@ -176,7 +184,10 @@ public final class ZooKeeperStore implements Store {
         null);
   }
 
-  /** Another program has left the znode at version -1, which no commit could check. */
+  /**
+   * Advances a znode to version 0 and reads it again. This is needed if another program has left
+   * the znode at version -1, which no commit could check.
+   */
   private void advanceAndRead(String znode, byte[] data, Asked<Optional<Entry>> asked) {
     connection.commit(
         Parts.advanceToZero(znode, data),
@@ -293,7 +304,7 @@ public final class ZooKeeperStore implements Store {
     }
   }
 
-  /** A request that has not been answered; the servers' word for it comes on any thread. */
+  /** A request that is waiting for its response. The response may arrive on any thread. */
   private final class Asked<T> {
     private final String what;
     private final CompletableFuture<T> future = new CompletableFuture<>();
@@ -318,7 +329,7 @@ public final class ZooKeeperStore implements Store {
       });
     }
 
-    /** There is no answer, or one that is no result. */
+    /** Handles a missing response or an error response. */
     void failed(int code) {
       loop.execute(() -> {
         switch (Code.get(code)) {
@@ -335,11 +346,11 @@ public final class ZooKeeperStore implements Store {
       });
     }
 
-    /** The servers are overloaded and have not done it. */
+    /** Handles a request that the servers rejected because they are overloaded. */
     private void throttled() {
       Runnable read = reads.get(this);
       if (read == null) {
-        suspend(); // later commits may have been done, so this one cannot just be sent again
+        suspend(); // Later commits may have been applied, so this commit cannot simply be resent.
         settleLater();
       } else {
         later(() -> {
@@ -361,7 +372,9 @@ public final class ZooKeeperStore implements Store {
       return reads.remove(this) != null || commits.remove(this);
     }
 
-    /** In a task of its own: the caller may be in the middle of something. */
+    /**
+     * Fails the request in a separate task, because the caller may be in the middle of an update.
+     */
     void fail(StoreException cause) {
       loop.execute(() -> future.completeExceptionally(cause));
     }
@@ -372,7 +385,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   private SessionLostException lost(String what) {
-    return new SessionLostException("%s: %s is over".formatted(what, name()));
+    return new SessionLostException("%s: %s has ended".formatted(what, name()));
   }
 
   private OutcomeUnknownException unknown(String what) {
@@ -380,7 +393,7 @@ public final class ZooKeeperStore implements Store {
         "%s: %s has lost its connection".formatted(what, name()), null);
   }
 
-  // the session
+  // Session state
 
   private void onEvent(WatchedEvent event) {
     if (event.getType() == EventType.None) {
@@ -403,7 +416,10 @@ public final class ZooKeeperStore implements Store {
     }
   }
 
-  /** Before anything else after a break: a check that always stands, through the whole ensemble. */
+  /**
+   * Sends a check that always succeeds through the whole ensemble. After a lost connection, this
+   * check precedes all other requests.
+   */
   private void settle() {
     if (state == State.SUSPENDED) {
       int number = ++lastCheck;
@@ -474,11 +490,14 @@ public final class ZooKeeperStore implements Store {
         failAll();
       }
     });
-    // also where the loop is closed already
+    // Close the connection even if the loop has already been closed.
     connection.close();
   }
 
-  /** Complete once the servers have been notified of {@link #close}, or could not be. */
+  /**
+   * Returns a future that completes once the servers have been notified of {@link #close}, or the
+   * attempt to notify them has failed.
+   */
   public CompletableFuture<Void> closed() {
     return connection.closed();
   }

@@ -1,5 +1,6 @@
 /**
- * {@link io.mirrorctl.dlm.store.Store} on Apache ZooKeeper, and a server for one host.
+ * The implementation of {@link io.mirrorctl.dlm.store.Store} on Apache ZooKeeper, and an embedded
+ * server for a single host.
  *
  * <p>API: {@link ZooKeeperOptions} and {@link EmbeddedZooKeeper}. The rest may change in any
  * release.

@@ -30,7 +30,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicLong;
 
-/** A node that does nothing but what is measured: a session, a lockspace, a channel if wanted. */
+/**
+ * A minimal node for benchmarks, which has only a session, a lockspace and, optionally, a broadcast
+ * channel.
+ */
 final class BenchNode implements Standing, LockspaceListener, ChannelListener, AutoCloseable {
   private static final LockspaceSettings SETTINGS = new LockspaceSettings(32, Map.of());
   private static final Duration LIMIT = Duration.ofSeconds(30);
@@ -60,7 +63,7 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
     VIEW.add(incarnation);
   }
 
-  /** Takes its place in the lockspace. */
+  /** Joins the lockspace. */
   BenchNode join(String name) {
     var joined =
         wait(
@@ -70,7 +73,7 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
     return this;
   }
 
-  /** And in the exchange of messages. */
+  /** Opens the broadcast channel. */
   BenchNode open(boolean sharedAck) {
     channel =
         sharedAck

@@ -6,7 +6,10 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 
-/** The same with Curator's mutex; a mutex belongs to a thread, so each side has one. */
+/**
+ * Measures the handover of Curator's mutex between two clients. A mutex belongs to a thread, so
+ * each side has its own thread.
+ */
 final class CuratorHandOver implements AutoCloseable {
   private record Side(ExecutorService thread, InterProcessMutex mutex) {
     <T> Future<T> run(Callable<T> task) {

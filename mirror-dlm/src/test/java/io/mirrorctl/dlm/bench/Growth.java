@@ -16,7 +16,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.regex.Pattern;
 
-/** What idle nodes and resting locks cost. */
+/** Measures the resource cost of idle nodes and idle locks. */
 final class Growth {
   private static final int[] NODES = {2, 4, 8, 16};
   private static final int[] RESOURCES = {1, 10, 100, 1000};
@@ -32,7 +32,7 @@ final class Growth {
   }
 
   void print() throws Exception {
-    // what is loaded and filled once is not what a node or lock costs
+    // One-time class loading and initialization must not count as the cost of a node or lock.
     var nowhere = new PrintStream(OutputStream.nullOutputStream(), false, StandardCharsets.UTF_8);
     var warmUp = new Growth(ensemble, nowhere);
     warmUp.idle(1);
@@ -111,14 +111,14 @@ final class Growth {
         .reduce(StoreCounts.NONE, StoreCounts::plus);
   }
 
-  /** Bytes in use after a collection. */
+  /** Returns the bytes in use after a garbage collection. */
   private static long memory() {
     System.gc();
     System.gc();
     return Runtime.getRuntime().totalMemory() - Runtime.getRuntime().freeMemory();
   }
 
-  /** Of all servers together. */
+  /** Returns the total number of watches on all servers. */
   private long watches() throws IOException {
     long sum = 0;
     for (int server = 0; server < 3; server++) {

@@ -16,7 +16,10 @@ import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.RetryOneTime;
 
-/** One client that takes a lock and gives it up, again and again, beside Curator's mutex. */
+/**
+ * Measures one client that repeatedly acquires and releases a lock, in comparison with Curator's
+ * mutex.
+ */
 final class KeptLocksBench {
   private static final int ROUNDS = 7;
   private static final Duration ROUND = Duration.ofSeconds(1);
@@ -93,7 +96,7 @@ final class KeptLocksBench {
     return outcome;
   }
 
-  /** The time from the request to the grant, when another node has used the lock just before. */
+  /** Measures the time from the request to the grant when another node has just used the lock. */
   private void handOver(Lock ours, Lock theirs) {
     List<Double> once = new ArrayList<>();
     List<Double> kept = new ArrayList<>();

@@ -24,10 +24,11 @@ import org.apache.curator.framework.recipes.locks.InterProcessMutex;
 import org.apache.curator.retry.RetryOneTime;
 
 /**
- * Measures the lock manager beside plain ZooKeeper operations and Curator's recipes, in turn and in
- * one run, on three real servers that write every commit to disk. Prints Markdown.
+ * A benchmark that compares the lock manager with plain ZooKeeper operations and Curator's recipes.
+ * The operations are interleaved in one run, on three real servers that write every commit to disk.
+ * Prints the results as Markdown.
  *
- * <p>Arguments: rounds, directory for the servers' data.
+ * <p>The arguments are the number of rounds and a directory for the servers' data.
  */
 public final class LockBench {
   private static final int[] RECEIVERS = {1, 3, 7, 15};
@@ -108,7 +109,7 @@ public final class LockBench {
     return client;
   }
 
-  /** A setData by one client after the other, each at another server. */
+  /** Adds a setData operation that the clients perform in turn, each on a different server. */
   private void addSetData(Turns samples, String path) throws Exception {
     var clients = List.of(plain(0), plain(1), plain(2));
     clients.getFirst().create().creatingParentsIfNeeded().forPath(path, DATA);
@@ -199,7 +200,7 @@ public final class LockBench {
     return outcome;
   }
 
-  /** Two nodes that take turns: the time from the release to the grant. */
+  /** Measures the time from the release to the grant for two nodes that take turns. */
   private static final class HandOver {
     private Lock holder;
     private Lock waiter;
@@ -214,7 +215,7 @@ public final class LockBench {
     Long once() throws InterruptedException {
       CompletableFuture<Long> granted =
           waiter.convert(LockMode.EX).thenApply(_ -> System.nanoTime());
-      // the request has to be in the queue, and both sides at rest, before the release
+      // The request must be queued, and both sides must be idle, before the release.
       if (wanted.isPresent()) {
         wanted.get().acquire();
       } else {
@@ -231,7 +232,9 @@ public final class LockBench {
     }
   }
 
-  /** Nodes of their own for each number, which end with it. */
+  /**
+   * Measures a broadcast. Each number of receivers gets its own nodes, which are closed afterwards.
+   */
   private void broadcast(int receivers, boolean sharedAck) throws Exception {
     var samples = new Turns();
     String name = (sharedAck ? "shared" : "own") + receivers;
@@ -264,7 +267,10 @@ public final class LockBench {
     nodes.forEach(BenchNode::close);
   }
 
-  /** The time until all have answered; what is done after that is waited for, but not counted. */
+  /**
+   * Returns the time until all receivers have acknowledged. The work after that is awaited but not
+   * counted.
+   */
   private static Long send(BenchNode sender, long number, long restMillis)
       throws InterruptedException {
     long begin = System.nanoTime();

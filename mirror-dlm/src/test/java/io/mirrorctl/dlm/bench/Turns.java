@@ -6,7 +6,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
 
-/** Operations that are measured in turn, so that all share the machine's good and bad moments. */
+/**
+ * A set of operations that are measured in turn, so that variations in the machine's load affect
+ * all of them equally.
+ */
 final class Turns {
   private final Map<String, Callable<?>> operations = new LinkedHashMap<>();
   private final Map<String, List<Long>> nanos = new LinkedHashMap<>();
@@ -16,7 +19,7 @@ final class Turns {
     nanos.put(name, new ArrayList<>());
   }
 
-  /** Each operation once in each round. */
+  /** Runs each operation once in each round. */
   void run(int warmUp, int rounds) throws Exception {
     for (int round = -warmUp; round < rounds; round++) {
       for (var operation : operations.entrySet()) {
@@ -30,12 +33,12 @@ final class Turns {
     }
   }
 
-  /** Forgets what was measured so far. */
+  /** Discards the measurements so far. */
   void clear() {
     nanos.values().forEach(List::clear);
   }
 
-  /** The {@code part} quantile in microseconds. */
+  /** Returns the {@code part} quantile in microseconds. */
   double micros(String name, double part) {
     List<Long> sorted = nanos.get(name).stream().sorted().toList();
     return sorted.get((int) Math.min(sorted.size() - 1, part * sorted.size())) / 1000.0;

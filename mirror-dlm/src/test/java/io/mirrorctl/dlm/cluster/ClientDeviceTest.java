@@ -26,12 +26,12 @@ import java.util.concurrent.CompletableFuture;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** What clients hear of a request that their node cannot do. */
+/** Tests the errors that clients receive for requests that their node cannot execute. */
 class ClientDeviceTest {
   private final CompletableFuture<Outlook> outlook = new CompletableFuture<>();
   private final List<Outcome> outcomes = new ArrayList<>();
 
-  /** A write that is started with others, and that the array fails at once. */
+  /** Starts a write as part of a batch, which the array fails immediately. */
   private void startWrite(IoFailure failure) {
     var cause = new DeviceException(failure, "cannot");
     var array =
@@ -49,10 +49,10 @@ class ClientDeviceTest {
     assertThat(
             device.start(batch, 0, ByteBuffer.allocate(512), Transfer.write(false, outcomes::add)))
         .isTrue();
-    device.drain("is stopped"); // does not wait for the client to be told
+    device.drain("is stopped"); // This does not wait until the client has been notified.
   }
 
-  /** A flush that the array fails. */
+  /** Sends a flush that the array fails. */
   private void flush(IoFailure failure) throws IOException {
     var array =
         (BlockDevice)
@@ -65,14 +65,14 @@ class ClientDeviceTest {
     new ClientDevice(array, Optional.empty(), () -> outlook).flush();
   }
 
-  /** Nothing is lost on the disks. */
+  /** No data is lost on the disks. */
   @Test
   void aFlushThatFailsHereAndNotElsewhereIsToBeRepeatedThere() {
     outlook.complete(Outlook.ELSEWHERE);
     assertThatThrownBy(() -> flush(IoFailure.VOLATILE_LOSS)).isInstanceOf(ElsewhereException.class);
   }
 
-  /** A repeated flush would be good, whatever was lost. */
+  /** A repeated flush would succeed even though data was lost. */
   @Test
   void aFlushThatFailsAsNoDiskIsReachedIsNotToBeRepeated() {
     outlook.complete(Outlook.LATER);
@@ -81,7 +81,7 @@ class ClientDeviceTest {
             DeviceException.class, e -> assertThat(e.failure()).isEqualTo(IoFailure.VOLATILE_LOSS));
   }
 
-  /** The array has told it by the first flush, whose client has to wait for the answer. */
+  /** The array reported the loss to the first flush, whose client has to wait for the response. */
   @Test
   void aLossIsKnownToOthersWhileItIsLookedForItsReason() throws Exception {
     var disk = new SimDisk("disk", 4096);
@@ -134,7 +134,7 @@ class ClientDeviceTest {
     assertThat(told().failure()).isEqualTo(IoFailure.MEDIUM);
   }
 
-  /** Initiators repeat a command then, and give up after a medium error. */
+  /** Initiators retry a command in that case, whereas they give up after a medium error. */
   @Test
   void whatFailsAsNoDiskIsReachedIsNoFaultOfTheMedium() {
     startWrite(IoFailure.MEDIUM);

@@ -15,7 +15,7 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that come, use an array together, and leave. */
+/** Tests nodes that join, use an array together, and leave. */
 class ClusterArrayTest {
   @TempDir private Path directory;
 
@@ -90,8 +90,9 @@ class ClusterArrayTest {
   }
 
   /**
-   * T5: a joining node uses superblocks that were changed before it could hear of the change. R16:
-   * a joining node misses a change, or is ejected because it loads for long.
+   * Covers T5, in which a joining node uses superblocks that were changed before it could be
+   * notified, and R16, in which a joining node misses a change or is ejected because loading takes
+   * too long.
    */
   @Test
   void aNodeThatJoinsAfterAChangeGoesByIt() throws Exception {
@@ -117,7 +118,8 @@ class ClusterArrayTest {
       assertThat(first.array().slot()).isZero();
       assertThat(first.read(0, 4096)).isEqualTo(bytes(1, 4096));
       first.array().array().members().fail(first.member(1).name());
-      first.write(4096, 2, 4096); // stays dirty, so that the slot is not given up clean
+      // The chunk stays dirty, so that the slot is not clean when it is released.
+      first.write(4096, 2, 4096);
       first.array().stop();
       first.assemble(ArrayOptions.DEFAULT.withRun(true));
       assertThat(first.array().slot()).isEqualTo(1);
@@ -127,7 +129,9 @@ class ClusterArrayTest {
     }
   }
 
-  /** One node stops the array with bits set, and a command follows on the other at once. */
+  /**
+   * One node stops the array with bits set, and a command immediately follows on the other node.
+   */
   @Test
   void whoCatchesUpKnowsThatAnotherNodeHasStoppedTheArray() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

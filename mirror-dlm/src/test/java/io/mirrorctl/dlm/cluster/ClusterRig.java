@@ -51,12 +51,15 @@ import java.util.function.Consumer;
 import java.util.function.Predicate;
 import java.util.stream.Collectors;
 
-/** Nodes in this process that share an array on real files, and real servers. */
+/**
+ * A test fixture of in-process nodes that share an array on real files, with real ZooKeeper
+ * servers.
+ */
 final class ClusterRig implements AutoCloseable {
   static final int CHUNK = 64 << 10;
   static final Duration PATIENCE = GiveUp.AFTER;
 
-  /** A lease for 3 s of {@link SteadyTime}. */
+  /** A heartbeat whose lease lasts 3 s of {@link SteadyTime}. */
   static final Heartbeat QUICK = new Heartbeat(100, 5, 6);
 
   private static final int FILE_BYTES = 24 << 20;
@@ -71,7 +74,7 @@ final class ClusterRig implements AutoCloseable {
   private final List<Path> files = new ArrayList<>();
   private final List<Node> nodes = new CopyOnWriteArrayList<>();
 
-  /** As long as their processes live. */
+  /** The late writes of each node, which are kept for the lifetime of its process. */
   private final Map<Integer, LateWrites> late = new ConcurrentHashMap<>();
 
   private ClusterRig(Path directory) throws Exception {
@@ -79,7 +82,7 @@ final class ClusterRig implements AutoCloseable {
     this.servers = EmbeddedZooKeeper.start(options());
   }
 
-  /** An array of two members and so many slots, its members equal. */
+  /** Starts a fixture with an array of two identical members and the given number of slots. */
   static ClusterRig start(Path directory, int slots) throws Exception {
     return start(directory, slots, 2);
   }
@@ -90,7 +93,10 @@ final class ClusterRig implements AutoCloseable {
     return rig;
   }
 
-  /** The same disks, but other servers: a cluster of the same name that knows nothing of this. */
+  /**
+   * Returns a fixture with the same disks but other servers: a cluster of the same name that does
+   * not know this one.
+   */
   ClusterRig onOtherServers(Path otherDirectory) throws Exception {
     var other = new ClusterRig(otherDirectory);
     other.files.addAll(files);
@@ -132,7 +138,7 @@ final class ClusterRig implements AutoCloseable {
     }
   }
 
-  /** A disk that is no member yet. */
+  /** Creates a disk that is not a member yet. */
   Path newDisk(String name) throws IOException {
     Path file = directory.resolve(name);
     try (var created = new RandomAccessFile(file.toFile(), "rw")) {
@@ -141,22 +147,22 @@ final class ClusterRig implements AutoCloseable {
     return file;
   }
 
-  /** For nodes to come. */
+  /** Sets the coherence mode of future nodes. */
   void coherence(Coherence other) {
     coherence = other;
   }
 
-  /** For nodes to come. */
+  /** Sets the heartbeat of future nodes. */
   void heartbeat(Heartbeat other) {
     heartbeat = other;
   }
 
-  /** Nodes to come have sessions that last no longer than they know. */
+  /** Makes the sessions of future nodes last no longer than the nodes expect. */
   void exactSessions() {
     exact = true;
   }
 
-  /** For nodes to come. */
+  /** Sets the path policy of future nodes. */
   void paths(PathPolicy other) {
     paths = other;
   }
@@ -165,7 +171,7 @@ final class ClusterRig implements AutoCloseable {
     servers.close();
   }
 
-  /** At the same address, with all they knew. */
+  /** Restarts the servers at the same address, with all their data. */
   void startServers() throws Exception {
     servers = EmbeddedZooKeeper.start(options());
   }
@@ -176,26 +182,26 @@ final class ClusterRig implements AutoCloseable {
         .withTick(Duration.ofSeconds(1));
   }
 
-  /** Has the servers end a node's session. */
+  /** Makes the servers expire a node's session. */
   void expire(Node node) {
     Sessions.expire(node.session, servers.connectString());
   }
 
-  /** A node of the cluster, with the array. */
+  /** Starts a cluster node and assembles the array on it. */
   Node node(int number) throws IOException {
     Node node = member(number);
     node.assemble();
     return node;
   }
 
-  /** A node of the cluster, without the array. */
+  /** Starts a cluster node without assembling the array. */
   Node member(int number) throws IOException {
     var node = new Node(number);
     nodes.add(node);
     return node;
   }
 
-  /** What every member holds at this offset of the array; all must hold the same. */
+  /** Returns the data at an array offset, which must be identical on all members. */
   byte[] onMembers(long offset, int length) throws IOException {
     byte[] first = onMember(0, offset, length);
     for (int i = 1; i < files.size(); i++) {
@@ -204,17 +210,17 @@ final class ClusterRig implements AutoCloseable {
     return first;
   }
 
-  /** What this member holds at this offset of the array. */
+  /** Returns one member's data at an array offset. */
   byte[] onMember(int number, long offset, int length) throws IOException {
     return onDisk(files.get(number), offset, length);
   }
 
-  /** The same of a disk that came later. */
+  /** Returns the data at an array offset on a disk that was added later. */
   static byte[] onDisk(Path disk, long offset, int length) throws IOException {
     return raw(disk, dataOffset(disk) + offset, length);
   }
 
-  /** Writes to one member behind the array's back. */
+  /** Writes to one member directly, bypassing the array. */
   void corrupt(int number, long offset, byte[] data) throws IOException {
     try (var file = new RandomAccessFile(files.get(number).toFile(), "rw")) {
       file.seek(dataOffset(number) + offset);
@@ -222,7 +228,7 @@ final class ClusterRig implements AutoCloseable {
     }
   }
 
-  /** Where the data of the array begins on a member, in bytes. */
+  /** Returns the byte offset of the array's data on a member. */
   long dataOffset(int number) throws IOException {
     return dataOffset(files.get(number));
   }
@@ -231,12 +237,12 @@ final class ClusterRig implements AutoCloseable {
     return superblock(disk).getLong(128) * 512;
   }
 
-  /** The superblock's resync_offset, in sectors. */
+  /** Returns the superblock's resync_offset, in sectors. */
   long resyncOffset(int number) throws IOException {
     return superblock(files.get(number)).getLong(208);
   }
 
-  /** The superblock's events. */
+  /** Returns the superblock's event count. */
   long events(int number) throws IOException {
     return superblock(files.get(number)).getLong(200);
   }
@@ -245,12 +251,12 @@ final class ClusterRig implements AutoCloseable {
     return ByteBuffer.wrap(raw(disk, 4096, 256)).order(ByteOrder.LITTLE_ENDIAN);
   }
 
-  /** What stands on a member, its metadata too. */
+  /** Returns raw bytes of a member, including its metadata. */
   byte[] raw(int number, long offset, int length) throws IOException {
     return raw(files.get(number), offset, length);
   }
 
-  /** Bytes of a disk as they are. */
+  /** Returns raw bytes of a disk. */
   static byte[] raw(Path disk, long offset, int length) throws IOException {
     try (var file = new RandomAccessFile(disk.toFile(), "r")) {
       byte[] data = new byte[length];
@@ -332,23 +338,23 @@ final class ClusterRig implements AutoCloseable {
           });
     }
 
-    /** Commits like these are sent when the delay is completed, which this returns. */
+    /** Delays the matching commits until the returned future is completed. */
     CompletableFuture<Void> delay(Predicate<List<Op>> commits) {
       delayed = commits;
       return delay;
     }
 
-    /** From now on it is not told of changes of these entries. */
+    /** Stops notifying this node of changes to the matching entries. */
     void misses(Predicate<String> paths) {
       missed = paths;
     }
 
-    /** Of writes to the members of the next assembly, from its start. */
+    /** Installs a hook on writes to the members, from the start of the next assembly. */
     void hookMembers(MemberFile.Hook hook) {
       firstHook = hook;
     }
 
-    /** Of reads of the members, those of the next assembly too. */
+    /** Installs a hook on reads from the members, including those of the next assembly. */
     void hookReads(MemberFile.Hook hook) {
       firstReadHook = hook;
       members.forEach(member -> member.readHook(hook));
@@ -381,7 +387,7 @@ final class ClusterRig implements AutoCloseable {
       return new DiskFinder.Found(open(Path.of(announcement.disk())));
     }
 
-    /** Whether it finds disks that others add. */
+    /** Sets whether this node finds the disks that other nodes add. */
     void finds(boolean next) {
       finds = next;
     }
@@ -390,7 +396,7 @@ final class ClusterRig implements AutoCloseable {
       return announced;
     }
 
-    /** For an array that others have, too. */
+    /** Opens a file for shared access. */
     MemberFile open(Path file) throws IOException {
       return new MemberFile(FileDevice.open(file, new DeviceAccess.SharedBy("c/shared")));
     }
@@ -415,7 +421,7 @@ final class ClusterRig implements AutoCloseable {
       return array().array().status();
     }
 
-    /** The states of the members, by number. */
+    /** Returns the states of the members, by number. */
     List<String> states() {
       return status().members().stream().map(member -> member.state().word()).toList();
     }
@@ -433,7 +439,7 @@ final class ClusterRig implements AutoCloseable {
       array().device().write(offset, data.flip(), WriteOption.NONE);
     }
 
-    /** Begins to write 4 KiB. */
+    /** Starts writing 4 KiB. */
     CompletableFuture<Void> writing(long offset, int fill) {
       return CompletableFuture.runAsync(() -> {
         try {
@@ -444,7 +450,7 @@ final class ClusterRig implements AutoCloseable {
       });
     }
 
-    /** Begins to write 4 KiB; tells whether that was done. */
+    /** Starts writing 4 KiB. The future reports whether the write succeeded. */
     CompletableFuture<Boolean> tryWriting(long offset, int fill) {
       return CompletableFuture.supplyAsync(() -> {
         try {
@@ -475,7 +481,7 @@ final class ClusterRig implements AutoCloseable {
           .untilAsserted(() -> assertThat(slots().get(slot)).isEqualTo(new SlotState.Free()));
     }
 
-    /** Waits until these incarnations have slots, and nobody else. */
+    /** Waits until exactly these incarnations have slots. */
     void awaitMembers(Node... nodes) {
       Set<Long> expected =
           Arrays.stream(nodes)
@@ -502,7 +508,7 @@ final class ClusterRig implements AutoCloseable {
           });
     }
 
-    /** Ends without a word. */
+    /** Terminates the node without notifying the other nodes. */
     void die() {
       nodes.remove(this);
       node.close();

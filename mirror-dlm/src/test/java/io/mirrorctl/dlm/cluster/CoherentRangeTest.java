@@ -30,11 +30,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** The order of things that a real lock manager shows only now and then. */
+/** Tests event orders that a real lock manager produces only occasionally. */
 class CoherentRangeTest {
   private static final int SMALL = 4096;
 
-  /** What was asked of the lock manager and is not answered yet. */
+  /** A request to the lock manager that has no response yet. */
   private record Asked(
       LockMode mode, BlockingCallback owner, CompletableFuture<LockOutcome> answer) {
     void grant() {
@@ -103,7 +103,7 @@ class CoherentRangeTest {
     }
   }
 
-  /** A client that goes in and stays until told to go. */
+  /** A client that enters the range and stays until it is asked to exit. */
   private final class Client {
     private final CompletableFuture<Throwable> outcome = new CompletableFuture<>();
     private final Thread thread;
@@ -136,7 +136,7 @@ class CoherentRangeTest {
     }
   }
 
-  /** Somebody is in the range to write. */
+  /** Lets a writer enter the range. */
   private Asked writerIn() throws InterruptedException {
     Client writer = new Client(LockMode.PW);
     Asked grant = next(LockMode.PW);
@@ -175,7 +175,7 @@ class CoherentRangeTest {
   void whoWaitedGetsInBeforeTheLockIsGivenAwayAndWhoComesLaterDoesNot() throws Exception {
     Client first = new Client(LockMode.PW).awaitWaiting();
     Asked grant = next(LockMode.PW);
-    grant.owner().blocking(LockMode.PW); // another node queues behind
+    grant.owner().blocking(LockMode.PW); // Another node queues behind this one.
     grant.grant();
     first.awaitIn();
     Client second = new Client(LockMode.PW).awaitWaiting();
@@ -244,7 +244,7 @@ class CoherentRangeTest {
     assertThat(more.getFirst()).isEqualTo(Visit.SERVED);
     assertThat(more.getLast()).isEqualTo(Visit.LAST);
 
-    grant.owner().blocking(LockMode.PW); // it takes the range now
+    grant.owner().blocking(LockMode.PW); // The other node takes the range now.
     assertThat(range.visit(LockMode.PR, SMALL)).isEqualTo(Visit.REFUSED);
   }
 
@@ -276,7 +276,7 @@ class CoherentRangeTest {
     bug.assertFoundBy(test, "LAST");
   }
 
-  /** As a request for another node goes on when it is welcome. */
+  /** Simulates a request for another node, which proceeds if it is accepted. */
   private Visit visited(int bytes) {
     Visit visit = range.visit(LockMode.PW, bytes);
     assertThat(range.tryEnter(LockMode.PW, bytes)).isTrue();

@@ -108,8 +108,8 @@ class CoherentRangesTest {
               for (int i = 0; i < 60; i++) {
                 int block = random.nextInt(offsets.length);
                 if (random.nextInt(2) == 0) {
-                  // any write begun later gets a higher number, and all of one block are ordered
-                  // by a lock of the test, so that the numbers rise on the disks too
+                  // Any later write gets a higher number, and a lock of the test orders all writes
+                  // to one block, so that the numbers also increase on the disks.
                   synchronized (offsets) {
                     long value = next.incrementAndGet();
                     node.write(offsets[block], value, BLOCK);
@@ -143,7 +143,7 @@ class CoherentRangesTest {
         clients.add(
             begin(() -> {
               for (int i = 0; i < 60; i++) {
-                // across the border of two ranges
+                // The write crosses the boundary between two ranges.
                 node.write(RANGE - 4L * BLOCK, number * 1000L + i, 8 * BLOCK);
                 whole(node.read(RANGE - 4L * BLOCK, 8 * BLOCK));
               }
@@ -156,7 +156,7 @@ class CoherentRangesTest {
     }
   }
 
-  /** One across the border of two ranges, where another client writes too. */
+  /** One update crosses the boundary between two ranges, where another client also writes. */
   @Test
   void whatNodesMakeOfTheSameBlocksIsNeverLost() throws Exception {
     try (var rig = rig(4)) {
@@ -206,7 +206,7 @@ class CoherentRangesTest {
     assertThat(written).isTrue();
   }
 
-  /** The one number that all of it holds. */
+  /** Returns the single number that fills the whole buffer. */
   private static long whole(byte[] data) {
     ByteBuffer numbers = ByteBuffer.wrap(data);
     long first = numbers.getLong();

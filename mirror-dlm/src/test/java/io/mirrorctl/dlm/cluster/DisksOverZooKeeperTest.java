@@ -24,7 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Disks that come into an array and leave it, over real servers. */
+/** Tests adding and removing disks, with real ZooKeeper servers. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class DisksOverZooKeeperTest {
   private static final SearchTime NONE =
@@ -98,7 +98,7 @@ class DisksOverZooKeeperTest {
           });
       await().atMost(PATIENCE).until(() -> two.announced().size() >= 2);
       assertThat(two.announced().getFirst().disk()).isEqualTo(fresh.toString());
-      two.write(0, 5, CHUNK); // nothing is held meanwhile
+      two.write(0, 5, CHUNK); // No I/O is held meanwhile.
       assertThat(adding).isNotDone();
       two.finds(true);
       adding.orTimeout(GiveUp.SECONDS, java.util.concurrent.TimeUnit.SECONDS).join();
@@ -161,7 +161,8 @@ class DisksOverZooKeeperTest {
       two.awaitQuiet();
       assertThat(disks(two)).isEqualTo(disks(three)).containsExactly("member0", "member1");
       three.finds(true);
-      two.array().add(two.open(fresh), false, NONE); // what the dead one wrote there is no data
+      // What the dead node wrote there does not count as data.
+      two.array().add(two.open(fresh), false, NONE);
       assertThat(disks(two)).isEqualTo(disks(three)).hasSize(3);
     }
   }
@@ -199,7 +200,9 @@ class DisksOverZooKeeperTest {
     }
   }
 
-  /** What was closed with a disk that was removed must not keep a dead node from being buried. */
+  /**
+   * Resources that were closed with a removed disk must not prevent the takeover of a dead node.
+   */
   @Tag("slow")
   @Test
   void aDeathAfterARemovalIsTakenOver() throws Exception {

@@ -26,7 +26,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Disks that two ensembles of ZooKeeper, or a node without one, have in use (schedule R25). */
+/**
+ * Tests disks that are used by two ZooKeeper ensembles, or by a node without an ensemble (schedule
+ * R25).
+ */
 class ForeignClaimTest {
   private static final ArrayOptions FORCE = ArrayOptions.DEFAULT.withForce(true);
 
@@ -93,7 +96,10 @@ class ForeignClaimTest {
     }
   }
 
-  /** Each host has a clone of the virtual machine's disks, say, instead of the disks. */
+  /**
+   * For example, each host has a clone of a virtual machine's disks instead of the disks
+   * themselves.
+   */
   @Tag("slow")
   @Test
   void aCopyOfAMemberIsNotTakenForTheDiskThatOthersUse() throws Exception {
@@ -115,7 +121,7 @@ class ForeignClaimTest {
     }
   }
 
-  /** A copy has the claims of those who were there when it was made. */
+  /** A copy has the claims of the nodes that were running when it was made. */
   @Tag("slow")
   @Test
   void norIsACopyThatWasMadeWhileTheyUsedIt() throws Exception {
@@ -138,7 +144,7 @@ class ForeignClaimTest {
     }
   }
 
-  /** Its claims stay as they were, and so they do on the disk itself. */
+  /** The dead node's claims stop changing, both on a copy and on the real disk. */
   @Test
   void aNodeThatDiesKeepsNobodyOut() throws Exception {
     try (var rig = rig()) {
@@ -219,7 +225,7 @@ class ForeignClaimTest {
       first.array().stop();
       try (LocalMirror local = alone(rig)) {
         assertThat(local.array().status().degraded()).isFalse();
-        assertRefused(first, FORCE, "in use by node h, which has it for itself");
+        assertRefused(first, FORCE, "in use by node h, which uses it outside any cluster");
       }
       first.assemble();
       assertThat(first.read(0, 4096)).isEqualTo(bytes(1, 4096));
@@ -228,13 +234,17 @@ class ForeignClaimTest {
 
   private static LocalMirror alone(ClusterRig rig) throws IOException {
     List<BlockDevice> devices = new ArrayList<>();
-    for (Path file : rig.files()) { // as from another host: no lock of this one's kernel is asked
+    for (Path file :
+        rig.files()) { // Open it as another host would, without using this host's kernel locks.
       devices.add(FileDevice.open(file, new DeviceAccess.SharedBy("c/shared")));
     }
     return LocalMirror.assemble("local", devices, FORCE.claimedBy("h"), Env.system());
   }
 
-  /** The data begin at 1 MiB, and four blocks lie before them. */
+  /**
+   * Rejects writes to the claims. The data begins at 1 MiB, and the claims are the four blocks
+   * before it.
+   */
   private static void noClaims(long offset, int length) throws IOException {
     if (offset >= (1 << 20) - 4 * 4096 && offset < 1 << 20) {
       throw new IOException("paused");
@@ -248,8 +258,8 @@ class ForeignClaimTest {
         var other = rig.onOtherServers(directory("two"))) {
       ClusterRig.Node first = rig.node(1);
       for (int i = 0; i < rig.files().size(); i++) {
-        // it has written nothing, so there are no bits that it clears while another one has the
-        // array
+        // The node has written nothing, so it has no bits to clear while another owner has the
+        // array.
         first.member(i).hook(ForeignClaimTest::noClaims);
       }
       ClusterRig.Node stranger = other.member(2);

@@ -18,7 +18,7 @@ class InboxTest {
   private final List<String> asked = new ArrayList<>();
   private final Inboxes inbox = new Inboxes(array(), Runnable::run);
 
-  /** Does whatever it is asked. */
+  /** Returns an array stub that accepts every request. */
   private ArrayControl array() {
     return (ArrayControl)
         Proxy.newProxyInstance(
@@ -44,7 +44,7 @@ class InboxTest {
     assertThat(asked).endsWith("withdraw");
   }
 
-  /** Else no member would be in sync before this node has left, however long that takes. */
+  /** Otherwise no member could become in sync until this node has left, however long that takes. */
   @Test
   void whatWritesMayHaveMissedIsToldOnceWhenTheArrayIsClosed() {
     var hold = new ClusterMessage.Hold(ClusterMessage.Change.OTHER, 8, Bits256.NONE);

@@ -11,14 +11,14 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 
-/** A node's {@link Inbox}, for tests of other packages that send nothing but windows. */
+/** A node's {@link Inbox}, for tests in other packages that send only resync windows. */
 public final class Inboxes implements MessageListener {
   private final Inbox inbox;
 
   /**
-   * An inbox of an open array.
+   * Creates the inbox of an open array.
    *
-   * @param io runs what may block
+   * @param io runs work that may block
    */
   public Inboxes(ArrayControl array, Executor io) {
     var env = new Env(Ticker.systemTicker(), InstantSource.system(), new Random(1), io, null);
@@ -31,12 +31,12 @@ public final class Inboxes implements MessageListener {
     return inbox.receive(envelope);
   }
 
-  /** The array is closed. */
+  /** Reports that the array is closed. */
   void close() {
     inbox.close();
   }
 
-  /** The node of this slot copies nothing any more. */
+  /** Reports that the node of this slot has stopped copying. */
   public void forget(int slot) {
     inbox.forget(slot);
   }

@@ -24,17 +24,19 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Writes that reach a member when their node counts as dead, and what puts that right. */
+/**
+ * Tests writes that reach a member after their node was declared dead, and the recovery from them.
+ */
 class LateWritesTest {
   private static final long DATA = 1 << 20;
   private static final long SUPERBLOCK = 4096;
 
-  /** Where the bitmap of slot 1 stands on a member: behind the superblock and slot 0. */
+  /** The offset of slot 1's bitmap on a member, after the superblock and slot 0. */
   private static final long SLOT_1 = 3 * 4096;
 
   @TempDir private Path directory;
 
-  /** Holds a node's writes of one place on one member until they are too late. */
+  /** Delays a node's writes to one location on one member until they are late. */
   private static final class Held {
     private final CountDownLatch begun = new CountDownLatch(1);
     private final CountDownLatch late = new CountDownLatch(1);
@@ -57,7 +59,7 @@ class LateWritesTest {
     }
   }
 
-  /** Its session ends; what it has in flight is still to come. */
+  /** Expires the node's session while its requests are still in flight. */
   private static void kill(ClusterRig rig, ClusterRig.Node node) {
     rig.expire(node);
     await().atMost(PATIENCE).until(() -> node.node().ended().isPresent());
@@ -113,7 +115,8 @@ class LateWritesTest {
       kill(rig, only);
       arrive(held, only, 0);
       write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      rig.corrupt(1 - reader, place, bytes(0, 4096)); // as if it had not been sent there
+      // Act as if the write had not been sent to that member.
+      rig.corrupt(1 - reader, place, bytes(0, 4096));
       assertThat(rig.onMember(reader, place, 4096)).isEqualTo(bytes(5, 4096));
 
       ClusterRig.Node again = rig.node(1);
@@ -122,7 +125,7 @@ class LateWritesTest {
     }
   }
 
-  /** The member that reads of this place go to. */
+  /** Returns the member that serves reads of this location. */
   private static int readerOf(ClusterRig.Node node, long place) throws IOException {
     var asked = new AtomicInteger(-1);
     for (int i = 0; i < 2; i++) {
@@ -152,14 +155,15 @@ class LateWritesTest {
       ClusterRig.Node third = rig.node(3);
       assertThat(third.array().slot()).isEqualTo(1);
       third.write(9L * CHUNK, 9, 4096);
-      third.array().array().clearIdleBits(); // else that changes the page while it is compared
+      // Otherwise the sweep changes the page while it is being compared.
+      third.array().array().clearIdleBits();
       assertThat(page(rig, 0)).isEqualTo(page(rig, 1));
       arrive(held, second, 0);
       write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
       assertThat(page(rig, 0)).isNotEqualTo(page(rig, 1));
 
       ClusterRig.Node again = rig.node(2);
-      if (!Arrays.equals(page(rig, 0), page(rig, 1))) { // the slot's node checked the disk first
+      if (!Arrays.equals(page(rig, 0), page(rig, 1))) { // The slot's node checked the disk first.
         await().until(() -> third.states().contains("faulty"));
         MemberStatus failed = third.status().members().getFirst();
         assertThat(failed.state().toString()).contains("an older state of itself");
@@ -191,21 +195,21 @@ class LateWritesTest {
             try {
               second.array().array().members().fail(disk);
             } catch (IOException e) {
-              // its node is dead
+              // Its node is dead.
             }
           });
       held.awaitBegun();
       kill(rig, second);
       first.awaitFree(1);
       await().atMost(PATIENCE).until(() -> first.states().contains("faulty"));
-      first.array().array().members().reAdd(disk); // events go on
+      first.array().array().members().reAdd(disk); // The event count increases.
       first.awaitQuiet();
       await()
           .atMost(PATIENCE)
           .untilAsserted(() -> assertThat(first.states()).containsOnly("in-sync"));
       arrive(held, second, 0);
       change.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      // the file was closed before the write was made; a disk would have made it
+      // The file was closed before the write was executed; a real disk would have executed it.
       rig.corrupt(0, SUPERBLOCK - DATA, older);
       long events = first.status().events();
       assertThat(rig.events(0)).as("what came late").isLessThan(events - 1);
@@ -228,7 +232,7 @@ class LateWritesTest {
       kill(rig, only);
       arrive(held, only, 0);
       write.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      rig.corrupt(1, 100L * CHUNK, bytes(3, 4096)); // as if a lost bit had stood for it
+      rig.corrupt(1, 100L * CHUNK, bytes(3, 4096)); // Act as if a lost bit had covered this chunk.
 
       ClusterRig.Node again = rig.node(1);
       again.awaitQuiet();

@@ -49,7 +49,7 @@ class LeaseGateTest {
     assertThat(waits.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNotNull();
   }
 
-  /** R7: the question is asked when a request is submitted, however long ago it came. */
+  /** R7: the lease is checked when a request is submitted, however long ago the request arrived. */
   @Test
   void nothingIsSubmittedFromTheEndOfTheLeaseToItsRenewal() throws Exception {
     gate.submit();
@@ -67,7 +67,7 @@ class LeaseGateTest {
     assertThatThrownBy(() -> submitted.get(200, TimeUnit.MILLISECONDS))
         .isInstanceOf(TimeoutException.class);
     assertThat(gate.drained().get(GiveUp.SECONDS, TimeUnit.SECONDS))
-        .isNull(); // who waits is not counted
+        .isNull(); // A waiting request is not counted.
     valid.set(true);
     assertThat(submitted.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
     gate.returned();
@@ -94,7 +94,7 @@ class LeaseGateTest {
     gate.returned();
     assertThat(held.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
     assertThat(gate.hold().get(GiveUp.SECONDS, TimeUnit.SECONDS))
-        .isNull(); // whoever waits is not counted
+        .isNull(); // A waiting request is not counted.
     assertThat(waits).isNotDone();
 
     gate.resume();
@@ -115,7 +115,7 @@ class LeaseGateTest {
     assertThat(gate.drained().get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
   }
 
-  /** Their disk may come back before they have taken effect there. */
+  /** The disk may return before the abandoned requests have taken effect on it. */
   @Test
   void aNodeIsNotSilentBeforeWhatItLeftBehindHasReturned() throws Exception {
     gate.submit();
@@ -129,7 +129,7 @@ class LeaseGateTest {
     assertThat(silent.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
   }
 
-  /** As when one disk after the other hangs. */
+  /** This happens when the disks hang one after another. */
   @Test
   void whatIsLeftBehindAfterTheEndCountsAsWell() throws Exception {
     gate.submit();

@@ -19,7 +19,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes whose ZooKeeper servers are away. */
+/** Tests nodes whose ZooKeeper servers are unreachable. */
 class LostServersTest {
   @TempDir private Path directory;
 
@@ -30,7 +30,7 @@ class LostServersTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       rig.stopServers();
-      first.write(0, 1, 4096); // the lease lasts a while
+      first.write(0, 1, 4096); // The lease remains valid for a while.
       await().atMost(PATIENCE).until(() -> !first.node().membership().lease().isValid());
       var submitted = new AtomicInteger();
       first.member(0).hook((_, _) -> submitted.incrementAndGet());
@@ -52,7 +52,7 @@ class LostServersTest {
       throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       rig.exactSessions();
-      rig.heartbeat(Heartbeat.DEFAULT); // the machine may stand still while the node joins
+      rig.heartbeat(Heartbeat.DEFAULT); // The machine may stall while the node joins.
       ClusterRig.Node node = rig.node(1);
       var leaseOver = new CountDownLatch(1);
       node.member(0)

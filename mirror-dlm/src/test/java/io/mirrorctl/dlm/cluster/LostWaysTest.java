@@ -40,7 +40,7 @@ class LostWaysTest {
     };
   }
 
-  /** Another node has lost member 1, and this one member 0. */
+  /** Returns the response when another node has lost member 1 and this node has lost member 0. */
   private Answer answer(Set<Integer> inSync) {
     var array =
         (ArrayControl)

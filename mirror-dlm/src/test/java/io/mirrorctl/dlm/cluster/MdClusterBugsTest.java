@@ -32,8 +32,8 @@ class MdClusterBugsTest {
   @TempDir Path directory;
 
   /**
-   * A12: a resync, a local command and a message wait for each other, by two locks in opposite
-   * order. As mdadm's test 23rdev-lifetime.
+   * A12: a resync, a local command and a message deadlock, because two locks are taken in opposite
+   * order. Corresponds to mdadm's test 23rdev-lifetime.
    */
   @Tag("slow")
   @Test
@@ -65,12 +65,12 @@ class MdClusterBugsTest {
     }
   }
 
-  /** On a thread of its own; the common pool of a small machine has but one. */
+  /** Runs the work on its own thread, because the common pool of a small machine has only one. */
   private static CompletableFuture<Void> inParallel(Runnable work) {
     return CompletableFuture.runAsync(work, Env.system().io());
   }
 
-  /** A spare comes and goes. */
+  /** Adds and removes a spare. */
   private static CompletableFuture<Void> changing(ClusterRig.Node node, Path disk) {
     return inParallel(() -> {
       try {
@@ -100,7 +100,8 @@ class MdClusterBugsTest {
         }
       });
       CompletableFuture<Void> change =
-          inParallel(() -> add(one, slow)); // what it writes there, it writes alone
+          inParallel(
+              () -> add(one, slow)); // The node writes to that disk while it holds the token.
       holds.await();
 
       List<CompletableFuture<Void>> joins =

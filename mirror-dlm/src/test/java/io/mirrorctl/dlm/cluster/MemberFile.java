@@ -17,9 +17,9 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** A member as one node reaches it, which can be made to fail. */
+/** One node's view of a member file, with fault injection. */
 final class MemberFile implements BlockDevice {
-  /** Sees each read or write before it is made. */
+  /** Called before each read or write. */
   interface Hook {
     void at(long offset, int length) throws IOException;
   }
@@ -35,12 +35,12 @@ final class MemberFile implements BlockDevice {
     this.file = file;
   }
 
-  /** From now on every request of this node fails. */
+  /** Makes all further requests of this node fail. */
   void fail() {
     broken.set(true);
   }
 
-  /** This node does not see that it gets larger. */
+  /** Hides any growth of the file from this node. */
   void staysSmall() {
     grows = false;
   }
@@ -105,7 +105,10 @@ final class MemberFile implements BlockDevice {
     writeAsBegun(offset, from, options);
   }
 
-  /** What the hook has held is in the kernel already: nobody asks for a lease any more. */
+  /**
+   * Writes as if the request that the hook delayed were already in the kernel, so the lease is not
+   * checked again.
+   */
   private void writeAsBegun(long offset, ByteBuffer from, Set<WriteOption> options)
       throws IOException {
     var write =

@@ -26,9 +26,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that die, alone or together, in the middle of something or not. */
+/** Tests nodes that die, alone or together, while idle or in the middle of an operation. */
 class NodeDeathTest {
-  /** Where the bitmap of slot 1 stands on a member: behind the superblock and slot 0. */
+  /** The offset of slot 1's bitmap on a member, after the superblock and slot 0. */
   private static final long SLOT_1 = 3 * 4096;
 
   @TempDir private Path directory;
@@ -40,8 +40,9 @@ class NodeDeathTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.write(5 * CHUNK, 5, 4096);
-      rig.corrupt(0, 6 * CHUNK, bytes(9, 512)); // not dirty: nobody looks there
-      rig.corrupt(1, 5 * CHUNK + 4096, bytes(8, 512)); // as if it dies in mid-write
+      rig.corrupt(0, 6 * CHUNK, bytes(9, 512)); // This chunk is not dirty, so it is not resynced.
+      // Act as if the node died in the middle of a write.
+      rig.corrupt(1, 5 * CHUNK + 4096, bytes(8, 512));
       second.die();
       first.awaitFree(1);
       first.awaitQuiet();
@@ -84,7 +85,8 @@ class NodeDeathTest {
       third.write(7 * CHUNK, 3, 4096);
       rig.corrupt(1, 7 * CHUNK + 512, bytes(9, 512));
       third.die();
-      // whoever adopts first dies of it: while it makes its own slot durable, or clears the other
+      // The first node to adopt the slot dies, either while it makes its own slot durable or while
+      // it clears the other slot.
       var dead = new AtomicBoolean();
       first.member(0).hook((offset, length) -> dieOnce(first, dead));
       await().atMost(PATIENCE).until(() -> second.slots().get(2).equals(new SlotState.Free()));
@@ -121,7 +123,7 @@ class NodeDeathTest {
       ClusterRig.Node third = rig.node(3);
       second.write(0, 2, 4096);
       var died = new CountDownLatch(1);
-      // its first write of a superblock comes when all nodes hold their I/O
+      // Its first superblock write occurs when all nodes are holding their I/O.
       second
           .member(0)
           .hook((offset, _) -> {
@@ -136,11 +138,11 @@ class NodeDeathTest {
             try {
               second.array().array().members().fail(second.member(1).name());
             } catch (IOException e) {
-              // it is dead
+              // The node is dead.
             }
           });
       assertThat(died.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
-      // waits until the dead node's change is settled
+      // The write waits until the dead node's change is settled.
       first.write(CHUNK, 1, 4096);
       third.write(2 * CHUNK, 3, 4096);
       assertThat(third.read(CHUNK, 4096)).isEqualTo(bytes(1, 4096));
@@ -193,7 +195,7 @@ class NodeDeathTest {
       second.die();
       rig.corrupt(0, 512, bytes(9, 512));
       rig.corrupt(1, 9 * CHUNK + 512, bytes(9, 512));
-      // both slots wait for a takeover, and nobody is there to take them over
+      // Both slots are waiting for a takeover, and no node is there to perform it.
       ClusterRig.Node third = rig.node(3);
       third.awaitQuiet();
       var _ = rig.onMembers(0, CHUNK);
@@ -246,7 +248,7 @@ class NodeDeathTest {
       await().atMost(PATIENCE).until(() -> first.slots().get(1) instanceof SlotState.NeedsTakeover);
       ClusterRig.Node third = rig.member(3);
       third.hookReads((offset, length) -> {
-        if (!third.node().arrays().isEmpty()) { // it has assembled the array
+        if (!third.node().arrays().isEmpty()) { // The node has assembled the array.
           unreadable.at(offset, length);
         }
       });

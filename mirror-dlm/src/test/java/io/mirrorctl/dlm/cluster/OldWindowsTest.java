@@ -19,7 +19,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What is told of copying ends with it, and is not told where there was none. */
+/**
+ * Tests that the announcement of a resync window ends with the copy, and that none is made if
+ * nothing is copied.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class OldWindowsTest {
   private static final List<Window> FIRST_CHUNK =
@@ -28,9 +31,9 @@ class OldWindowsTest {
   @TempDir private Path directory;
 
   /**
-   * T4: a dead node's value block is taken for the window of the next node in its slot. Four guards
-   * prevent that: the block of a dead node is invalid, the takeover empties it, and the slot's next
-   * node does so twice. This test passes without the second and third.
+   * T4: a dead node's value block is mistaken for the window of the next node in its slot. Four
+   * guards prevent that: the block of a dead node is invalid, the takeover empties it, and the
+   * slot's next node does so twice. This test passes without the second and third.
    */
   @Test
   void theNextNodeInTheSlotOfADeadOneIsNotTakenToCopyWhatThatOneDid() throws Exception {
@@ -51,7 +54,9 @@ class OldWindowsTest {
     }
   }
 
-  /** Trap T2: whoever else dies or ends, the window of who copies stays closed. */
+  /**
+   * Trap T2: the window of the copying node stays suspended, whichever other node dies or finishes.
+   */
   @Test
   void theEndOfOneNodesWindowLeavesThatOfAnother() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -60,7 +65,7 @@ class OldWindowsTest {
       ClusterRig.Node third = rig.node(3);
       try (ClusterPort.Permit copying = second.array().port().beginResync()) {
         copying.announce(FIRST_CHUNK);
-        third.die(); // which had no window
+        third.die(); // This node had no window.
         first.awaitFree(2);
         var write = first.writing(0, 1);
         await().during(300, TimeUnit.MILLISECONDS).until(() -> !write.isDone());
@@ -71,7 +76,7 @@ class OldWindowsTest {
     }
   }
 
-  /** A16: or each that finds nothing to copy would send all others to look whether they do. */
+  /** A16: otherwise each node that finds nothing to copy would make all other nodes check again. */
   @Test
   void aTurnInWhichNothingWasCopiedIsToldToNobody() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {

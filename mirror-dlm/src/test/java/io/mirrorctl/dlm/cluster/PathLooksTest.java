@@ -23,7 +23,7 @@ class PathLooksTest {
   private final AtomicLong nanos = new AtomicLong();
   private final AtomicInteger probes = new AtomicInteger();
 
-  /** With a disk that every look finds away at first. */
+  /** Returns a prober for a disk that every probe initially finds unreachable. */
   private PathLooks looks() {
     var time =
         new Ticker() {
@@ -56,14 +56,17 @@ class PathLooksTest {
     return new PathLooks(null, null, inbox, new DiskPaths(PathPolicy.LEAVE, env), env);
   }
 
-  /** What a look finds that begins so much later, and not what is still known of the one before. */
+  /**
+   * Returns the result of a probe that starts after the given pause, rather than the cached result
+   * of the previous probe.
+   */
   private Outlook after(Duration pause, PathLooks looks) {
     nanos.addAndGet(pause.toNanos());
     int before = probes.get();
     return await().atMost(GiveUp.AFTER).until(() -> looks.look().get(), _ -> probes.get() > before);
   }
 
-  /** The request that is repeated may be the reason. */
+  /** The retried request may itself be the cause. */
   @Tag("slow")
   @Test
   void whatFailsWithDisksThatAreAwayForAMomentIsNotRepeatedForEver() {

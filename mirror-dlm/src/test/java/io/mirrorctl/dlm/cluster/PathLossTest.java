@@ -28,7 +28,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that lose the way to a member which others reach (schedule R11). */
+/** Tests nodes that lose the path to a member that other nodes can reach (schedule R11). */
 class PathLossTest {
   @TempDir private Path directory;
 
@@ -179,7 +179,7 @@ class PathLossTest {
     }
   }
 
-  /** The others tell their own clients only. */
+  /** The other nodes report the loss only to their own clients. */
   @Tag("slow")
   @Test
   void whoLeavesKnowsOfALossThatNoFlushHasTold() throws Exception {
@@ -229,7 +229,7 @@ class PathLossTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.write(0, 2, 4096);
-      second.member(2).fail(); // it has not noticed yet
+      second.member(2).fail(); // The node has not noticed yet.
       first.array().array().members().fail(first.status().members().get(1).disk());
       PathLost why = awaitLost(second);
       assertThat(why.text(Integer::toString)).contains("member2");
@@ -247,10 +247,10 @@ class PathLossTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       long events = first.status().events();
-      second.member(2).fail(); // it has not noticed yet
+      second.member(2).fail(); // The node has not noticed yet.
       String disk = second.status().members().get(1).disk();
       assertThatThrownBy(() -> second.array().array().members().fail(disk))
-          .hasMessageContaining("member 2 is reached by another node");
+          .hasMessageContaining("member 2 is reachable from another node");
       var _ = awaitLost(second);
       first.awaitFree(1);
       assertThat(first.states()).containsExactly("in-sync", "in-sync", "in-sync");
@@ -284,7 +284,7 @@ class PathLossTest {
       second.member(1).heal();
       String disk = second.status().members().get(1).disk();
       assertThatThrownBy(() -> second.array().array().members().reAdd(disk))
-          .hasMessageContaining("refused"); // what hangs may still arrive there
+          .hasMessageContaining("refused"); // The hanging request may still reach the disk.
       end.countDown();
       await()
           .atMost(PATIENCE)
@@ -302,11 +302,11 @@ class PathLossTest {
   }
 
   /**
-   * A node writes to the array, and stops it when the second disk has failed for all nodes without
-   * having answered.
+   * Makes a node write to the array, and stop it after the second disk has been failed for all
+   * nodes without responding.
    *
-   * @param answer of the disk
-   * @return when it has stopped the array; by now it has closed it
+   * @param answer releases the disk's response
+   * @return a future that completes when the node has stopped the array; it has already closed it
    */
   private static CompletableFuture<Void> stopWithAWriteOut(
       ClusterRig rig, ClusterRig.Node node, ClusterRig.Node other, CountDownLatch answer)
@@ -336,7 +336,7 @@ class PathLossTest {
     return stopped;
   }
 
-  /** Decision 18: what it has written there without waiting could land over newer data. */
+  /** Decision 18: the node's abandoned writes to that disk could overwrite newer data. */
   @Test
   void aDiskIsOutAsLongAsANodeThatHasClosedTheArrayHasWritesOnTheWayToIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -375,7 +375,7 @@ class PathLossTest {
       second.die();
 
       assertThatThrownBy(() -> stopped.get(GiveUp.SECONDS, TimeUnit.SECONDS))
-          .hasMessageContaining("was not given up");
+          .hasMessageContaining("was not released");
     } finally {
       answer.countDown();
     }
@@ -390,7 +390,7 @@ class PathLossTest {
     }
   }
 
-  /** A node fills the second member, and waits where the data begin. */
+  /** Makes a node rebuild the second member, and pauses it at the start of the data. */
   private static void beginToFill(ClusterRig rig, ClusterRig.Node node, CountDownLatch goOn)
       throws IOException {
     String disk = node.status().members().get(1).disk();
@@ -409,7 +409,7 @@ class PathLossTest {
     wait(copies);
   }
 
-  /** I10: what it wrote last is on the other member only, and has been read there. */
+  /** I10: the node's last write is only on the other member, and has been read there. */
   @Tag("slow")
   @Test
   void aMemberThatIsFilledHasWhatANodeWroteThatLeftForTheLossOfIt() throws Exception {
@@ -451,7 +451,10 @@ class PathLossTest {
     }
   }
 
-  /** Else it would lack the write, and a read would give older data than one before. */
+  /**
+   * Otherwise the member would lack the write, and a read would return older data than an earlier
+   * read.
+   */
   @Tag("slow")
   @Test
   void aMemberIsNotInSyncWhileANodeIsOnItsWayOutWhoseWriteHasMissedIt() throws Exception {
@@ -463,7 +466,7 @@ class PathLossTest {
       beginToFill(rig, first, left);
       var leaves =
           second.delay(commit -> {
-            // else it also removes lock records
+            // Otherwise it also removes lock records.
             boolean isLast =
                 commit.size() == 2 && commit.getLast().path().matches(".*/md-[^/]*/view");
             if (isLast) {
@@ -497,7 +500,8 @@ class PathLossTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       ClusterRig.Node third = rig.node(3);
-      // the third's chunks are copied by a node that loses its path as soon as it writes there
+      // The third node's chunks are copied by a node that loses its path as soon as it writes
+      // there.
       var lost = new AtomicBoolean();
       AtomicReference<ClusterRig.Node> copies = new AtomicReference<>();
       for (ClusterRig.Node node : List.of(first, second)) {

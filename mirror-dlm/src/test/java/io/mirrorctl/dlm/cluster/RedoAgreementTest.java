@@ -11,7 +11,10 @@ import org.junit.jupiter.api.Test;
 class RedoAgreementTest {
   private final TakeoverCount deaths = new TakeoverCount();
 
-  /** The other node dies while this one asks whether it is alone, and so it is. */
+  /**
+   * Returns a lockspace in which the other node dies while this node checks whether it is alone, so
+   * the check succeeds.
+   */
   private Lockspace lockspace() {
     return (Lockspace)
         Proxy.newProxyInstance(
@@ -23,7 +26,7 @@ class RedoAgreementTest {
             });
   }
 
-  /** What it wrote atomically may be there in part, and the rest only in the redo area. */
+  /** The dead node's atomic write may be partially applied, with the rest only in the redo area. */
   @Test
   void theRedoAreaStaysForTheTakeoverOfANodeThatDiesJustThen() {
     var redo = new RedoAgreement(lockspace(), deaths, () -> {});

@@ -23,9 +23,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Three nodes write all the time, each to blocks of its own, while nodes die, leave and come back
- * and a member is failed and taken back. Whatever was acknowledged is read, same or newer, through
- * any node, and in the end the members are equal.
+ * A stress test in which three nodes write continuously, each to its own blocks, while nodes die,
+ * leave and rejoin and a member is failed and re-added. Every node must read the acknowledged data
+ * or newer data, and the members must be identical at the end.
  */
 class SharedArrayStormTest {
   private static final int NODES = 3;
@@ -118,13 +118,13 @@ class SharedArrayStormTest {
             victim.node.array().array().members().fail(disk);
           }
         } catch (IOException e) {
-          // another node was faster
+          // Another node was faster.
         }
       }
     }
   }
 
-  /** Writes blocks of its own, and knows what they may hold. */
+  /** Writes its own blocks and tracks their possible contents. */
   private static final class Writer {
     private final int first;
     private final SplittableRandom random;
@@ -154,7 +154,7 @@ class SharedArrayStormTest {
           }
         } catch (IOException e) {
           try {
-            TimeUnit.MILLISECONDS.sleep(20); // this node is gone
+            TimeUnit.MILLISECONDS.sleep(20); // This node is gone.
           } catch (InterruptedException i) {
             Thread.currentThread().interrupt();
           }

@@ -23,7 +23,10 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Atomic writes to an array that several nodes use, and what a dead node leaves of them. */
+/**
+ * Tests atomic writes to a clustered array, and the recovery of those that a dead node leaves
+ * unfinished.
+ */
 class SharedAtomicWritesTest {
   private static final int BYTES = 64 << 10;
   private static final int AT = 3 << 20;
@@ -49,7 +52,7 @@ class SharedAtomicWritesTest {
     void run() throws IOException;
   }
 
-  /** Tells whether it has been done. */
+  /** Starts the work. The future reports whether it succeeded. */
   private static CompletableFuture<Boolean> begin(Work work) {
     var done = new CompletableFuture<Boolean>();
     Thread.ofPlatform()
@@ -121,7 +124,10 @@ class SharedAtomicWritesTest {
     }
   }
 
-  /** It has reached one member when its node dies, and its data is in the place of that node. */
+  /**
+   * When the node dies, the write has reached one member and its data is in that node's part of the
+   * redo area.
+   */
   @Test
   void aWriteThatItsNodeCouldNotFinishIsFinishedBeforeAnybodySeesIt() throws Exception {
     try (var rig = rig()) {
@@ -173,7 +179,7 @@ class SharedAtomicWritesTest {
     return reader.get();
   }
 
-  /** It can neither finish its write nor take it back, and the others have no trouble. */
+  /** The node can neither finish nor undo its write, and the other nodes are healthy. */
   @Test
   void aNodeThatLosesItsDisksInTheMiddleLetsNobodyInUntilItsWriteIsFinished() throws Exception {
     try (var rig = rig()) {

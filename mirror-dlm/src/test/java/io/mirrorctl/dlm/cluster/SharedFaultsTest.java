@@ -20,7 +20,7 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Several nodes that meet the same fault, or different ones, at the same time. */
+/** Tests several nodes that encounter the same fault, or different faults, at the same time. */
 class SharedFaultsTest {
   @TempDir private Path directory;
 
@@ -57,7 +57,8 @@ class SharedFaultsTest {
       var there = second.tryWriting(CHUNK, 2);
       boolean firstDid = here.get(GiveUp.SECONDS, TimeUnit.SECONDS);
       boolean secondDid = there.get(GiveUp.SECONDS, TimeUnit.SECONDS);
-      // one of them sees its disk as the last, whose errors go to its clients, or it halts
+      // One of the nodes either treats its disk as the last one and passes its errors to clients,
+      // or halts.
       assertThat(firstDid ^ secondDid).as("first %s, second %s", firstDid, secondDid).isTrue();
       ClusterRig.Node lucky = firstDid ? first : second;
       lucky.write(2 * CHUNK, 3, 4096);

@@ -20,14 +20,14 @@ import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Copying between members while other nodes use the array. */
+/** Tests copying between members while other nodes use the array. */
 class SharedResyncTest {
   @TempDir private Path directory;
 
   /**
    * A16: a sender gets its own message; a joining node is not ready for windows; nodes make each
-   * other resync for ever. R15: a joining node reads one of two windows, or takes an invalid block
-   * for "none".
+   * other resync forever. R15: a joining node reads one of two windows, or mistakes an invalid
+   * block for "none".
    */
   @Test
   void nobodyWritesWhereAnotherNodeCopies() throws Exception {
@@ -38,7 +38,7 @@ class SharedResyncTest {
       try (ClusterPort.Permit permit = first.array().port().beginResync()) {
         permit.announce(List.of(Window.of(new SectorRange(0, CHUNK / 512))));
         write = second.writing(0, 2);
-        ClusterRig.Node third = rig.node(3); // hears of it as it comes in
+        ClusterRig.Node third = rig.node(3); // It learns of the window when it joins.
         var later = third.writing(4096, 3);
         assertThat(second.read(0, 4096)).isEqualTo(bytes(0, 4096));
         assertThat(third.read(0, 4096)).isEqualTo(bytes(0, 4096));
@@ -153,7 +153,7 @@ class SharedResyncTest {
       ClusterRig.Node second = rig.node(2);
       String disk = first.member(1).name();
       first.array().array().members().fail(disk);
-      second.write(2 * CHUNK, 2, 4096); // stays dirty, as a member is missing
+      second.write(2 * CHUNK, 2, 4096); // The chunk stays dirty, because a member is missing.
       second.leave();
       await()
           .atMost(PATIENCE)

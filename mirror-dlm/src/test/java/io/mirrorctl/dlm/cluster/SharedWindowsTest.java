@@ -25,7 +25,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Of the windows in which a node copies only what it copies is closed to others. */
+/** Tests that only the copied parts of a resync window are suspended for other nodes. */
 class SharedWindowsTest {
   private static final Window EARLIER = window(0, 2);
   private static final Window LATER = window(4, 6);
@@ -53,7 +53,7 @@ class SharedWindowsTest {
     write.get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
   }
 
-  /** Stops the first copy of chunk 0 to member 1, whichever node makes it. */
+  /** Blocks the first copy of chunk 0 to member 1, whichever node performs it. */
   private static final class Copying {
     private final CountDownLatch reached = new CountDownLatch(1);
     private final CountDownLatch go = new CountDownLatch(1);
@@ -79,7 +79,7 @@ class SharedWindowsTest {
     }
   }
 
-  /** Chunks 0 and 2 are missing on member 1, which comes back; returns in the middle of chunk 0. */
+  /** Re-adds member 1, which lacks chunks 0 and 2, and returns while chunk 0 is being copied. */
   private static Copying copying(ClusterRig rig, ClusterRig.Node one, ClusterRig.Node two)
       throws Exception {
     String disk = one.member(1).name();
@@ -147,7 +147,7 @@ class SharedWindowsTest {
     }
   }
 
-  /** R15: who comes in knows of all windows, but of no mask until a window is announced to it. */
+  /** R15: a joining node knows all windows, but no mask until a window is announced to it. */
   @Test
   void whoComesInBetweenTwoAnnouncementsWaitsForTheWholeOfBothWindows() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -198,7 +198,7 @@ class SharedWindowsTest {
       assertThat(inLater).isNotDone();
       second.write(0, 2, 4096);
       second.write(4 * CHUNK, 2, 4096);
-      // as if it dies in the middle of a copy
+      // Act as if the node died in the middle of a copy.
       rig.corrupt(1, 512, bytes(9, 512));
       rig.corrupt(1, 4 * CHUNK + 512, bytes(9, 512));
       second.die();

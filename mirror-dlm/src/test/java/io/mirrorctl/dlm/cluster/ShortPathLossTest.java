@@ -14,13 +14,13 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Paths to members that are lost for a moment: nobody gives up the array for that. */
+/** Tests that no node abandons the array when paths to members are lost briefly. */
 class ShortPathLossTest {
   private static final int SUPERBLOCK = 4096;
 
   @TempDir private Path directory;
 
-  /** They may not reach it just now, but nothing is wrong with the disks. */
+  /** The disks are temporarily unreachable, but healthy. */
   @Test
   void whoLosesAllPathsForAMomentTellsItsClientsToTryAgain() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -31,7 +31,8 @@ class ShortPathLossTest {
         first
             .member(member)
             .readHook((offset, _) -> {
-              if (offset == SUPERBLOCK) { // which it reads when it is asked
+              if (offset
+                  == SUPERBLOCK) { // The node reads the superblock when it is asked to probe.
                 second.member(0).heal();
                 second.member(1).heal();
               }
@@ -44,7 +45,7 @@ class ShortPathLossTest {
     }
   }
 
-  /** They are back before the others are asked. */
+  /** The paths return before the other nodes are asked. */
   @Test
   void whoLosesAllPathsForLessThanAProbeTellsItsClientsToTryAgain() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -85,7 +86,7 @@ class ShortPathLossTest {
       first
           .member(1)
           .readHook((offset, _) -> {
-            if (offset == SUPERBLOCK) { // which it reads when it is asked
+            if (offset == SUPERBLOCK) { // The node reads the superblock when it is asked to probe.
               second.member(1).heal();
             }
           });
@@ -96,7 +97,7 @@ class ShortPathLossTest {
     }
   }
 
-  /** Whoever is told to try again does so for ever. */
+  /** A client that is asked to retry would retry forever. */
   @Test
   void aSectorThatNoMemberCanWriteIsAnErrorForTheClient() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
@@ -117,7 +118,10 @@ class ShortPathLossTest {
     }
   }
 
-  /** A server that was started again, say: by the time the others are asked they reach it. */
+  /**
+   * For example, a server has restarted, and the other nodes can reach it again by the time they
+   * are asked.
+   */
   @Test
   void anOutageOfAllPathsThatIsOverByTheTimeTheOthersAreAskedCostsNobodyTheArray()
       throws Exception {

@@ -23,7 +23,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** An array that nodes have in use gets another size, over real servers. */
+/** Tests resizing an array that several nodes use, with real ZooKeeper servers. */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SizeOverZooKeeperTest {
   private static final int LARGER_BYTES = 32 << 20;
@@ -65,10 +65,10 @@ class SizeOverZooKeeperTest {
               });
       assertThat(size(one)).isEqualTo(size(two)).isEqualTo(before);
 
-      resize(two, before / 2); // writes behind the end are out of the question for all
+      resize(two, before / 2); // No node may write beyond the new end.
       assertThat(size(one)).isEqualTo(before / 2);
       resize(two, before);
-      resize(two, before); // as it is
+      resize(two, before); // The size is unchanged.
       one.write((before - 128) * SectorRange.SECTOR_BYTES, 6, CHUNK);
       assertThat(two.read((before - 128) * SectorRange.SECTOR_BYTES, CHUNK))
           .isEqualTo(bytes(6, CHUNK));
@@ -91,7 +91,7 @@ class SizeOverZooKeeperTest {
       var died = new CountDownLatch(1);
       one.member(1)
           .hook((offset, _) -> {
-            if (offset == 4096) { // the other disk may have its superblock
+            if (offset == 4096) { // The other disk may already have its superblock.
               one.die();
               died.countDown();
               throw new DeviceException(IoFailure.OTHER, "the node is dead");
@@ -102,11 +102,11 @@ class SizeOverZooKeeperTest {
             try {
               resize(one, larger);
             } catch (IOException e) {
-              // it is dead
+              // The node is dead.
             }
           });
       assertThat(died.await(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
-      two.write(0, 2, CHUNK); // waits until that is settled
+      two.write(0, 2, CHUNK); // The write waits until the change is settled.
       two.awaitFree(0);
       two.awaitQuiet();
       three.awaitQuiet();

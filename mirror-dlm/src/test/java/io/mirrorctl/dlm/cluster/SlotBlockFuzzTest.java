@@ -9,7 +9,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What nodes tell in the value blocks of their slots. */
+/** Fuzzes the data that nodes store in the value blocks of their slots. */
 class SlotBlockFuzzTest {
   @TestFactory
   Stream<DynamicTest> anyBlockIsReadOrRefused() {

@@ -44,7 +44,7 @@ class SlotBlockTest {
     flagged[1] = 3;
     assertThatThrownBy(() -> SlotBlock.decode(Bytes.of(flagged)))
         .isInstanceOf(IllegalArgumentException.class)
-        .hasMessage("byte 1 is not as it should be");
+        .hasMessage("byte 1 has an unexpected value");
   }
 
   @Test

@@ -9,16 +9,18 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
-/** A store that takes something away from the removal of records, as if it had been forgotten. */
+/** A store with a planted bug that omits part of the procedure for removing lock records. */
 final class BadSweep extends ForwardingStore {
 
-  /** What is taken away. */
+  /** The omitted part. */
   enum Bug {
-    /** Records are removed whatever has become of them: also while somebody holds or waits. */
+    /** Records are removed unconditionally, even while a node holds or waits for the lock. */
     REMOVED_WHILE_IN_USE,
-    /** The view stays as it is, so others go on from what they remember of removed records. */
+    /**
+     * The view is not changed, so other nodes keep using their cached copies of removed records.
+     */
     VIEW_STAYS,
-    /** Grants of a record that was made anew are numbered from the start. */
+    /** The grant numbers of a re-created record start from the beginning. */
     NUMBERS_BEGIN_ANEW
   }
 

@@ -15,7 +15,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** Another store, until something is overridden. */
+/** A store that forwards every call to another store, unless a subclass overrides it. */
 public abstract class ForwardingStore implements Store {
   private final Store store;
 

@@ -19,7 +19,7 @@ import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** {@link GrantQueue} does in every history what {@link ObviousDlm} does. */
+/** Tests that {@link GrantQueue} behaves like {@link ObviousDlm} in every history. */
 class GrantQueueHistoriesTest {
   private static final LockMode[] MODES = LockMode.values();
   private static final int STEPS = 25;
@@ -48,7 +48,7 @@ class GrantQueueHistoriesTest {
   @Tag("slow")
   @Test
   void aRuleThatIsLeftOutIsNoticed() {
-    // conversions that wait are forgotten as soon as anything else happens
+    // Waiting conversions are forgotten as soon as anything else happens.
     BinaryOperator<LockRecord> forgetful =
         (after, before) ->
             new LockRecord(
@@ -146,7 +146,7 @@ class GrantQueueHistoriesTest {
       record = result.record();
     }
 
-    /** A request that was refused may be made again only while nothing is under way. */
+    /** A refused request may be repeated only while no request is in progress. */
     private boolean notDone(int number, long request) {
       ObviousDlm.Lkb lkb = model.find(number);
       return lkb != null && lkb.requested != null && lkb.lastId != request;

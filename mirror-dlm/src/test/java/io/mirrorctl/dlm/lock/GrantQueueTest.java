@@ -51,7 +51,10 @@ class GrantQueueTest {
     assertThat(held(B)).contains(PR);
   }
 
-  /** Else two readers that make way in turn, and come back at once, keep a writer out for ever. */
+  /**
+   * Otherwise two readers that alternately release and immediately request the lock again would
+   * starve a writer.
+   */
   @Test
   void whoAsksBehindOthersDoesNotPassAConversionThatWaits() {
     ask(A, PR);

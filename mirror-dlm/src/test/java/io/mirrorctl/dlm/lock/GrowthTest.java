@@ -18,12 +18,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** What many nodes and many resources cost, counted. */
+/** Measures the cost of many nodes and many resources. */
 class GrowthTest {
   private final LockRig rig = new LockRig(3);
   private final List<CountingStore> stores = new ArrayList<>();
 
-  /** Knows how many watches are in place. */
+  /** Counts the active watches. */
   private static final class CountingStore extends ForwardingStore {
     private int watches;
 
@@ -107,7 +107,7 @@ class GrowthTest {
       locks.add(a.lockspace.lock("r" + i, _ -> {}));
       rig.await(locks.getLast().convert(LockMode.PR));
     }
-    // the simulated servers keep every commit, so this is more than a node's own memory
+    // The simulated servers keep every commit, so this exceeds a node's own memory use.
     assertThat((usedHeap() - before) / count).isLessThan(8192);
     assertThat(locks).hasSize(count);
   }

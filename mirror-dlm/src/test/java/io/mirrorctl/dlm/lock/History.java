@@ -6,26 +6,32 @@ import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
 
-/** What nodes asked for and were told, with the moments: the input of {@link HistoryChecker}. */
+/**
+ * A timestamped record of the nodes' lock requests and their outcomes, which is the input of {@link
+ * HistoryChecker}.
+ */
 final class History {
   private final List<Event> events = new ArrayList<>();
 
   /**
-   * Something a node did or was told.
+   * An action of a node, or a notification that it received.
    *
-   * @param time on a clock that all nodes share
+   * @param time the time on a clock that all nodes share
    * @param node one incarnation of a node
    */
   record Event(long time, String node, What what) {}
 
-  /** What it was. */
+  /** The content of an event. */
   sealed interface What {
     /**
-     * A lock was asked for these modes, one after the other; and perhaps for a value to be written.
+     * A lock was requested in these modes, one after the other, optionally with a value to write.
      */
     record Asked(String resource, Set<LockMode> modes, long written) implements What {}
 
-    /** A mode was granted; {@code wrote} if the value is the one that was asked to be written. */
+    /**
+     * A mode was granted. {@code wrote} is true if the value is the one that the request asked to
+     * write.
+     */
     record Granted(
         String resource,
         LockMode mode,
@@ -36,10 +42,10 @@ final class History {
         boolean wrote)
         implements What {}
 
-    /** The request has its outcome; what was granted last is held. */
+    /** The request has its outcome, and the mode that was granted last is held. */
     record Settled(String resource) implements What {}
 
-    /** The lock is gone. */
+    /** The lock has been released. */
     record Released(String resource) implements What {}
 
     /** A blocking callback. */
@@ -48,10 +54,10 @@ final class History {
     /** A callback of the lockspace. */
     record Callback(String text, long generation) implements What {}
 
-    /** What the node holds counts until then, unless another one comes. */
+    /** The node's locks are valid until the given time, unless the lease is renewed. */
     record Lease(long until) implements What {}
 
-    /** Nothing counts any more of what the node believes it holds. */
+    /** None of the locks that the node believes it holds is valid any more. */
     record Over() implements What {}
   }
 
@@ -59,7 +65,7 @@ final class History {
     events.add(new Event(time, node, what));
   }
 
-  /** In the order of time, as far as it tells; otherwise as they came in. */
+  /** Returns the events in time order. Events with equal times are in order of arrival. */
   List<Event> events() {
     return events.stream().sorted(Comparator.comparingLong(Event::time)).toList();
   }

@@ -14,17 +14,18 @@ import java.util.TreeMap;
 import java.util.stream.Stream;
 
 /**
- * Finds in a history what a lock manager must not do. Knows nothing of records, views or stores.
+ * Checks a history for behavior that a lock manager must not show. It knows nothing of records,
+ * views or stores.
  *
- * <p>What a node may rely on is a set of modes: what it was granted and, while a request is under
- * way, what it asked for, as either may be in force already. Two nodes conflict if no mode of the
- * one goes with any mode of the other (invariant I8). A value has to be the one written with the
- * highest version up to that of the grant, or one whose writer was never told (I7). Every request
- * has to have an outcome by the end, unless its node is over (I9). Callbacks of one generation have
- * to be the same on every node that has heard them all.
+ * <p>A node may rely on a set of modes: the granted mode and, while a request is in progress, the
+ * requested modes, because either may already be in effect. Two nodes conflict if no mode of one is
+ * compatible with any mode of the other (invariant I8). A value must be the one written with the
+ * highest version up to that of the grant, or one whose writer never learned the outcome (I7).
+ * Every request must have an outcome by the end, unless its node has ended (I9). The callbacks of
+ * one generation must be the same on every node that has received them all.
  */
 final class HistoryChecker {
-  /** Mode, then all that go with it. */
+  /** The compatible modes of each mode. */
   private static final Map<String, Set<String>> COMPATIBLE =
       Map.of(
           "NL", Set.of("NL", "CR", "CW", "PR", "PW", "EX"),
@@ -51,14 +52,19 @@ final class HistoryChecker {
   private final Map<String, NavigableMap<Long, List<String>>> callbacks = new HashMap<>();
   private final Map<String, Long> frozen = new HashMap<>();
 
-  /** As {@link #findPurge} found it, since an hour's history asks a million times. */
+  /**
+   * Caches the results of {@link #findPurge}, because an hour's history needs a million lookups.
+   */
   private final Map<String, Long> purged = new HashMap<>();
 
   private final Map<String, Long> leases = new HashMap<>();
   private final Set<String> over = new HashSet<>();
   private final Set<Key> askedTooLate = new HashSet<>();
 
-  /** Who had a resource last in EX, nobody else having had it since: it may have kept it. */
+  /**
+   * The node that last held each resource in EX, if no other node has held it since. That node may
+   * have kept the lock.
+   */
   private final Map<String, String> lastExclusive = new HashMap<>();
 
   private final Set<Key> diedAsWriter = new HashSet<>();
@@ -67,7 +73,7 @@ final class HistoryChecker {
 
   private HistoryChecker() {}
 
-  /** What is wrong with the history; empty if nothing is. */
+  /** Returns the violations in the history; empty if there are none. */
   static List<String> check(List<Event> events) {
     HistoryChecker checker = new HistoryChecker();
     events.forEach(checker::take);
@@ -118,7 +124,7 @@ final class HistoryChecker {
     }
   }
 
-  /** What is asked by a node that others take for dead is never granted. */
+  /** Checks that a request of a node that other nodes consider dead is never granted. */
   private void checkTooLate(Event event) {
     if (event.what() instanceof What.Asked ask) {
       askedTooLate.add(new Key(ask.resource(), event.node()));
@@ -140,7 +146,10 @@ final class HistoryChecker {
     }
   }
 
-  /** An unlock told no version; its write may stand anywhere. */
+  /**
+   * Records a write by an unlock, which reports no version, so the write may be anywhere in the
+   * order.
+   */
   private void wrote(String node, String resource) {
     writing.remove(new Key(resource, node));
   }
@@ -224,7 +233,10 @@ final class HistoryChecker {
     return modes;
   }
 
-  /** A node without a lease acts upon nothing it holds. */
+  /**
+   * Returns whether the node has a lease. A node without one does not act on the locks that it
+   * holds.
+   */
   private boolean hasLease(String node, long time) {
     return leases.getOrDefault(node, Long.MAX_VALUE) >= time;
   }
@@ -296,7 +308,10 @@ final class HistoryChecker {
     });
   }
 
-  /** What one commit both writes and reads, it may read before and after. */
+  /**
+   * Returns the last write before a read. A commit that both writes and reads may read before or
+   * after its write.
+   */
   private static Map.Entry<Long, Write> lastBefore(NavigableMap<Long, Write> told, Read read) {
     long version = read.grant().version();
     Write same = told.get(version);
@@ -334,7 +349,10 @@ final class HistoryChecker {
     }
   }
 
-  /** The generation in which the others were told of the node's death; none is for ever. */
+  /**
+   * Returns the generation in which the other nodes were notified of the node's death, or infinity
+   * if there is none.
+   */
   private long purgeGeneration(String node) {
     return purged.computeIfAbsent(node, this::findPurge);
   }

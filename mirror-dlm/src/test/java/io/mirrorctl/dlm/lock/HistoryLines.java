@@ -8,7 +8,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.stream.Collectors;
 
-/** Events as lines of text, to be sent from one process to another. */
+/** Encodes events as lines of text, for transfer between processes. */
 final class HistoryLines {
   private static final char TAB = '\t';
   private static final Splitter FIELDS = Splitter.on(TAB);

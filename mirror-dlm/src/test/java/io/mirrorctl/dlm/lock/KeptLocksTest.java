@@ -19,7 +19,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** Locks that stay with their node when they are given up. */
+/** Tests locks that a node keeps cached after they are released. */
 class KeptLocksTest {
   private static final Bytes VALUE = Bytes.utf8("x".repeat(ValueBlock.BYTES));
   private final LockRig rig = new LockRig(5);
@@ -32,7 +32,7 @@ class KeptLocksTest {
     return node;
   }
 
-  /** Takes the lock and gives it up until that costs nothing. */
+  /** Acquires and releases the lock until that needs no commit. */
   private Lock kept(RigNode node, String resource) {
     Lock lock = node.lockspace.lock(resource);
     node.grant(lock, NL);
@@ -149,7 +149,7 @@ class KeptLocksTest {
     assertThat(b.grant(b.lockspace.lock("r"), EX).mode()).isEqualTo(EX);
   }
 
-  /** Holds commits back that give a lock back, until told. */
+  /** Delays the commits that return a kept lock until they are released. */
   private static final class Slow extends ForwardingStore {
     private final List<Runnable> held = new ArrayList<>();
     private boolean holding;
@@ -309,7 +309,7 @@ class KeptLocksTest {
     RigNode a = member();
     RigNode b = member();
     kept(a, "r");
-    rig.simulation.run(Duration.ofMillis(250)); // numbers are not left out more often
+    rig.simulation.run(Duration.ofMillis(250)); // Numbers are not skipped more often than this.
     kept(a, "s");
     Slow holder = slow.getFirst();
     holder.holding = true;

@@ -23,9 +23,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * A process with a few real nodes that take locks at random until a set time, then take every lock
- * once more. Writes its history to standard output, line by line; whenever an incarnation of a node
- * has ended, another one joins.
+ * A process with a few real nodes that take locks at random until a set time, and then take every
+ * lock once more. It writes its history to standard output, line by line. Whenever an incarnation
+ * of a node ends, a new one joins.
  */
 public final class LockChild {
   static final String DONE = "done";
@@ -38,7 +38,10 @@ public final class LockChild {
 
   private LockChild() {}
 
-  /** Connect string, end of the random part by the monotonic clock, seed, node numbers. */
+  /**
+   * Runs the process. The arguments are the connect string, the end of the random phase on the
+   * monotonic clock, the seed and the node numbers.
+   */
   public static void main(String[] arguments) throws InterruptedException {
     String servers = arguments[0];
     long end = Long.parseLong(arguments[1]);
@@ -59,7 +62,7 @@ public final class LockChild {
     System.out.println(HistoryLines.line(event));
   }
 
-  /** One node number, incarnation after incarnation. */
+  /** The successive incarnations of one node number. */
   private static final class NodeLife {
     final CompletableFuture<Void> finished = new CompletableFuture<>();
     private final String servers;
@@ -91,7 +94,7 @@ public final class LockChild {
       current.get().join();
     }
 
-    /** For whoever has to find out why it takes so long. */
+    /** Prints diagnostics that help to explain a slow run. */
     private void complain() {
       if (!finished.isDone()) {
         current.ifPresent(Incarnation::complain);
@@ -163,7 +166,7 @@ public final class LockChild {
       }
     }
 
-    /** Tells how long what we hold counts. */
+    /** Records how long this node's locks remain valid. */
     private void noteLease() {
       if (!over) {
         record(new What.Lease(System.nanoTime() + membership.lease().remaining().toNanos()));
@@ -171,7 +174,7 @@ public final class LockChild {
       }
     }
 
-    /** Sees when the random part ends, and when all is done. */
+    /** Detects the end of the random phase and the completion of all work. */
     private void watch() {
       if (over) {
         return;

@@ -17,7 +17,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** What lock requests ask of the store. */
+/** Tests the number of store requests that lock requests cause. */
 class LockCostsTest {
   private final LockRig rig = new LockRig(7);
 
@@ -78,7 +78,7 @@ class LockCostsTest {
     Lock ours = a.lockspace.lock("r");
     Lock theirs = b.lockspace.lock("r");
     a.grant(ours, EX);
-    // nobody knows yet that others want it
+    // It is not yet known that other nodes want the lock.
     assertThat(handOver(a, ours, b, theirs)).isEqualTo(new StoreCounts(2, 1, 0));
     for (int i = 0; i < 3; i++) {
       assertThat(handOver(b, theirs, a, ours).commits()).isEqualTo(1);
@@ -90,7 +90,7 @@ class LockCostsTest {
     assertThat(handOver(a, ours, b, theirs).commits()).isEqualTo(1);
   }
 
-  /** What the release costs the one that holds EX, the other being in the queue. */
+  /** Returns the cost of the release for the holder of EX while the other node is queued. */
   private StoreCounts handOver(RigNode from, Lock held, RigNode to, Lock wanted) {
     CompletableFuture<LockOutcome> waiting = wanted.convert(EX);
     rig.settle();

@@ -9,7 +9,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What stands in the entries of a lockspace. */
+/** Fuzzes the entries of a lockspace. */
 class LockFuzzTest {
   @TestFactory
   Stream<DynamicTest> anyEntryIsReadOrRefused() {

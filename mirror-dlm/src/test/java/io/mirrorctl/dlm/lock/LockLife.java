@@ -5,8 +5,9 @@ import java.util.function.BiFunction;
 import java.util.function.UnaryOperator;
 
 /**
- * Runs the life of a lockspace with the classes of its own loader: {@code LONG} is one of comings
- * and goings, any other name one of faults. Gives what did not hold, null if all did.
+ * Runs a lockspace simulation with the classes of its own class loader. {@code LONG} selects a run
+ * of joins and departures, and any other name a run with faults. It returns the violation, or null
+ * if there was none.
  */
 public final class LockLife implements BiFunction<String, Long, String> {
   static final String LONG = "long";

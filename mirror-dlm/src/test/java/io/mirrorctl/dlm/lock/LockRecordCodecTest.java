@@ -17,7 +17,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 class LockRecordCodecTest {
-  /** By hand from docs/reference/formats.md. */
+  /** Derived manually from docs/reference/formats.md. */
   private static final List<String> VECTOR =
       List.of(
           "01 01 0300 00000000 2a00000000000000", // version, valid, 3 entries, generation 42

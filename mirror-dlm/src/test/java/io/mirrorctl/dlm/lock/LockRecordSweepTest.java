@@ -25,7 +25,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What is removed of a lockspace that is in use, and what stays. */
+/** Tests which records of an active lockspace are removed and which remain. */
 class LockRecordSweepTest {
   private static final Bytes VALUE = Bytes.utf8("x".repeat(ValueBlock.BYTES));
   private final LockRig rig = new LockRig(11);
@@ -88,7 +88,7 @@ class LockRecordSweepTest {
 
   @Test
   void whatOthersLeftIsRemovedByWhoHasTheFirstSlot() {
-    RigNode old = rig.member(); // removes nothing, as nodes of the first release
+    RigNode old = rig.member(); // This node removes nothing, like nodes of the first release.
     for (int i = 0; i < 600; i++) {
       rig.await(held(old, "order-" + i, EX).unlock());
     }
@@ -120,7 +120,7 @@ class LockRecordSweepTest {
     assertThat(b.convert(second, LockRequest.to(EX).orBusy())).isInstanceOf(LockOutcome.Busy.class);
     rig.await(first.unlock());
     assertThat(records()).isEmpty();
-    // the new record has the version that b remembers of the old one
+    // The new record has the version that b remembers for the old record.
     Lock third = c.lockspace.lock("order");
     long number = c.grant(third, EX).version();
     var waiting = second.convert(EX);
@@ -131,7 +131,7 @@ class LockRecordSweepTest {
     assertThat(last.version()).isGreaterThan(number);
   }
 
-  /** Loses its connection when it has first read a record, until it is told that it is back. */
+  /** Loses its connection after it first reads a record, until it is notified of the reconnect. */
   private static final class Cut extends ForwardingStore {
     private final List<Consumer<SessionEvent>> listeners = new ArrayList<>();
     private final String last;
@@ -183,7 +183,7 @@ class LockRecordSweepTest {
     rig.await(held(a, "order", EX).unlock());
     var taken = taking.lockspace.takenOver(slot, generation, Set.of("order"));
     assertThat(records()).isEmpty();
-    // the new record has the version that was read of the old one
+    // The new record has the version that was read from the old record.
     Lock lock = held(b, "order", NL);
     b.grant(lock, EX);
     taking.node.loop().execute(() -> cut.getFirst().tell(SessionEvent.RECONNECTED));
@@ -205,7 +205,9 @@ class LockRecordSweepTest {
     assertThat(records()).isEmpty();
   }
 
-  /** A store whose records have been changed a thousand million times, until they are made anew. */
+  /**
+   * A store whose records appear to have been changed a billion times, until they are re-created.
+   */
   private static final class Aged extends ForwardingStore {
     private final Set<String> young;
 
@@ -249,7 +251,7 @@ class LockRecordSweepTest {
           });
     }
 
-    /** One that cannot be is refused. */
+    /** Translates a version to the real version. An impossible version is refused. */
     private int real(String path, int version) {
       return version >= age(path) ? version - age(path) : Integer.MAX_VALUE;
     }

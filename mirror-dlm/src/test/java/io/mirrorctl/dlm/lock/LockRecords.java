@@ -10,14 +10,14 @@ import java.util.Optional;
 import java.util.TreeMap;
 
 /**
- * The records of a lockspace in memory, changed by the rules of {@link GrantQueue} and by nothing
- * else; owners are slots.
+ * The in-memory records of a lockspace, which only the rules of {@link GrantQueue} change. Owners
+ * are slots.
  */
 public final class LockRecords {
   private final Map<String, LockRecord> records = new TreeMap<>();
   private long requests;
 
-  /** What became of a request. */
+  /** The outcome of a request. */
   public enum Outcome {
     GRANTED,
     QUEUED,
@@ -33,7 +33,7 @@ public final class LockRecords {
     return records.getOrDefault(resource, LockRecord.NEW);
   }
 
-  /** Asks for a mode. */
+  /** Requests a mode. */
   public Outcome ask(int slot, String resource, LockRequest request) {
     var result =
         GrantQueue.apply(of(resource), owner(slot), ++requests, new LockOp.Ask(request), 0);
@@ -41,19 +41,19 @@ public final class LockRecords {
     return Outcome.valueOf(result.outcome().name());
   }
 
-  /** Takes a request back; false if it was granted before. */
+  /** Cancels a request. Returns false if it has already been granted. */
   public boolean cancel(int slot, String resource) {
     var result = GrantQueue.apply(of(resource), owner(slot), ++requests, new LockOp.Cancel(), 0);
     records.put(resource, result.record());
     return result.outcome() == GrantQueue.Outcome.CANCELLED;
   }
 
-  /** The dead owner is gone from all records. */
+  /** Removes a dead owner from all records. */
   public void purge(int slot) {
     records.replaceAll((_, record) -> GrantQueue.purge(record, owner(slot)::equals, 0));
   }
 
-  /** What this owner has been granted; empty while it waits, or has nothing there. */
+  /** Returns the owner's grant, or empty if the owner is waiting or has no lock on the resource. */
   public Optional<Grant> grant(int slot, String resource) {
     LockRecord record = of(resource);
     Optional<Entry> own = record.of(owner(slot));
@@ -73,12 +73,12 @@ public final class LockRecords {
     return of(resource).value();
   }
 
-  /** The request that this owner's mode is in the way of, as a number; 0 if there is none. */
+  /** Returns the number of the request that this owner's mode blocks, or 0 if there is none. */
   public long heldUp(int slot, String resource) {
     return Blocking.by(owner(slot), of(resource)).map(Blocking.Wanted::request).orElse(0L);
   }
 
-  /** Two owners whose modes do not go together (invariant I8). */
+  /** Describes two owners with incompatible modes, if there are any (invariant I8). */
   public Optional<String> incompatible() {
     for (var resource : records.entrySet()) {
       Optional<String> found = incompatible(resource.getValue());
@@ -103,7 +103,10 @@ public final class LockRecords {
     return Optional.empty();
   }
 
-  /** All that the rules look at: who has and wants what in which order, notes and value blocks. */
+  /**
+   * Returns all state that the rules depend on: the granted and requested modes in order, the notes
+   * and the value blocks.
+   */
   public List<Object> state() {
     List<Object> state = new ArrayList<>();
     records.forEach((resource, record) -> {

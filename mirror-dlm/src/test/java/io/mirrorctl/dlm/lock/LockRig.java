@@ -20,7 +20,10 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.UnaryOperator;
 
-/** Simulated nodes with lockspaces, and a membership that knows everything. */
+/**
+ * A fixture of simulated nodes with lockspaces, and a fake membership service that has global
+ * knowledge.
+ */
 final class LockRig {
   static final LockspaceSettings SETTINGS = new LockspaceSettings(16, Map.of("uuid", "1"));
 
@@ -33,13 +36,13 @@ final class LockRig {
   final MemoryServers servers;
   final List<RigNode> nodes = new ArrayList<>();
 
-  /** What stands between the lock manager and its store. */
+  /** Wraps the store that the lock manager uses. */
   UnaryOperator<Store> between = UnaryOperator.identity();
 
-  /** What is asked for. */
+  /** The requested session timeout. */
   Duration session = Duration.ofSeconds(10);
 
-  /** How late a node may hear that the cluster's view has changed. */
+  /** The maximum delay before a node learns that the cluster's view has changed. */
   Duration slowestNews = Duration.ZERO;
 
   private final MemoryStore membership;
@@ -54,18 +57,18 @@ final class LockRig {
     await(membership.commit(List.of(new Op.Create(ALWAYS, Bytes.EMPTY, Op.Life.PERSISTENT))));
   }
 
-  /** Of a value block, with this in each byte. */
+  /** Returns a value block in which every byte has the given value. */
   static Bytes filled(int value) {
     byte[] content = new byte[ValueBlock.BYTES];
     Arrays.fill(content, (byte) value);
     return Bytes.of(content);
   }
 
-  /** A node that is in the cluster, but in no lockspace. */
+  /** Returns a new node that is in the cluster but has not joined a lockspace. */
   RigNode node() {
     RigNode node = new RigNode(this, nodeCount++);
     node.enter();
-    // the next incarnation and the view that has it are told together
+    // The next incarnation and the view that contains it are reported together.
     node.incarnation = nextIncarnation++;
     nodes.add(node);
     view.add(node.incarnation());
@@ -73,14 +76,16 @@ final class LockRig {
     return node;
   }
 
-  /** A node that has joined. */
+  /** Returns a new node that has joined the lockspace. */
   RigNode member() {
     RigNode node = node();
     node.lockspace = ((JoinOutcome.Joined) await(node.join(SETTINGS))).lockspace();
     return node;
   }
 
-  /** The incarnation is dead and its lease over: everybody is told, in its own time. */
+  /**
+   * Declares the incarnation dead and its lease expired. Each node is notified after its own delay.
+   */
   void gone(RigNode node) {
     if (view.remove(node.incarnation())) {
       node.leaseIsOver = true;
@@ -116,12 +121,12 @@ final class LockRig {
     return future.join();
   }
 
-  /** Until nothing of what was begun is under way. */
+  /** Runs the simulation until no operation is in flight. */
   void settle() {
     simulation.run(Duration.ofSeconds(3));
   }
 
-  /** A node and what its lockspace tells it. */
+  /** A node and the notifications that it receives from its lockspace. */
   static final class RigNode implements Standing, LockspaceListener {
     final SimulatedNode node;
     final MemoryStore store;
@@ -176,7 +181,7 @@ final class LockRig {
       }
     }
 
-    /** Ejects this node: from the moment of the answer on its commits fail. */
+    /** Ejects this node. Its commits fail from the moment the returned future completes. */
     CompletableFuture<CommitResult> poison() {
       return rig.membership.commit(List.of(new Op.Put(path(), Bytes.utf8("poison"), 0)));
     }

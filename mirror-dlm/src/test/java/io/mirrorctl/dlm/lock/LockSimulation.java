@@ -16,14 +16,14 @@ import java.util.function.UnaryOperator;
 import java.util.stream.Collectors;
 
 /**
- * One seed's life of a few nodes that take, convert, cancel and drop locks while they pause, die,
- * lose connections and sessions, are ejected, leave and join, and commits lose their answers. At
- * the end the faults stop, and everybody has to be served.
+ * One seeded simulation run in which a few nodes acquire, convert, cancel and release locks.
+ * Meanwhile the nodes pause, die, lose connections and sessions, are ejected, leave and join, and
+ * the responses to commits are lost. At the end the faults stop, and every request must be granted.
  */
 final class LockSimulation {
   static final List<String> RESOURCES = List.of("r0", "r1", "r2");
 
-  /** One whose value block nobody uses. */
+  /** A resource whose value block is not used. */
   static final String WITHOUT_VALUE = "r2";
 
   private static final Duration BUSY_TIME = Duration.ofSeconds(12);
@@ -46,7 +46,7 @@ final class LockSimulation {
     random = rig.simulation.random();
   }
 
-  /** What is wrong with this life. */
+  /** Runs the simulation and returns the violations found. */
   List<String> run() {
     int nodes = random.nextInt(2, 5);
     for (int i = 0; i < nodes; i++) {
@@ -76,7 +76,7 @@ final class LockSimulation {
     worker.join();
   }
 
-  /** A simulated node as the place of a worker. */
+  /** A simulated node that hosts a worker. */
   private final class Place implements LockWorker.Home {
     private final RigNode node;
 
@@ -131,7 +131,10 @@ final class LockSimulation {
     return workers.stream().filter(worker -> !rig.isGone(node(worker))).toList();
   }
 
-  /** Membership: who lost its session is dead some time later. */
+  /**
+   * Simulates the membership service: a node that has lost its session is declared dead some time
+   * later.
+   */
   private void watch() {
     for (LockWorker worker : alive()) {
       RigNode node = node(worker);
@@ -198,7 +201,7 @@ final class LockSimulation {
     }
   }
 
-  /** Everybody comes to rest, then everybody is served. */
+  /** Waits until all workers are idle, and then checks that each can acquire its locks. */
   private List<String> quiet() {
     if (alive().isEmpty()) {
       begin();
@@ -221,7 +224,7 @@ final class LockSimulation {
     return List.of();
   }
 
-  /** What happened, for a reader who looks for the cause. */
+  /** Returns a log of the run, for diagnosing a failure. */
   String story() {
     return history.events().stream().map(History.Event::toString).collect(Collectors.joining("\n"));
   }

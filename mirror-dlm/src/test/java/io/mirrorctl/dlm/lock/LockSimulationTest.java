@@ -14,18 +14,21 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
 /**
- * Many lives of a lockspace; {@code -Dmirrorctl.lock.seed=SEED} replays one and tells it.
+ * Runs many simulations of a lockspace. {@code -Dmirrorctl.lock.seed=SEED} replays one run and
+ * prints its log.
  *
- * <p>What it notices was tried by planting bugs: those of {@link Saboteur}, which stay planted, and
- * each once by hand in the lock manager: grants told between prep and done, a death told without
- * prep, a lost answer taken for a commit that was not done, nothing read again after a
- * reconnection, a watch asked for too late, a change that is not taken for news, a purge that
- * serves nobody, a purge that only the one who began it goes on with, a newcomer taken for dead.
+ * <p>The test's sensitivity was verified with planted bugs. The bugs of {@link Saboteur} remain
+ * part of the test. The following were each planted once, manually, in the lock manager: grants
+ * reported between prep and done, a death reported without prep, a lost response treated as a
+ * failed commit, no re-read after a reconnection, a watch set too late, a change not recognized as
+ * new, a purge that grants no waiting request, a purge that only its initiator continues, and a
+ * joining node treated as dead.
  *
- * <p>It does not notice a wrong order of service, a deadlock that queues, or a cancelled request
- * behind which nobody is served, as all requests here are cancelled in time: {@link
- * GrantQueueHistoriesTest} does. Nor two checks that others double: of the view in the batches of a
- * purge, and of the generation of a grant that is read early.
+ * <p>The test does not detect an incorrect grant order, a deadlocked request that is queued, or a
+ * cancelled request that leaves later requests blocked, because all requests here are eventually
+ * cancelled; {@link GrantQueueHistoriesTest} covers those. It also does not detect the removal of
+ * two redundant checks: the view check in the batches of a purge, and the generation check of a
+ * grant that is read early.
  */
 class LockSimulationTest {
   private static final Optional<Long> ONE =

@@ -18,27 +18,30 @@ import java.util.SplittableRandom;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** One node's user of locks: asks at random, writes down what it asked and what it was told. */
+/**
+ * A simulated lock user on one node. It issues random requests, and records each request and its
+ * result.
+ */
 final class LockWorker implements LockspaceListener {
   private static final LockMode[] MODES = LockMode.values();
   private static final Duration PATIENCE = Duration.ofSeconds(2);
 
-  /** Where a worker works: one incarnation of a node. */
+  /** The node incarnation on which a worker runs. */
   interface Home {
-    /** Names the incarnation. */
+    /** Returns the name of the incarnation. */
     String name();
 
-    /** No two incarnations have the same. */
+    /** Returns a number that is unique to the incarnation. */
     long number();
 
     Loop loop();
 
     CompletableFuture<JoinOutcome> join(LockspaceListener listener);
 
-    /** The lockspace is joined: tell it when nodes are gone. */
+    /** Reports that the lockspace has been joined, so that it must be notified when nodes die. */
     void entered(Lockspace lockspace);
 
-    /** The lockspace is left. */
+    /** Reports that the lockspace has been left. */
     void left();
   }
 
@@ -48,7 +51,7 @@ final class LockWorker implements LockspaceListener {
   private final Map<String, Lock> locks = new LinkedHashMap<>();
   private final Set<String> busy = new HashSet<>();
 
-  /** How often locks are still taken, one time right after the other. */
+  /** The number of back-to-back acquisitions that remain, by resource. */
   private final Map<String, Integer> bursts = new HashMap<>();
 
   private Lockspace lockspace;
@@ -158,7 +161,7 @@ final class LockWorker implements LockspaceListener {
     return names.get(random.nextInt(names.size()));
   }
 
-  /** Takes the lock, or gives it up, as long as its burst lasts. */
+  /** Acquires or releases the lock while its burst lasts. */
   private boolean again(String resource) {
     int left = bursts.getOrDefault(resource, 0);
     if (left == 0 || !working || busy.contains(resource)) {
@@ -171,7 +174,9 @@ final class LockWorker implements LockspaceListener {
     return true;
   }
 
-  /** In the order of the resources, as all locks are taken that are held together. */
+  /**
+   * Acquires several locks in resource order, as is required for all locks that are held together.
+   */
   private void several(List<String> idle) {
     List<Wish> wishes = new ArrayList<>();
     for (String name : idle) {
@@ -232,7 +237,7 @@ final class LockWorker implements LockspaceListener {
     }
   }
 
-  /** As most programs do it. */
+  /** Converts a lock in the way that most programs do. */
   private static CompletableFuture<RunOutcome> convert(Step step) {
     return step.lock()
         .convert(step.request())
@@ -317,7 +322,7 @@ final class LockWorker implements LockspaceListener {
   }
 
   private void leave() {
-    // what it holds may be given up before it dies on its way out
+    // The worker may release its locks before it dies while leaving.
     locks.keySet().stream()
         .filter(resource -> !busy.contains(resource))
         .forEach(resource -> history.accept(new What.Asked(resource, EnumSet.of(LockMode.NL), 0)));
@@ -339,7 +344,7 @@ final class LockWorker implements LockspaceListener {
     return Bytes.of(block.flip());
   }
 
-  /** The number that fills the block; -1 if it is of two writes. */
+  /** Returns the number with which the block is filled, or -1 if the block mixes two writes. */
   private static long number(Bytes block) {
     ByteBuffer in = block.buffer();
     long first = in.getLong();
@@ -351,7 +356,7 @@ final class LockWorker implements LockspaceListener {
     return first;
   }
 
-  /** Nothing counts any more of what this node holds. */
+  /** Records that the locks of this node are no longer valid. */
   void over() {
     if (!over) {
       over = true;
@@ -416,12 +421,14 @@ final class LockWorker implements LockspaceListener {
     return serving;
   }
 
-  /** Whether this worker works no more, and is not on its way out by itself. */
+  /** Returns whether this worker has stopped without leaving voluntarily. */
   boolean isHalted() {
     return ended && !leaving;
   }
 
-  /** Everybody does, at its own time, as with the bitmap of a dead node. */
+  /**
+   * Takes over a slot. Every node attempts this at its own time, as for the bitmap of a dead node.
+   */
   private void takeOver(int slot, long generation) {
     later(
         Duration.ofSeconds(1),

@@ -116,7 +116,7 @@ class LockspaceTest {
     assertThat(a.lockspace.takenOver(0, 1, Set.of())).isCompleted();
   }
 
-  /** From when it is told to, nodes hear of no change. */
+  /** Returns a switch that, once set, stops change notifications to the nodes. */
   private AtomicBoolean deaf() {
     AtomicBoolean deaf = new AtomicBoolean();
     rig.between =
@@ -340,7 +340,7 @@ class LockspaceTest {
     assertThat(next).isNotDone();
   }
 
-  /** R12: a refusal is outdated. */
+  /** R12: a request is refused on the basis of outdated state. */
   @Test
   void noQueueIsAnsweredWithTheTruthNotWithWhatIsRemembered() {
     RigNode a = rig.member();
@@ -351,7 +351,7 @@ class LockspaceTest {
     b.grant(theirs, NL);
     assertThat(b.convert(theirs, LockRequest.to(PR).orBusy())).isEqualTo(new LockOutcome.Busy());
     a.grant(ours, NL);
-    // b still remembers that a holds EX
+    // Node b still has a cached record in which node a holds EX.
     assertThat(b.grant(theirs, LockRequest.to(PR).orBusy()).mode()).isEqualTo(PR);
   }
 

@@ -14,16 +14,17 @@ import java.util.SplittableRandom;
 import java.util.function.UnaryOperator;
 
 /**
- * The life of a lockspace in which nodes come and go for ever, and each piece of work has a lock of
- * its own: taken, perhaps waited for, and given up. Nobody keeps a lock at rest, so every record
- * becomes useless some time. It watches that no lock has two owners, that numbers of grants rise,
- * that all are served, and that the store does not grow.
+ * A long simulation of a lockspace in which nodes keep joining and leaving, and each work item has
+ * its own lock, which is acquired, possibly after waiting, and released. No node keeps an idle
+ * lock, so every record eventually becomes obsolete. The simulation checks that no lock has two
+ * owners, that grant numbers increase, that all requests are granted, and that the store does not
+ * grow.
  */
 final class LongLives {
   private static final Duration LONG = Duration.ofMinutes(5);
   private static final int MEMBERS = 4;
 
-  /** Work that several nodes want at the same time. */
+  /** The number of work items for which several nodes compete at the same time. */
   private static final int NAMES_AT_ONCE = 3;
 
   private static final LockspaceSettings SETTINGS = new LockspaceSettings(8, Map.of());
@@ -45,7 +46,7 @@ final class LongLives {
     random = rig.simulation.random();
   }
 
-  /** What is wrong with a life of so many comings and goings. */
+  /** Runs the given number of joins and leaves, and returns the violations found. */
   List<String> run(int changes) {
     for (int i = 0; i < MEMBERS; i++) {
       workers.add(new Worker());
@@ -65,7 +66,7 @@ final class LongLives {
     return complaints;
   }
 
-  /** Who slept too long has lost its session. */
+  /** Declares dead the nodes that were paused long enough to lose their sessions. */
   private void bury() {
     for (Worker worker : List.copyOf(workers)) {
       if (!rig.servers.isAlive(worker.node.store.sessionId())) {
@@ -105,13 +106,13 @@ final class LongLives {
     return granted;
   }
 
-  /** How many records there are when all is done. */
+  /** Returns the number of records at the end of the run. */
   int records() {
     rig.simulation.run(Duration.ofMinutes(3));
     return rig.await(workers.getFirst().node.store.children("/lockspaces/space/locks")).size();
   }
 
-  /** A node that does one piece of work after the other. */
+  /** A node that processes work items one at a time. */
   private final class Worker {
     private final RigNode node = rig.node();
     private final Map<String, Lock> wanted = new HashMap<>();
@@ -156,7 +157,10 @@ final class LongLives {
       ask(name, lock);
     }
 
-    /** Who does not want to wait asks again: between, the lock may have been used up. */
+    /**
+     * Requests a lock. A worker that does not wait retries, and the lock may have become obsolete
+     * in between.
+     */
     private void ask(String name, Lock lock) {
       LockRequest request = LockRequest.to(LockMode.EX);
       boolean waits = random.nextBoolean();
@@ -193,7 +197,7 @@ final class LongLives {
     }
 
     private void giveUp(String name, Lock lock) {
-      owners.remove(name, this); // before it is asked for: the answer may come late
+      owners.remove(name, this); // This precedes the request, because the response may be delayed.
       if (random.nextInt(4) == 0) {
         var _ = lock.convert(LockMode.NL).thenAccept(_ -> takeAgain(name, lock));
         return;

@@ -11,7 +11,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** A lockspace that lives for years; {@code -Dmirrorctl.lock.seed=SEED} replays one life. */
+/** Simulates years of use of a lockspace. {@code -Dmirrorctl.lock.seed=SEED} replays one run. */
 @Tag("slow")
 class LongLivesTest {
   @Test

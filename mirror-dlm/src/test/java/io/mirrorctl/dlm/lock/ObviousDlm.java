@@ -6,13 +6,13 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * One resource of a DLM as it is told in Linux's fs/dlm/lock.c: three lists of locks, and tables
- * written down once more. Shares nothing with {@link GrantQueue} but the names of the modes.
+ * A reference model of one DLM resource, following Linux's fs/dlm/lock.c: three lists of locks, and
+ * independent copies of the tables. It shares only the mode names with {@link GrantQueue}.
  */
 final class ObviousDlm {
   private static final String MODES = "NL CR CW PR PW EX";
 
-  /** {@code __dlm_compat_matrix} without the row and column of unlocked. */
+  /** {@code __dlm_compat_matrix} without the row and column for the unlocked state. */
   private static final String[] COMPATIBLE = {
     "111111", // NL
     "111110", // CR
@@ -22,7 +22,10 @@ final class ObviousDlm {
     "100000", // EX
   };
 
-  /** {@code dlm_lvb_operations}: from the row's mode to the column's; W stores the caller's. */
+  /**
+   * {@code dlm_lvb_operations} for a conversion from the row's mode to the column's mode. W stores
+   * the caller's value block.
+   */
   private static final String[] VALUE_TABLE = {
     "RRRRRR", // NL
     "-RRRRR", // CR

@@ -26,11 +26,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Real nodes with real memberships and leases against three real servers, while servers are killed
- * and stopped, and nodes are stopped for longer than their sessions and killed. What they write
- * down has to satisfy {@link HistoryChecker}; a node's locks count while its own lease lasts.
+ * Runs real nodes with real memberships and leases against three real servers. Servers are killed
+ * and paused, and nodes are killed or paused for longer than their session timeout. The recorded
+ * history must satisfy {@link HistoryChecker}; a node's locks are valid while its own lease lasts.
  *
- * <p>{@code -Dmirrorctl.lock.seconds=N} says how long the faults go on.
+ * <p>{@code -Dmirrorctl.lock.seconds=N} sets the duration of the fault injection.
  */
 @Tag("slow")
 class RealNodesTest {
@@ -122,7 +122,7 @@ class RealNodesTest {
     }
   }
 
-  /** A process, and after it was killed the next in its place. */
+  /** A child process, which is replaced by a new one after it is killed. */
   private static final class Child {
     private final String servers;
     private final int place;
@@ -158,7 +158,10 @@ class RealNodesTest {
       reader.start();
     }
 
-    /** Completes with nothing when the child is done, with its last words when it has ended. */
+    /**
+     * Reads the child's output. The future completes with empty when the child is done, or with its
+     * last output if it exits.
+     */
     private void read(BufferedReader output, CompletableFuture<Optional<String>> done) {
       try {
         for (String line = output.readLine(); line != null; line = output.readLine()) {
@@ -184,7 +187,7 @@ class RealNodesTest {
       process.resume();
     }
 
-    /** SIGKILL; what was written before is read first. */
+    /** Sends SIGKILL and starts a new process. Earlier output is read first. */
     void restart() {
       boolean wasAlive = process.isAlive();
       process.kill();

@@ -3,11 +3,11 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 
-/** What a stored lock record says, for tests of other packages. */
+/** Decodes stored lock records for tests in other packages. */
 public final class RecordPeek {
   private RecordPeek() {}
 
-  /** {@code CR}, {@code CR->EX}, {@code ->EX} or {@code -}. */
+  /** Returns a slot's state as {@code CR}, {@code CR->EX}, {@code ->EX} or {@code -}. */
   public static String mode(Bytes stored, int slot) {
     return decode(stored).entries().stream()
         .filter(entry -> entry.owner().slot() == slot)
@@ -18,7 +18,7 @@ public final class RecordPeek {
         .orElse("-");
   }
 
-  /** Generation of the lockspace's view in which it was written. */
+  /** Returns the generation of the lockspace view in which the record was written. */
   public static long generation(Bytes stored) {
     return decode(stored).generation();
   }

@@ -15,18 +15,18 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** A store that takes something away from the lock manager, as if it had been forgotten. */
+/** A store that plants a bug by removing one of the lock manager's safeguards. */
 final class Saboteur extends ForwardingStore {
 
-  /** What is taken away. */
+  /** The safeguard that is removed. */
   enum Bug {
-    /** Lock commits do not check that the view is the one they were worked out in. */
+    /** Lock commits do not check that the view is still the one in which they were computed. */
     NO_VIEW_CHECK,
     /** Commits do not check that their node is still in the cluster. */
     NO_STANDING_CHECK,
-    /** Records are written whatever their version is. */
+    /** Records are written regardless of their version. */
     NO_COMPARE,
-    /** Every third change is not told. */
+    /** Every third change notification is dropped. */
     CHANGES_GET_LOST,
     /** A lost connection is not noticed, so nothing is read again. */
     NO_WORD_OF_RECONNECTION,
@@ -60,7 +60,9 @@ final class Saboteur extends ForwardingStore {
     return super.commit(left);
   }
 
-  /** Stands always, so that the others keep their places. */
+  /**
+   * Returns an operation that always succeeds, so that the other operations keep their positions.
+   */
   private static Op nothing() {
     return new Op.Check(LockRig.ALWAYS, 0);
   }

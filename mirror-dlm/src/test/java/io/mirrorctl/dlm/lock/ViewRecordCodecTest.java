@@ -16,7 +16,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 class ViewRecordCodecTest {
-  /** By hand from docs/reference/formats.md. */
+  /** Derived manually from docs/reference/formats.md. */
   private static final List<String> VECTOR =
       List.of(
           "01 01 0300 0100 0000 02000000 0500000000000000", // 1 parameter, 3 slots, 1 dying, 2
@@ -59,7 +59,7 @@ class ViewRecordCodecTest {
     "6, 1, padding should be 0",
     "11, 128, events should be below 2^31",
     "20, 3, 'state of a slot should be 0, 1 or 2'",
-    "92, 1, 'dying slot should be a member''s, named once'",
+    "92, 1, 'dying slot should be the slot of a member, listed only once'",
     "94, 6, event should be 1 to 5",
     "102, 6, generation of an event should be from 0 to 5",
     "126, 3, generation of an event should be from 4 to 5",

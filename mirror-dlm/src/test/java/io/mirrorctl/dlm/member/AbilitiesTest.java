@@ -11,7 +11,7 @@ import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 class AbilitiesTest {
-  /** By hand from docs/reference/formats.md. */
+  /** Builds an entry manually, following docs/reference/formats.md. */
   private static String entry(Incarnation id, String parameter) {
     return """
     mirrorctl-member 1

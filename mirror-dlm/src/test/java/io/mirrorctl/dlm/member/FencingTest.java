@@ -16,7 +16,10 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** Fencing is the cluster's affair: a node without an agent waits for those that have one. */
+/**
+ * Tests that fencing applies to the whole cluster: a node without a fence agent waits for the nodes
+ * that have one.
+ */
 class FencingTest {
   private static final Duration LONG = Duration.ofMinutes(3);
 
@@ -81,7 +84,7 @@ class FencingTest {
     run(60);
     assertThat(three.heard()).doesNotContain("died 1");
     assertThat(diagnostics(three).text())
-        .contains("its session is over, the fence agent of another node is asked");
+        .contains("its session has ended, waiting for the fence agent of another node");
     fenceable.add(1);
     assertThat(hears(three, "died 1")).isTrue();
   }
@@ -138,7 +141,7 @@ class FencingTest {
     SimulatedMember two = without(2).joinNow();
     SimulatedMember three = without(3).joinNow();
     SimulatedMember four = without(4).joinNow();
-    four.node().kill(); // nobody can fence it: the view stays as it is
+    four.node().kill(); // No node can fence it, so the view does not change.
     run(60);
     fenceable.add(3);
     three.node().kill();
@@ -211,7 +214,10 @@ class FencingTest {
     assertThat(hears(two, "died 1")).isTrue();
   }
 
-  /** With an agent that says yes, and tells whom it was asked about. */
+  /**
+   * Returns a member whose fence agent always succeeds and records the nodes that it was asked to
+   * fence.
+   */
   private SimulatedMember asking(int number, PastLives past) {
     return new SimulatedMember(
         simulation,

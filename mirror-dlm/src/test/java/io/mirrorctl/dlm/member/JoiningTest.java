@@ -14,7 +14,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** Who is let into the cluster, and what a node is told that is not. */
+/** Tests which nodes may join the cluster, and the errors that rejected nodes receive. */
 class JoiningTest extends MemberSetup {
   @Test
   void theFirstNodeJoinsAloneAndItsIoRuns() {
@@ -187,7 +187,7 @@ class JoiningTest extends MemberSetup {
     simulation.runUntil(() -> two.joined().isPresent(), LONG);
     assertThat(two.joined().orElseThrow().status()).isEqualTo(Status.TIMEOUT);
     assertThat(two.joined().orElseThrow().text())
-        .contains("SETTLE of epoch 2; not passed by [node 1 (incarnation 1)]");
+        .contains("SETTLE of epoch 2; not completed by [node 1 (incarnation 1)]");
     simulation.run(Duration.ofSeconds(1));
     assertThat(numbers(info(one))).containsExactly(1);
     assertThat(two.mayWrite()).isFalse();
@@ -200,7 +200,7 @@ class JoiningTest extends MemberSetup {
     SimulatedMember two = neverFencing(2).join(Duration.ofSeconds(40));
     simulation.runUntil(() -> two.joined().isPresent(), LONG);
     assertThat(two.joined().orElseThrow().text())
-        .endsWith("it waited for: [node 3 (incarnation 2)] to be surely dead");
+        .endsWith("it waited for: [node 3 (incarnation 2)] to be declared dead");
   }
 
   @Test
@@ -233,7 +233,10 @@ class JoiningTest extends MemberSetup {
         .startsWith("node 2 has not joined in 3000 ms; it waited for: node 3 (incarnation 2)");
   }
 
-  /** The commits by which nodes enter the view take as long as that. */
+  /**
+   * Returns a store that delays the commits by which nodes enter the view until {@code slow}
+   * completes.
+   */
   private static Store entersAfter(CompletableFuture<Void> slow, Store store) {
     return new ForwardingStore(store) {
       @Override
@@ -272,7 +275,7 @@ class JoiningTest extends MemberSetup {
     assertThat(one.joined().orElseThrow())
         .isEqualTo(
             new JoinResult.Transient(
-                "node 1 has not joined in 60000 ms; it waited for: a session with the servers:"
+                "node 1 has not joined in 60000 ms; it waited for: a session with the ZooKeeper servers:"
                     + " n1 is refused: NO_QUORUM"));
     int tries = one.requested().size();
     servers.start();

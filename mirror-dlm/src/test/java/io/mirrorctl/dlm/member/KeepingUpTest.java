@@ -13,7 +13,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.Test;
 
-/** Members that hang, sleep or die, and what becomes of those that do not. */
+/** Tests the effect of members that hang, pause or die on the remaining members. */
 class KeepingUpTest {
   private static final Duration LONG = Duration.ofMinutes(2);
 
@@ -42,7 +42,7 @@ class KeepingUpTest {
       boolean renewal =
           done.ops().stream().anyMatch(op -> op.path().equals(MembershipZnodes.lease(one.id())));
       if (renewal && !hangs.getAndSet(true)) {
-        // with the answer on its way
+        // The node stalls while the response is in flight.
         one.node().stall();
         simulation.after(Duration.ofMillis(9_900), one.node()::unstall);
       }

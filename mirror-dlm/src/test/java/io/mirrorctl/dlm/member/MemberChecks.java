@@ -19,26 +19,28 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * What must hold in every run of {@link MemberWorld}:
+ * Checks the invariants of every {@link MemberWorld} run:
  *
  * <ul>
- *   <li>no two processes act as one incarnation, nor do I/O under one node number;
- *   <li>nothing of a death shows anywhere while the dead's own lease, by its own clocks, is valid
- *       (invariant I4);
- *   <li>nor before a fence agent, or an operator, has said that the dead can write no more, in a
- *       cluster that requires fencing: it does from the join of the first node with an agent on;
- *   <li>a stage begins when all members that take part have passed the one before, and no I/O of
- *       anybody in the view runs from NEW_VIEW to RESUME;
- *   <li>nobody settles what has been begun anew, or writes by a view that others have left behind;
- *   <li>all whose I/O runs go by one view;
- *   <li>who was ejected can change nothing any more, and nobody is who kept up, unless somebody
- *       asked for it;
- *   <li>a report of an unreachable node counts, and the arbiters are asked once about two nodes
- *       that report each other; who has lost against one that it cannot reach, or that cannot reach
- *       it, is gone;
- *   <li>all settle by the same members;
- *   <li>all are told the same, in the same order;
- *   <li>in the end nobody hangs: all questions are answered, all nodes are up (I9).
+ *   <li>No two processes act as the same incarnation or perform I/O under the same node number.
+ *   <li>A death has no visible effect while the dead node's lease is still valid by its own clocks
+ *       (invariant I4).
+ *   <li>In a cluster that requires fencing, a death also has no visible effect until a fence agent
+ *       or an operator has confirmed that the node can no longer write. Fencing is required once
+ *       the first node with an agent has joined.
+ *   <li>A stage begins only when all participating members have passed the previous stage, and no
+ *       member of the view performs I/O between NEW_VIEW and RESUME.
+ *   <li>No node settles a regroup that has been restarted, or writes under a view that other nodes
+ *       have superseded.
+ *   <li>All nodes whose I/O is running use the same view.
+ *   <li>An ejected node can no longer change anything, and a node that keeps up is ejected only on
+ *       request.
+ *   <li>A report of an unreachable node takes effect, and the arbiters are consulted once about two
+ *       nodes that report each other. A node is removed if it has lost against a node that it
+ *       cannot reach or that cannot reach it.
+ *   <li>All nodes settle with the same set of members.
+ *   <li>All nodes receive the same notifications in the same order.
+ *   <li>At the end no node hangs: all requests have completed and all nodes are up (I9).
  * </ul>
  */
 final class MemberChecks {
@@ -85,7 +87,7 @@ final class MemberChecks {
         .findFirst();
   }
 
-  // commits
+  // Commits
 
   private void committed(MemoryServers.Done done) {
     for (Op op : done.ops()) {
@@ -141,8 +143,9 @@ final class MemberChecks {
   }
 
   /**
-   * Who was ejected can change nothing: each commit asks for its own member entry. Only the marks
-   * that somebody can write no more may come from a node that is about to join.
+   * Checks that an ejected node cannot change anything: each commit must require the node's own
+   * member entry. A node that is about to join may commit only the marks stating that another node
+   * can no longer write.
    */
   private void stands(MemoryServers.Done done) {
     check(
@@ -223,7 +226,10 @@ final class MemberChecks {
     view = next;
   }
 
-  /** Whether all that is new is that one node reports another that had reported it. */
+  /**
+   * Returns whether the only change is that a node reports another node that had already reported
+   * it.
+   */
   private boolean isMutual(View next) {
     return !view.stable()
         && view.arbitrate()
@@ -246,7 +252,7 @@ final class MemberChecks {
     }
   }
 
-  /** A node has reported another. */
+  /** Records that a node has reported another as unreachable. */
   void reported(int by, int of, ServiceResult answer) {
     boolean taken =
         answer instanceof ServiceResult.Done(var _, String text) && text.contains("keeps up");
@@ -257,12 +263,15 @@ final class MemberChecks {
         "the report that node %d cannot reach node %d is lost".formatted(by, of));
   }
 
-  /** A fence agent says so. */
+  /** Records that a fence agent has confirmed the fence. */
   void fenced(Incarnation victim) {
     fenced.add(victim);
   }
 
-  /** An operator says so of whoever has this number then. */
+  /**
+   * Records that an operator has confirmed the fence for the incarnation that currently has this
+   * node number.
+   */
   void vouched(int node) {
     vouched.add(node);
   }
@@ -277,7 +286,7 @@ final class MemberChecks {
         "%s is gone with epoch %d, and not fenced".formatted(id, next.epoch()));
   }
 
-  /** By its own process. */
+  /** Returns whether the incarnation has ended according to its own process. */
   private boolean hasEnded(Incarnation id) {
     return process(id).filter(WorldMember::hasEnded).isPresent();
   }
@@ -287,7 +296,10 @@ final class MemberChecks {
         || servers.peek(MembershipZnodes.node(id)).filter(entry -> entry.version() == 0).isEmpty();
   }
 
-  /** Also of who does not take part any more, and whatever its lease. */
+  /**
+   * Checks that the incarnation's I/O is paused, even if it no longer takes part and regardless of
+   * its lease.
+   */
   private void isHeld(Incarnation id, View next) {
     boolean held =
         switch (next.stage()) {
@@ -302,7 +314,7 @@ final class MemberChecks {
                 "I/O of %s runs in %s".formatted(process, next.stage())));
   }
 
-  /** The member has done what the stage before asks for. */
+  /** Checks that the member has completed the work of the previous stage. */
   private void hasPassed(ViewMember member, View next) {
     process(member.id())
         .ifPresent(process -> {
@@ -335,7 +347,7 @@ final class MemberChecks {
         .toList();
   }
 
-  // what the nodes hear
+  // Notifications to the nodes
 
   private void leaseIsOver(Incarnation id, String where) {
     process(id)
@@ -390,7 +402,10 @@ final class MemberChecks {
     }
   }
 
-  /** Some may have seen already that others have left. */
+  /**
+   * Returns the incarnations in the view that a member uses. Some members may already have seen
+   * that others have left.
+   */
   private Set<Long> goesBy(WorldMember who) {
     Set<Long> incarnations = new TreeSet<>(who.membership().standing().view());
     left.forEach(id -> incarnations.remove(id.number()));
@@ -403,7 +418,7 @@ final class MemberChecks {
     check(!who.membership().lease().isValid(), who + " halts with a lease");
   }
 
-  /** Whether I/O runs on all that are up, but for what cannot be helped. */
+  /** Returns whether I/O is running on all live nodes, except where a pause is unavoidable. */
   boolean ioGoesOn() {
     boolean settling = view.stage() == Stage.SETTLE || view.reached() == Stage.SETTLE;
     return (settling && !view.stable())
@@ -414,7 +429,7 @@ final class MemberChecks {
             .allMatch(WorldMember::ioRuns);
   }
 
-  // the end
+  // Final checks
 
   void end(int nodes) {
     members.forEach(m -> check(m.atRest(), m + " waits for an answer; view: " + view));

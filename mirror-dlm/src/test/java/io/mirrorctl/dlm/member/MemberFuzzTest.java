@@ -9,7 +9,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What stands in the entries of the membership. */
+/** Fuzzes the decoding of membership entries. */
 class MemberFuzzTest {
   private interface Reader {
     Bytes readAndWrite(Bytes bytes) throws UnreadableRecordException;
@@ -32,7 +32,7 @@ class MemberFuzzTest {
     check(input, bytes -> MemberRecord.decode("p", bytes).encode());
   }
 
-  /** There is one way to write each thing. */
+  /** Checks that each value has exactly one encoding. */
   private static void check(byte[] input, Reader reader) {
     Bytes bytes = Bytes.of(input);
     try {

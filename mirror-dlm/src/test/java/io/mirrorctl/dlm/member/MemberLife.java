@@ -6,14 +6,15 @@ import java.util.function.BiFunction;
 import org.slf4j.LoggerFactory;
 
 /**
- * Runs a {@link MemberWorld} with the classes of its own loader; gives what did not hold. In the
- * profile {@link #APART} nodes lose each other; in {@link #OUTAGE} it is an {@link OutageWorld}.
+ * Runs a {@link MemberWorld} with the classes of its own class loader, and returns the violations.
+ * In the {@link #APART} profile nodes lose contact with each other; the {@link #OUTAGE} profile
+ * runs an {@link OutageWorld}.
  */
 public final class MemberLife implements BiFunction<String, Long, String> {
-  /** Nodes lose each other. */
+  /** The profile in which nodes lose contact with each other. */
   public static final String APART = "apart";
 
-  /** Many nodes with fence agents are struck at once. */
+  /** The profile in which an outage affects many nodes with fence agents at the same time. */
   public static final String OUTAGE = "outage";
 
   @Override

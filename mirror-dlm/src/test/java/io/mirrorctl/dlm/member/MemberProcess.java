@@ -7,9 +7,9 @@ import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 
 /**
- * A member in a process of its own, that can be stopped and killed. Writes what it hears, the
- * renewals of its lease, and I/O that comes after a gap: a thread does nothing else than ask the
- * lease and, if it is valid, do as if it wrote.
+ * A cluster member in a separate process that can be paused and killed. It prints its
+ * notifications, its lease renewals, and any I/O that follows a gap. A dedicated thread repeatedly
+ * checks the lease and simulates a write whenever the lease is valid.
  */
 public final class MemberProcess {
   private static final long GAP_MILLIS = 1_000;
@@ -52,7 +52,7 @@ public final class MemberProcess {
       long before = System.currentTimeMillis();
       boolean may = member.mayWrite();
       long after = System.currentTimeMillis();
-      // a pause between the question and the write is not covered by a lease
+      // A lease cannot protect against a pause between the check and the write.
       if (may && after - before < GAP_MILLIS / 2) {
         if (after - last > GAP_MILLIS) {
           say("wrote after a gap of " + (after - last));

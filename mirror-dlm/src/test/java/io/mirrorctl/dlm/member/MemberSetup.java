@@ -7,11 +7,11 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.UnaryOperator;
 
-/** Simulated nodes and the servers that they are members by. */
+/** The base fixture of simulated nodes and the servers that coordinate their membership. */
 abstract class MemberSetup {
   static final Duration LONG = Duration.ofMinutes(2);
 
-  /** Cannot say that a node is off. */
+  /** A fence agent that never confirms a fence. */
   static final FenceAgent NEVER =
       _ -> CompletableFuture.completedFuture(new FenceAgent.Answer.NotYet("never"));
 

@@ -13,9 +13,10 @@ import java.util.Optional;
 import java.util.SplittableRandom;
 
 /**
- * A few nodes of a cluster to which everything happens that can, by chance from one seed: pauses,
- * kills, cut connections, lost answers, stopped servers, ejections, joins and leaves; in some lives
- * nodes also lose each other, and arbiters decide who goes on. {@link MemberChecks} looks on.
+ * A seeded simulation of a small cluster with random faults: pauses, kills, cut connections, lost
+ * responses, stopped servers, ejections, joins and leaves. In some runs the nodes also lose contact
+ * with each other, and arbiters decide which nodes keep running. {@link MemberChecks} verifies the
+ * invariants.
  */
 final class MemberWorld {
   private static final int MOST_NODES = 4;
@@ -36,10 +37,13 @@ final class MemberWorld {
   private boolean healed;
   private Optional<WorldMember> stallsNext = Optional.empty();
 
-  /** Of a dozen processes, how many have a fence agent. */
+  /** How many out of twelve processes have a fence agent. */
   private final int agents;
 
-  /** In lives in which nodes lose each other; the others are the same without. */
+  /**
+   * The random source for runs in which nodes lose contact with each other. It is separate, so that
+   * other runs are unaffected.
+   */
   private final Optional<SplittableRandom> apart;
 
   MemberWorld(long seed) {
@@ -47,9 +51,9 @@ final class MemberWorld {
   }
 
   /**
-   * A life.
+   * Creates a run.
    *
-   * @param apart whether nodes lose each other
+   * @param apart whether nodes lose contact with each other
    */
   MemberWorld(long seed, boolean apart) {
     this.apart = apart ? Optional.of(new SplittableRandom(seed)) : Optional.empty();
@@ -58,7 +62,7 @@ final class MemberWorld {
     servers = new MemoryServers(simulation);
     checks = new MemberChecks(simulation, servers, members);
     nodes = random.nextInt(2, MOST_NODES + 1);
-    // a small one leaves nothing to hide behind
+    // A small margin cannot mask timing bugs.
     ioMargin = Duration.ofMillis(random.nextBoolean() ? 1_000 : 1);
     stubborn = random.nextInt(3) == 0;
     mostAmbushes = random.nextInt(3) == 0 ? 6 : 0;
@@ -67,7 +71,7 @@ final class MemberWorld {
     servers.onCommit(this::stallAtRenewal);
   }
 
-  /** Runs it to its end, and throws what is wrong with it. */
+  /** Runs the simulation to its end, and throws if an invariant is violated. */
   void run() {
     for (int number = 1; number <= nodes; number++) {
       int joining = number;
@@ -87,7 +91,7 @@ final class MemberWorld {
           goesOn, "the survivors' I/O is held while a death is not sure: " + checks.view());
     }
     heal();
-    // seconds later it must still be so
+    // The same must still hold several seconds later.
     for (int calm = 0; calm < 2; calm++) {
       simulation.runUntil(this::atRest, PEACE);
       simulation.run(Duration.ofSeconds(20));
@@ -118,7 +122,7 @@ final class MemberWorld {
     return members.stream().filter(m -> m.number() == number && m.isUp()).findFirst();
   }
 
-  /** What goes wrong in the midst of a regroup goes wrong more often than by chance alone. */
+  /** Injects faults during a regroup more often than they would occur at random. */
   private void ambush() {
     Stage stage = checks.view().stage();
     if (stage == seen) {
@@ -174,7 +178,10 @@ final class MemberWorld {
     member.start(timeout);
   }
 
-  /** Of a node whose process lives, the next incarnation knows the ones before. */
+  /**
+   * Returns the earlier incarnations of a node, which the next incarnation knows if the process has
+   * survived.
+   */
   private PastLives past(int number) {
     return members.reversed().stream()
         .filter(m -> m.number() == number)
@@ -250,7 +257,10 @@ final class MemberWorld {
     simulation.after(below(Duration.ofSeconds(20)), victim.node()::unstall);
   }
 
-  /** With the answer to a renewal on its way, which is then the first thing that it hears. */
+  /**
+   * Stalls a node while the response to a renewal is in flight, so that the response is the first
+   * thing it processes afterwards.
+   */
   private void stallAtRenewal(MemoryServers.Done done) {
     boolean renewal =
         done.ops().stream()
@@ -266,7 +276,7 @@ final class MemberWorld {
         });
   }
 
-  /** What was stopped goes on. */
+  /** Resumes everything that was paused. */
   private void wake() {
     stallsNext = Optional.empty();
     servers.start();
@@ -278,7 +288,7 @@ final class MemberWorld {
     }
   }
 
-  /** Fence agents say yes, what is down comes back. */
+  /** Makes all fence agents succeed, and restarts everything that is down. */
   private void heal() {
     healed = true;
     members.forEach(WorldMember::heal);

@@ -13,7 +13,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** What the documents say of entries is what the code does. */
+/** Tests that the documented format of the entries matches the code. */
 class MembershipDocumentsTest {
   private static final Path FORMATS = Path.of("../docs/reference/formats.md");
 
@@ -65,10 +65,10 @@ class MembershipDocumentsTest {
         "epoch 12 | epoch twelve | \"twelve\" is not a number",
         "stage CLEAN_UP_1 | stage CLEANING | \"CLEANING\" is not known",
         "arbitrate yes | arbitrate maybe | is neither \"yes\" nor \"no\"",
-        "winner 1/7 | winner 1 | \"1\" is no node/incarnation",
+        "winner 1/7 | winner 1 | \"1\" is not of the form node/incarnation",
         "member 1/7 | member 4/7 | members are not in order",
-        "member 1/7 | member 1/9 | an incarnation that cannot be",
-        "member 3/9 | member 3/10 | an incarnation that cannot be",
+        "member 1/7 | member 1/9 | invalid or duplicate incarnation number",
+        "member 3/9 | member 3/10 | invalid or duplicate incarnation number",
         "9000 NEW_VIEW WON - | 9000 NEW_VIEW WON | 6 values, not 7",
         "accuses 1/7 3/9 | denies 1/7 3/9 | was not expected",
       })

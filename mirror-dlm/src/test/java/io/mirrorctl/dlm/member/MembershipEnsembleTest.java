@@ -29,13 +29,13 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Members in several processes on three real servers. */
+/** Tests members in several processes against three real servers. */
 @Tag("slow")
 class MembershipEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Duration PATIENCE = GiveUp.AFTER;
 
-  /** A session of 8 s: a machine that halts for 5 s ends none. */
+  /** Gives a session timeout of 8 s, so that no session expires if the machine stalls for 5 s. */
   private static final Heartbeat FAST = new Heartbeat(400, 4, 5);
 
   private static ZooKeeperEnsemble ensemble;
@@ -65,7 +65,7 @@ class MembershipEnsembleTest {
     members.forEach(RealMember::close);
   }
 
-  /** A member in a process of its own. */
+  /** A member in a separate process. */
   private static final class Child {
     private final ChildJvm process;
     private final List<String> said = new CopyOnWriteArrayList<>();
@@ -92,7 +92,7 @@ class MembershipEnsembleTest {
       return said.stream().anyMatch(line -> line.startsWith("> " + start));
     }
 
-    /** When the last renewal was sent. */
+    /** Returns the time at which the last renewal was sent. */
     long renewed() {
       return said.stream()
           .filter(line -> line.startsWith("> renewed "))
@@ -101,7 +101,7 @@ class MembershipEnsembleTest {
           .orElse(0);
     }
 
-    /** Waits for the next renewal, or until it halts. */
+    /** Waits for the next renewal, or until the member halts. */
     long awaitRenewal() {
       long before = renewed();
       await()
@@ -235,9 +235,9 @@ class MembershipEnsembleTest {
   }
 
   /**
-   * Schedule R2: the leader does not restart the timer of a session for a write that came through a
-   * follower. A client that was stopped for a while renews its lease, and the follower dies on the
-   * answer: its session ends before its lease does.
+   * Schedule R2: the leader does not restart a session's timer for a write that arrived through a
+   * follower. A client that was paused for a while renews its lease, and the follower dies right
+   * after responding. The client's session then ends before its lease does.
    */
   @Test
   void nobodyActsOnADeathBeforeTheLeaseIsOverThoughTheSessionEndsEarlier() {
@@ -278,7 +278,7 @@ class MembershipEnsembleTest {
     pauseFor(Duration.ofMillis(6_200));
     two.process.resume();
     long sent = two.awaitRenewal();
-    if (two.has("halted")) { // it stood still for too long on a busy machine
+    if (two.has("halted")) { // The process was stalled for too long on a busy machine.
       return false;
     }
     ensemble.kill(follower);

@@ -13,8 +13,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 import org.slf4j.LoggerFactory;
 
 /**
- * Runs of {@link MemberWorld}. A seed that fails is in the message; {@code
- * -Dmembership.seed=NUMBER} runs it alone.
+ * Runs {@link MemberWorld} simulations. The failure message contains the seed, and {@code
+ * -Dmembership.seed=NUMBER} replays it.
  */
 class MembershipSimulationTest {
   private static final Logger LOG = (Logger) LoggerFactory.getLogger("io.mirrorctl.dlm.member");

@@ -11,7 +11,7 @@ import org.junit.jupiter.api.Test;
 class MembershipTest extends MemberSetup {
   private static final Duration IO_MARGIN = MemberSettings.of(1).ioMargin();
 
-  // leaving
+  // Leaving
 
   @Test
   void aNodeThatLeavesIsGoneAtOnceAndCleanly() {
@@ -63,7 +63,7 @@ class MembershipTest extends MemberSetup {
     assertThat(simulation.time().minus(closed)).isLessThan(Duration.ofSeconds(1));
   }
 
-  // deaths
+  // Deaths
 
   /** R1: nodes act on a death before the dead node's lease has ended. */
   @Test
@@ -197,10 +197,10 @@ class MembershipTest extends MemberSetup {
     var forced = one.membership().forceRegroup("test");
     assertThat(one.answer(forced)).isInstanceOf(ServiceResult.Done.class);
     assertThat(two.halted()).contains(HaltCode.EJECTED);
-    assertThat(two.heard().getLast()).contains("has not passed SETTLE of epoch 3");
+    assertThat(two.heard().getLast()).contains("has not completed SETTLE of epoch 3");
   }
 
-  // deaths that are not sure
+  // Unconfirmed deaths
 
   private Stage stage() {
     try {
@@ -212,7 +212,7 @@ class MembershipTest extends MemberSetup {
     }
   }
 
-  /** Node 2 hangs at this callback of a regroup, and dies there. */
+  /** Makes node 2 hang and then die in the given callback of a regroup. */
   private SimulatedMember dyingAt(String callback, Stage at, SimulatedMember one) {
     SimulatedMember two = neverFencing(2).joinNow();
     neverFencing(3).joinNow();
@@ -315,7 +315,7 @@ class MembershipTest extends MemberSetup {
     assertThat(one.mayWrite()).isTrue();
   }
 
-  // leases and connections
+  // Leases and connections
 
   /** R23: a short loss of ZooKeeper stops all I/O. */
   @Test

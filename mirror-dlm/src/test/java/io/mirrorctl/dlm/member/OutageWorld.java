@@ -16,9 +16,10 @@ import java.util.concurrent.CompletionStage;
 import java.util.function.Consumer;
 
 /**
- * Nodes with fence agents, which come back by themselves, in an outage that strikes several: the
- * servers stop or falter, or nodes are paused, cut off or started anew together. Who lives is never
- * fenced; who was killed meanwhile is, within a minute; and all who live get on.
+ * A simulation in which an outage affects several nodes that have fence agents and rejoin
+ * automatically. The servers stop or become flaky, or several nodes are paused, disconnected or
+ * restarted together. A live node must never be fenced, a node that was killed during the outage
+ * must be fenced within a minute, and all live nodes must make progress.
  */
 final class OutageWorld {
   private static final Duration SOON = Duration.ofSeconds(60);
@@ -39,7 +40,7 @@ final class OutageWorld {
     }
   }
 
-  /** A machine on which the node runs, with one incarnation after the other. */
+  /** A machine that runs successive incarnations of a node. */
   private final class Host implements MembershipListener {
     private final int number;
     private PastLives past = new PastLives();
@@ -157,7 +158,7 @@ final class OutageWorld {
     return Duration.ofNanos(random.nextLong(limit.toNanos()));
   }
 
-  /** Runs it to its end, and throws what is wrong with it. */
+  /** Runs the simulation to its end, and throws if an invariant is violated. */
   void run() {
     hosts.forEach(Host::live);
     allWell("at first");
@@ -215,7 +216,7 @@ final class OutageWorld {
     }
   }
 
-  /** Within a few seconds. */
+  /** Applies the task to the hosts one by one, within a few seconds. */
   private void oneByOne(Consumer<Host> task) {
     hosts.forEach(host -> simulation.after(below(Duration.ofSeconds(3)), () -> task.accept(host)));
   }

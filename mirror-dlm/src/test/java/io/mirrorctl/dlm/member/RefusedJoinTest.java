@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Joins that real servers refuse, or cannot answer. */
+/** Tests joins that real servers reject or cannot respond to. */
 class RefusedJoinTest {
   private static final Duration LONG = Duration.ofMinutes(10);
   private static final Duration PATIENCE = GiveUp.AFTER;
@@ -82,12 +82,12 @@ class RefusedJoinTest {
 
   @Test
   void aRootThatIsNotOursIsRefusedAtOnce() {
-    // what a store keeps below its root is no root itself
+    // An entry that a store keeps under its root is not itself a root.
     assertThat(join(options("/ours"), LONG).join()).isInstanceOf(JoinResult.Joined.class);
     membership.leave().join();
     JoinResult refused = join(options("/ours/cluster"), LONG).join();
     assertThat(refused).isInstanceOf(JoinResult.Fault.class);
-    assertThat(refused.text()).contains("znode /ours/cluster exists and is not ours");
+    assertThat(refused.text()).contains("znode /ours/cluster exists and is not a mirrorctl store");
   }
 
   @Tag("slow")
@@ -95,7 +95,7 @@ class RefusedJoinTest {
   void serversThatAreAwayForAllOfTheTimeAreNamedWithTheirReason() {
     server.close();
     ZooKeeperOptions hasty = options("/late").withConnectTimeout(Duration.ofMillis(100));
-    JoinResult late = join(hasty, Duration.ofSeconds(6)).join(); // the machine may halt for 5 s
+    JoinResult late = join(hasty, Duration.ofSeconds(6)).join(); // The machine may stall for 5 s.
     assertThat(late).isInstanceOf(JoinResult.Transient.class);
     assertThat(late.text())
         .contains("node 1 has not joined in 6000 ms")

@@ -11,7 +11,7 @@ import java.util.Set;
 import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
 
-/** The rules by which the view changes, alone. */
+/** Tests the rules for view changes in isolation. */
 class RegroupTest {
   private static final int TIMEOUT = 9_000;
 
@@ -21,7 +21,7 @@ class RegroupTest {
         view, Set.of(), Optional.of(ViewMember.joining(id, id.number(), TIMEOUT)), id + " joins");
   }
 
-  /** Everybody who takes part passes the stage. */
+  /** Makes all participants pass the current stage. */
   private static View pass(View view, Vote vote) {
     View now = view;
     for (Incarnation id : view.ids(ViewMember::takesPart)) {
@@ -38,7 +38,10 @@ class RegroupTest {
     return now;
   }
 
-  /** The stable view of nodes 1 to so many, with incarnations of the same numbers. */
+  /**
+   * Returns the stable view of nodes 1 to {@code nodes}, whose incarnation numbers equal their node
+   * numbers.
+   */
   private static View of(int nodes) {
     View view = View.EMPTY;
     for (int node = 1; node <= nodes; node++) {

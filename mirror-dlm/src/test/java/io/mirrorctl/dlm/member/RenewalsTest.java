@@ -67,6 +67,6 @@ class RenewalsTest {
 
     assertThat(logged.list)
         .extracting(ILoggingEvent::getFormattedMessage)
-        .containsExactly("node 1 (incarnation 1): the lease is not renewed: quota exceeded");
+        .containsExactly("node 1 (incarnation 1): cannot renew the lease: quota exceeded");
   }
 }

@@ -15,7 +15,7 @@ import java.util.function.UnaryOperator;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Each service changes something that shows. */
+/** Tests that each membership service has an observable effect. */
 class ServicesTest {
   private static final Duration LONG = Duration.ofMinutes(3);
 
@@ -42,7 +42,7 @@ class ServicesTest {
     simulation.run(Duration.ofSeconds(seconds));
   }
 
-  // what is known
+  // Queries
 
   @Test
   void theActiveNodesAreInTheOrderOfTheirNumbers() {
@@ -84,10 +84,11 @@ class ServicesTest {
     run(1);
     assertThat(diagnostics(one).text())
         .contains("node 1 (incarnation 1): up")
-        .containsPattern("node 2 .*waiting: its session is over, its lease expires in \\d");
+        .containsPattern("node 2 .*waiting: its session has ended, its lease expires in \\d");
     run(60);
     assertThat(diagnostics(one).text())
-        .contains("its session is over, fencing has not succeeded yet: the switch does not answer");
+        .contains(
+            "its session has ended, fencing has not succeeded yet: the switch does not answer");
     assertThat(info(one).active()).hasSize(2);
     assertThat(one.ioRuns()).isTrue();
   }
@@ -101,7 +102,7 @@ class ServicesTest {
         .contains("this node: joining, waiting for node 1 (incarnation 1)");
   }
 
-  // fencing
+  // Fencing
 
   /** R26. */
   @Test
@@ -119,7 +120,7 @@ class ServicesTest {
     assertThat(simulation.time().minus(killed)).isGreaterThan(Duration.ofMillis(5_500));
   }
 
-  /** R26: a fence agent never says yes, or a node has none. */
+  /** R26: a fence agent never succeeds, or a node has none. */
   @Test
   void aFenceAgentIsAskedAgainUntilItSaysYes() {
     List<Duration> asked = new ArrayList<>();
@@ -166,7 +167,7 @@ class ServicesTest {
     assertThat(info(one).stage()).isEqualTo(Stage.SETTLE);
   }
 
-  // regroups on demand
+  // Regroups on demand
 
   @Test
   void aForcedRegroupTakesEverybodyThroughTheStages() {
@@ -175,7 +176,7 @@ class ServicesTest {
     run(1);
     two.heard().clear();
     assertThat(one.answer(one.membership().forceRegroup("test")))
-        .isEqualTo(new ServiceResult.Done(3, "the regroup is over"));
+        .isEqualTo(new ServiceResult.Done(3, "the regroup has finished"));
     run(1);
     assertThat(two.heard())
         .containsExactly("hold REGROUP", "clean-up 1 []", "clean-up 2 []", "settle 3", "resume");
@@ -192,7 +193,7 @@ class ServicesTest {
     run(1);
     ServiceResult result = one.answer(one.membership().forceRegroup("test"));
     assertThat(result.status()).isEqualTo(Status.TRANSIENT);
-    assertThat(result.text()).contains("node 2 (incarnation 2) is away");
+    assertThat(result.text()).contains("node 2 (incarnation 2) is unreachable");
     assertThat(one.ioRuns()).isTrue();
   }
 
@@ -236,12 +237,15 @@ class ServicesTest {
         .isEqualTo(Status.TRANSIENT);
     assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.NO)).status())
         .isEqualTo(Status.TRANSIENT);
-    assertThat(diagnostics(one).text()).contains("the servers do not answer");
+    assertThat(diagnostics(one).text()).contains("the ZooKeeper servers are not responding");
   }
 
-  // by the newest view
+  // Decisions based on the newest view
 
-  /** What a node leaves behind is told in parts: here its entry is gone, and its place is not. */
+  /**
+   * A node's departure is reported in parts. Here its member entry is already gone, but it is still
+   * in the view.
+   */
   @Test
   void nobodyIsRefusedForANodeThatHasLeft() {
     SimulatedMember one = member(1).joinNow();
@@ -266,7 +270,7 @@ class ServicesTest {
     assertThat(two.answer(two.membership().giveUpQuorum(Wait.NO)).status()).isEqualTo(Status.DONE);
   }
 
-  // arbitration
+  // Arbitration
 
   private UnaryOperator<MemberPorts> arbiter(boolean wins, List<Arbiter.Question> asked) {
     return ports ->
@@ -345,7 +349,9 @@ class ServicesTest {
     assertThat(info(one).winner()).contains(one.id());
   }
 
-  /** Owned by node 2, which is up with node 1. */
+  /**
+   * Runs an accusation by node 1 against node 2, which owns the quorum, while both nodes are up.
+   */
   private Duration accusedByOne(boolean ownerWins, SimulatedMember[] both) {
     both[0] = member(1, arbiter(true, new ArrayList<>())).joinNow();
     both[1] = member(2, arbiter(ownerWins, new ArrayList<>())).joinNow();
@@ -436,7 +442,7 @@ class ServicesTest {
     assertThat(asked).hasSizeGreaterThan(1);
   }
 
-  // the quorum
+  // The quorum
 
   @Test
   void theWinnerCanBeAskedForWithAndWithoutWaiting() {
@@ -451,7 +457,7 @@ class ServicesTest {
             QuorumResult.Otherwise.class,
             undecided -> {
               assertThat(undecided.chosen()).isEmpty();
-              assertThat(undecided.text()).contains("it has not chosen yet");
+              assertThat(undecided.text()).contains("it has not chosen a winner yet");
             });
     var waiting = one.membership().arbitrationWinner(Wait.FOR_REGROUP);
     run(1);
@@ -538,7 +544,7 @@ class ServicesTest {
         .isEqualTo(Status.DONE);
   }
 
-  // lockspaces
+  // Lockspaces
 
   @Test
   void theLockspacesAreToldWhenTheViewChanged() {
@@ -588,7 +594,8 @@ class ServicesTest {
             assertThat(each.heard())
                 .containsExactly(
                     "hold REGROUP", "clean-up 1 []", "clean-up 2 []", "settle 17", "resume"));
-    // seven stages; tries that another member's commit overtook grow with the square at most
+    // There are seven stages, and retries caused by other members' commits grow at most
+    // quadratically.
     assertThat(servers.counts().commits() - before).isLessThan(7 * 16 * 16);
   }
 }

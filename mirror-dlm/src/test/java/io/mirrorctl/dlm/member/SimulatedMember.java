@@ -19,7 +19,7 @@ import java.util.concurrent.CompletionStage;
 import java.util.function.Consumer;
 import java.util.function.UnaryOperator;
 
-/** A membership on a simulated node, with everything it was told. */
+/** A cluster member on a simulated node, which records all notifications that it receives. */
 final class SimulatedMember implements MembershipListener {
   private final Simulation simulation;
   private final SimulatedNode node;
@@ -72,7 +72,7 @@ final class SimulatedMember implements MembershipListener {
         });
   }
 
-  /** From now on it is not told of changes of this entry. */
+  /** Drops all further change notifications for this entry. */
   void misses(String path) {
     missed = path;
   }
@@ -89,12 +89,12 @@ final class SimulatedMember implements MembershipListener {
     return stores.getLast();
   }
 
-  /** The session timeouts that were asked for. */
+  /** Returns the session timeouts that were requested. */
   List<Duration> requested() {
     return requested;
   }
 
-  /** What the listener was told, one word or two for each call. */
+  /** Returns the listener's notifications, as one or two words per call. */
   List<String> heard() {
     return heard;
   }
@@ -107,7 +107,7 @@ final class SimulatedMember implements MembershipListener {
     return halted;
   }
 
-  /** Whether the node above may submit I/O: not held, and the lease valid. */
+  /** Returns whether the node may submit I/O, that is, I/O is not paused and the lease is valid. */
   boolean mayWrite() {
     return ioRuns && membership.lease().isValid();
   }
@@ -120,22 +120,25 @@ final class SimulatedMember implements MembershipListener {
     return ((JoinResult.Joined) joined.orElseThrow()).self();
   }
 
-  /** The callback of this name never completes. */
+  /** Makes the named callback never complete. */
   void hangAt(String callback) {
     hangsAt = callback;
   }
 
-  /** The callback of this name waits for others until it is told that the regroup began again. */
+  /**
+   * Makes the named callback wait for other nodes until it is notified that the regroup has
+   * restarted.
+   */
   void waitAt(String callback) {
     waitsAt = callback;
   }
 
-  /** The callbacks that wait complete. */
+  /** Completes the waiting callbacks. */
   void goOn() {
     waiting.forEach(callback -> callback.complete(null));
   }
 
-  /** The callback of this name fails. */
+  /** Makes the named callback fail. */
   void failAt(String callback) {
     failsAt = callback;
   }
@@ -149,7 +152,7 @@ final class SimulatedMember implements MembershipListener {
     return this;
   }
 
-  /** Joins and waits for it. */
+  /** Joins the cluster and waits for the join to complete. */
   SimulatedMember joinNow() {
     join();
     if (!simulation.runUntil(() -> joined.isPresent(), Duration.ofSeconds(90))) {
@@ -161,7 +164,7 @@ final class SimulatedMember implements MembershipListener {
     return this;
   }
 
-  /** The answer, after so much virtual time as it takes. */
+  /** Advances virtual time until the future completes, and returns its result. */
   <T> T answer(CompletableFuture<T> future) {
     if (!simulation.runUntil(future::isDone, Duration.ofMinutes(5))) {
       throw new AssertionError(simulation + ": " + node + " got no answer");

@@ -6,12 +6,21 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 
-/** Who did not keep up, by the true time and every commit, which no node knows. */
+/**
+ * Determines which nodes really failed to keep up, using the true time and all commits, which no
+ * single node knows.
+ */
 final class Slowness {
-  /** Clocks of different nodes run alike to so much, the way of a change included. */
+  /**
+   * The minimum ratio between times measured on different nodes, including the propagation delay of
+   * a change.
+   */
   private static final double NEARLY = 0.97;
 
-  /** Between the judgement and the ejection lie a pause at most, and two requests. */
+  /**
+   * The maximum time between the decision and the ejection, which covers one pause and two
+   * requests.
+   */
   private static final Duration LATELY = Duration.ofSeconds(60);
 
   private static final MemberSettings SETTINGS = MemberSettings.of(1);
@@ -50,7 +59,7 @@ final class Slowness {
     }
   }
 
-  /** A member that has passed what it had not before has got on. */
+  /** Records progress for each member that has passed a new stage. */
   void changed(View before, View next) {
     for (ViewMember member : next.members()) {
       Incarnation id = member.id();
@@ -68,13 +77,15 @@ final class Slowness {
     }
   }
 
-  /** Whether what a node says of another that it ejects unasked is so. */
+  /**
+   * Returns whether the reason that a node gives for automatically ejecting another node is true.
+   */
   boolean justifies(String why, Incarnation victim) {
     if (why.startsWith("no renewal")) {
       seeWhetherSilent(victim);
       return isLately(silentAt, victim);
     }
-    if (why.startsWith("it has not passed")) {
+    if (why.startsWith("it has not completed")) {
       seeWhetherLate(victim);
       return isLately(lateAt, victim);
     }

@@ -15,9 +15,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.function.Function;
 
-/** A process of {@link MemberWorld}: one membership, and a node above it that takes its time. */
+/**
+ * One process in a {@link MemberWorld}: a membership, and a simulated node on top of it that
+ * responds with delays.
+ */
 final class WorldMember implements MembershipListener {
-  /** Clocks may run apart by a hundredth in all. */
+  /** The maximum clock drift, which lets two clocks diverge by 1% in total. */
   private static final int MOST_DRIFT = 5_000;
 
   private final MemberChecks checks;
@@ -109,13 +112,13 @@ final class WorldMember implements MembershipListener {
   void reportUnreachable(int other) {
     var result = membership.nodeUnreachable(other);
     asked.add(result);
-    // a future would keep to itself what does not hold
+    // A future would swallow a failed check.
     var _ =
         result.thenAccept(
             answer -> node.loop().execute(() -> checks.reported(number, other, answer)));
   }
 
-  /** What the next incarnation knows, if the process lives. */
+  /** Returns the state that the next incarnation inherits if the process survives. */
   PastLives past() {
     return past;
   }
@@ -149,32 +152,32 @@ final class WorldMember implements MembershipListener {
     return ioRuns;
   }
 
-  /** Whether it may write what is not held: the superblocks. */
+  /** Returns whether the node may write the superblocks, which are exempt from the I/O pause. */
   boolean isSettling() {
     return settling && !node.isKilled();
   }
 
-  /** Whether this incarnation is over, and all its I/O has returned. */
+  /** Returns whether this incarnation has ended and all its I/O has completed. */
   boolean hasEnded() {
     return over && ended && !ioRuns && !settling && !membership.lease().isValid();
   }
 
-  /** Joined, and not over since. */
+  /** Returns whether this incarnation has joined and not yet ended. */
   boolean isUp() {
     return !node.isKilled() && id().isPresent() && membership.lease().isValid();
   }
 
-  /** Every question that was asked of a process that lives has been answered. */
+  /** Returns whether every request to a live process has completed. */
   boolean atRest() {
     return node.isKilled() || asked.stream().allMatch(CompletableFuture::isDone);
   }
 
-  /** Its fence agent says yes. */
+  /** Makes this node's fence agent succeed. */
   void heal() {
     healed = true;
   }
 
-  /** Nothing hangs any more. */
+  /** Releases everything that is hanging. */
   void wake() {
     awake = true;
     hanging.forEach(callback -> callback.complete(null));

@@ -19,11 +19,11 @@ import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** Deaths and lost answers at moments that chance seldom hits. */
+/** Tests deaths and lost responses at moments that random simulation rarely hits. */
 class BadMomentsTest {
   /**
-   * The commit by which a sender that begins at rest lets go: after the message and two acks. One
-   * that was refused comes on top.
+   * The number of the commit with which an initially idle sender releases the channel, after the
+   * message and two acks. A rejected commit adds one.
    */
   private static final int LETS_GO = 4;
 
@@ -49,7 +49,7 @@ class BadMomentsTest {
         long late = world.simulation.random().nextLong(20_000_000);
         world.simulation.after(Duration.ofNanos(late), next::kill);
       } else if (next.process.isKilled() && isBy(world, third, done) && writes(done, "/view")) {
-        // else it would see the message through at once
+        // Otherwise the third node would complete the message immediately.
         third.process.pause();
         world.simulation.after(Duration.ofSeconds(4), third.process::resume);
       }

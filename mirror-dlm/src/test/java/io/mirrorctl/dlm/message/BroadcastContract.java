@@ -18,7 +18,7 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** What a channel does when nothing unforeseen happens but a refusal. */
+/** The contract of a broadcast channel when no fault occurs other than a refusal. */
 abstract class BroadcastContract {
   private static final Delivered DELIVERED = new Delivered(MemberReport.NONE);
 
@@ -26,10 +26,10 @@ abstract class BroadcastContract {
 
   abstract ChannelWorld world(long seed);
 
-  /** What the documents say of this exchange. */
+  /** Returns the documented steps of this exchange. */
   abstract ExchangeTable table();
 
-  /** What a receiver shows that waits for the sender to be done, on which resource. */
+  /** Asserts that the receiver is waiting for the sender to finish, on the expected resource. */
   abstract void assertWaits(ChannelWorld world, ChannelWorld.Node receiver);
 
   private static ExchangeTable.Row row(ChannelWorld world, int sender, int receiver) {

@@ -8,7 +8,7 @@ import java.util.List;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What a broadcast costs, counted. */
+/** Counts the commits that a broadcast costs. */
 class BroadcastCostTest {
 
   private static StoreCounts counts(StoreWorld world, ChannelWorld.Node node) {
@@ -16,8 +16,9 @@ class BroadcastCostTest {
   }
 
   /**
-   * The message, an ask for each receiver, all at once, an answer by each, and one commit to end
-   * it: three in sequence until the sender goes on, whatever the number of receivers.
+   * A broadcast consists of the message, one request per receiver (all concurrent), one response
+   * per receiver, and a final commit. The sender therefore waits for three sequential commits,
+   * regardless of the number of receivers.
    */
   @ParameterizedTest
   @ValueSource(ints = {1, 3, 7, 15})

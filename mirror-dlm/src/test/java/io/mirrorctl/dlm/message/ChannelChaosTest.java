@@ -24,8 +24,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Real nodes that all send at once, while one after the other fails at some commit and the next
- * incarnation of it joins. {@code -Dmessage.seconds=N} says how long.
+ * Tests real nodes that all send concurrently, while one node after another fails at some commit
+ * and rejoins as a new incarnation. {@code -Dmessage.seconds=N} sets the duration.
  */
 @Tag("slow")
 class ChannelChaosTest {
@@ -46,7 +46,7 @@ class ChannelChaosTest {
     run(Duration.ofSeconds(Long.getLong("message.seconds", 900)));
   }
 
-  /** One incarnation that sends without end. */
+  /** One incarnation that sends messages continuously. */
   private static final class Talker {
     final RealNode node;
     final Set<ClusterMessage> delivered = ConcurrentHashMap.newKeySet();
@@ -94,7 +94,7 @@ class ChannelChaosTest {
       for (int i = 0; i < NODES; i++) {
         talkers[i] = join(ensemble, i, log, random, all);
       }
-      // what one says alone is heard by nobody
+      // Messages that a node sends while it is alone have no receivers.
       List.of(talkers).forEach(Talker::talk);
       long end = System.nanoTime() + time.toNanos();
       var faults = Fault.values();
@@ -125,7 +125,10 @@ class ChannelChaosTest {
     }
   }
 
-  /** Whether the others hear it; one whose connection was away for too long may be gone. */
+  /**
+   * Returns whether the other nodes receive the talker's messages. A node that was disconnected for
+   * too long may have been removed.
+   */
   private static boolean isHeard(Talker talker, long seed) {
     var delivery = RealNode.wait(talker.node.send(new ChangeCapacity(1 + talker.node.number)));
     boolean heard = delivery instanceof Delivery.Delivered;

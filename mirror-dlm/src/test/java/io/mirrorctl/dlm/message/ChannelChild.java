@@ -8,8 +8,9 @@ import java.nio.charset.StandardCharsets;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A node in a process of its own, that can be killed and stopped. Sends the numbers that it reads,
- * and says what it hears; {@code silent} keeps it from answering.
+ * A node in a separate process that can be killed and paused. It broadcasts the numbers that it
+ * reads and prints the messages that it receives. The command {@code silent} stops it from
+ * responding.
  */
 public final class ChannelChild {
   private ChannelChild() {}

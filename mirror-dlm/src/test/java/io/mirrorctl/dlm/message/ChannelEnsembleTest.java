@@ -33,8 +33,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Broadcasts of nodes with real memberships on three real servers, with the sender, a receiver or a
- * joiner failing at every step of the exchange.
+ * Tests broadcasts between nodes with real memberships on three real servers, with the sender, a
+ * receiver or a joining node failing at every step of the exchange.
  */
 @Tag("slow")
 class ChannelEnsembleTest {
@@ -43,12 +43,18 @@ class ChannelEnsembleTest {
   private static final Duration PATIENCE = GiveUp.AFTER;
   private static final int AT_ONCE = 12;
 
-  /** For a message to two receivers: the message, an ask for each, the end. */
+  /**
+   * The sender's commits for a message to two receivers: the message, one request per receiver, and
+   * the final commit.
+   */
   private static final int COMMITS_OF_SENDER = 4;
 
   private static final int COMMITS_OF_JOINER = 2;
 
-  /** To be killed before a commit is, for the servers, to be killed after the one before. */
+  /**
+   * The reduced set of faults. For the servers, a kill before a commit is equivalent to a kill
+   * after the previous commit.
+   */
   private static final List<Fault> QUICK =
       List.of(Fault.KILL_AFTER, Fault.EXPIRE, Fault.LOSE_REQUEST, Fault.LOSE_ANSWER);
 
@@ -68,7 +74,7 @@ class ChannelEnsembleTest {
     ensemble.close();
   }
 
-  /** Nodes of one cluster, each at another server. */
+  /** The nodes of one cluster, each connected to a different server. */
   private static final class Nodes implements AutoCloseable {
     final List<RealNode> all = new ArrayList<>();
     final CommitLog log = new CommitLog();
@@ -86,7 +92,7 @@ class ChannelEnsembleTest {
       return node;
     }
 
-    /** All that are alive have applied all messages, in one order. */
+    /** Asserts that all live nodes have applied all messages in the same order. */
     void assertOneOrder(String where) {
       var order = new TotalOrder();
       all.forEach(node -> order.add(where + ": " + node, node.applied, node.sent));
@@ -108,7 +114,7 @@ class ChannelEnsembleTest {
     JOINER
   }
 
-  /** Something happens to one node at one of its commits. */
+  /** A fault that hits one node at one of its commits. */
   private record Failure(Role victim, Fault fault, int commit, List<ClusterMessage> messages) {
     @Override
     public String toString() {
@@ -164,7 +170,10 @@ class ChannelEnsembleTest {
     }
   }
 
-  /** Again where a machine with too much to do has cost another node its lease. */
+  /**
+   * Runs the exchange, and retries it if an overloaded machine caused another node to lose its
+   * lease.
+   */
   private static void exchange(Failure failure) {
     int tries = 5;
     while (!isExchanged(failure, tries == 1)) {
@@ -188,7 +197,7 @@ class ChannelEnsembleTest {
     }
   }
 
-  /** A sender and two receivers. */
+  /** Runs the exchange with one sender and two receivers. */
   private static void exchange(Nodes nodes, Failure failure) {
     String where = failure.toString();
     var sender = nodes.node().joined();
@@ -200,7 +209,8 @@ class ChannelEnsembleTest {
           case RECEIVER -> receiver;
           case JOINER -> nodes.node().enter();
         };
-    // so that the sender's first commit is not one that is refused, as it knows an older record
+    // This ensures that the sender's first commit is not rejected because of an outdated cached
+    // record.
     sender.sendAndRest(new ChangeCapacity(9));
     nodes.all.forEach(node -> node.applied.clear());
     long begin = nodes.log.last();
@@ -257,7 +267,10 @@ class ChannelEnsembleTest {
     }
   }
 
-  /** What is heard of a sender that has died after so many commits: a proposal is undone. */
+  /**
+   * Returns the messages received from a sender that died after the given number of commits. A
+   * proposal is rolled back.
+   */
   private static List<ClusterMessage> heardOfDead(
       Failure failure, int commits, List<Envelope> applied) {
     var messages = failure.messages();
@@ -273,7 +286,10 @@ class ChannelEnsembleTest {
     return heard;
   }
 
-  /** Step by step as in the table, for each message; a death ends it somewhere. */
+  /**
+   * Asserts that each message follows the documented table step by step, until a death interrupts
+   * it.
+   */
   private static void assertDrawn(Nodes nodes, long begin, Failure failure) {
     if (failure.victim() == Role.JOINER) {
       return;
@@ -281,10 +297,10 @@ class ChannelEnsembleTest {
     var table = ExchangeTable.ofProduct().rows();
     var drawn = new ArrayList<>(table);
     for (int i = 1; i < failure.messages().size(); i++) {
-      // the last step is the first of the next message
+      // The last step is also the first step of the next message.
       drawn.addAll(table.subList(1, table.size()));
     }
-    // of the last commits of a session that is over one hears late
+    // The last commits of an expired session are reported late.
     for (int receiver = 1; receiver <= 2; receiver++) {
       int slot = receiver;
       await()
@@ -294,7 +310,7 @@ class ChannelEnsembleTest {
             if (failure.fault().isDeath()) {
               assertThat(rows).as("%s", failure).isEqualTo(drawn.subList(0, rows.size()));
             } else {
-              // others send after it
+              // Other nodes send afterwards.
               assertThat(rows)
                   .as("%s", failure)
                   .startsWith(drawn.toArray(ExchangeTable.Row[]::new));
@@ -375,7 +391,7 @@ class ChannelEnsembleTest {
     }
   }
 
-  /** A node in a process of its own. */
+  /** A node in a separate process. */
   private static final class Child implements AutoCloseable {
     private final ChildJvm process;
     private final List<String> said = new CopyOnWriteArrayList<>();

@@ -25,7 +25,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * The exchange with nodes dying, pausing, joining and leaving at every step of it. {@code
+ * Tests the exchange with nodes that die, pause, join and leave at each of its steps. {@code
  * -Dmessage.seed=N} runs one seed.
  */
 class ChannelFaultsTest {
@@ -40,7 +40,9 @@ class ChannelFaultsTest {
     return one == null ? seeds : seeds.subList(0, 1);
   }
 
-  /** A sender, two receivers, and two messages of which one is a proposal. */
+  /**
+   * Runs an exchange with one sender, two receivers and two messages, one of which is a proposal.
+   */
   private static ChannelWorld exchange(long seed, int step, int victim, boolean pause) {
     var world = new PlainWorld(seed);
     for (int i = 0; i < 3; i++) {
@@ -90,7 +92,7 @@ class ChannelFaultsTest {
     }
   }
 
-  /** If the sender died, its proposal is either one that it had finished, or aborted. */
+  /** Asserts that the proposal of a dead sender was either completed by that sender or aborted. */
   private static void assertEveryOrphanIsUndone(
       List<Envelope> applied, boolean senderDied, String seed) {
     for (int i = 0; i < applied.size(); i++) {

@@ -16,12 +16,12 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * The exchange on lockspaces of a simulated store, with the store failing at every step of it.
+ * Tests the exchange on lockspaces of a simulated store, with the store failing at each step.
  * {@code -Dmessage.seed=N} runs one seed.
  */
 class ChannelOnStoreTest {
 
-  /** What happens to one node at one of its commits. */
+  /** The fault that hits one node at one of its commits. */
   private enum Fault {
     ANSWER_LOST_DONE,
     ANSWER_LOST_NOT_DONE,
@@ -158,7 +158,7 @@ class ChannelOnStoreTest {
     }
   }
 
-  /** A11: the lock manager sees this deadlock of the first version of md-cluster, too. */
+  /** A11: the lock manager also detects this deadlock from the first version of md-cluster. */
   @Test
   void theDeadlockOfTheOriginalIsSeenByTheLockManager() {
     var world = new StoreWorld(1, ChannelOnStoreTest::original);

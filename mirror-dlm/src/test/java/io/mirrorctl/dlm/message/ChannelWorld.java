@@ -14,36 +14,42 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
-/** A few nodes with a channel each, and what every run has to keep. */
+/**
+ * A test cluster of a few nodes, each with a broadcast channel, and the invariants that every run
+ * must satisfy.
+ */
 abstract class ChannelWorld {
   static final Duration PATIENCE = Duration.ofSeconds(10);
 
   final Simulation simulation;
   final List<Node> nodes = new ArrayList<>();
 
-  /** What was applied, by its number: the one order. */
+  /** The applied messages by sequence number, which define the total order. */
   private final Map<Integer, ClusterMessage> order = new HashMap<>();
 
   ChannelWorld(long seed) {
     this.simulation = new Simulation(seed);
   }
 
-  /** Makes the node's part in the lockspace and a channel on it. */
+  /** Adds the node to the lockspace and opens a channel for it. */
   abstract BroadcastChannel open(Node node);
 
-  /** Mode of a slot on a resource, {@code CR->EX} if it waits, {@code -} if it has none. */
+  /**
+   * Returns a slot's mode on a resource: for example {@code CR->EX} if the slot is waiting, or
+   * {@code -} if it has no lock.
+   */
   abstract String mode(int slot, String resource);
 
-  /** Whether the slot's member is in the lockspace. */
+  /** Returns whether the slot's member is in the lockspace. */
   abstract boolean isMember(int slot);
 
-  /** The node's process is gone: tells membership, some time later. */
+  /** Reports the death of the node's process to the membership after a delay. */
   abstract void died(Node node);
 
-  /** Runs the task after each change of the locks. */
+  /** Registers a task that runs after each change of the locks. */
   abstract void onChange(Runnable task);
 
-  /** A node that has joined and let the token go. */
+  /** Returns a new node that has joined and released the token. */
   Node joined() {
     Node node = start();
     Transaction transaction = done(node.join());
@@ -64,17 +70,17 @@ abstract class ChannelWorld {
     return future.join();
   }
 
-  /** Whether a node is on its way into the lockspace. */
+  /** Returns whether any node is still joining the lockspace. */
   boolean starting() {
     return nodes.stream().anyMatch(node -> node.channel == null);
   }
 
-  /** The nodes that take part now. */
+  /** Returns the nodes that currently participate. */
   List<Node> alive() {
     return nodes.stream().filter(Node::isAlive).toList();
   }
 
-  /** One node. */
+  /** A node of the test cluster. */
   final class Node implements ChannelListener {
     final SimulatedNode process;
     final int slot;
@@ -85,7 +91,7 @@ abstract class ChannelWorld {
     private final List<CompletableFuture<?>> asked = new ArrayList<>();
     private boolean joined;
 
-    /** Its lockspace has ended for this node. */
+    /** Whether the lockspace has terminated for this node. */
     boolean over;
 
     private boolean closing;
@@ -116,7 +122,7 @@ abstract class ChannelWorld {
           .thenApply(delivery -> checked(message, delivery));
     }
 
-    /** Notes a future that must not stay open while the node lives. */
+    /** Records a future that must complete unless the node dies. */
     <T> CompletableFuture<T> watched(CompletableFuture<T> future) {
       asked.add(future);
       return future;
@@ -198,7 +204,10 @@ abstract class ChannelWorld {
     }
   }
 
-  /** Goes on until all is over, then looks whether everybody alive has seen all, once. */
+  /**
+   * Runs until all activity has finished, then verifies that every live node has received every
+   * message exactly once.
+   */
   void settle() {
     boolean quiet =
         simulation.runUntil(

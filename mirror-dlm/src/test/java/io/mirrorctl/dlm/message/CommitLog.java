@@ -11,20 +11,26 @@ import java.util.Map;
 import java.util.function.BiPredicate;
 
 /**
- * The commits of the nodes of one lockspace that changed locks, in the servers' own order: what the
- * modes were after each of them.
+ * A log of the commits that changed the locks of one lockspace, in the order in which the servers
+ * applied them. It yields the lock modes after each commit.
  */
 final class CommitLog {
   private static final String LOCKS = "/locks/";
 
   private record Done(long order, boolean guessed, List<Op> ops) {
-    /** One that is guessed stands behind the one whose order it has. */
+    /**
+     * Returns whether this commit is at or before the given order. A commit whose position was
+     * guessed comes after the commit whose order it shares.
+     */
     boolean isUpTo(long other) {
       return order < other || (order == other && !guessed);
     }
   }
 
-  /** One whose answer was lost; its node knew of commits up to that order when it asked for it. */
+  /**
+   * A commit whose response was lost. When its node submitted it, the node knew of the commits up
+   * to the order {@code after}.
+   */
   private record Unknown(long after, List<Op> ops) {}
 
   private final List<Done> done = new ArrayList<>();
@@ -39,24 +45,24 @@ final class CommitLog {
   }
 
   /**
-   * Its answer was lost.
+   * Records a commit whose response was lost.
    *
-   * @param after order of the last commit that its node knew of when it asked for this one
+   * @param after the order of the last commit that the node knew of when it submitted this one
    */
   synchronized void addUnknown(long after, List<Op> ops) {
     unknown.add(new Unknown(after, ops));
   }
 
-  /** How far the order has come. */
+  /** Returns the order of the latest commit. */
   synchronized long last() {
     return done.stream().mapToLong(Done::order).max().orElse(0);
   }
 
   /**
-   * The modes of a sender and a receiver, as the drawn table has them, after each commit that
-   * changed one of these; up to the first purge.
+   * Returns the modes of a sender and a receiver, in the form of the documented table, after each
+   * commit that changed one of them, up to the first purge.
    *
-   * @param after first of all the modes after the commit of this order
+   * @param after the order of the commit whose resulting modes form the first row
    */
   synchronized List<ExchangeTable.Row> rows(int sender, int receiver, long after) {
     var now = new HashMap<String, Bytes>();
@@ -95,7 +101,10 @@ final class CommitLog {
         mode(now, ack, receiver));
   }
 
-  /** A node that has never asked for a lock is at rest there. */
+  /**
+   * Returns a slot's mode on a resource. A node that has never requested the lock is reported in
+   * its idle mode.
+   */
   private static String mode(Map<String, Bytes> now, String resource, int slot) {
     String mode = now.containsKey(resource) ? RecordPeek.mode(now.get(resource), slot) : "-";
     return switch (mode) {
@@ -113,7 +122,10 @@ final class CommitLog {
     };
   }
 
-  /** Those whose answer was lost stand, if they were done, as early as they can. */
+  /**
+   * Returns the commits in order. A commit whose response was lost is placed as early as possible,
+   * if it was applied.
+   */
   private List<Done> inOrder() {
     var all = new ArrayList<>(done);
     for (Unknown lost : unknown) {
@@ -127,7 +139,7 @@ final class CommitLog {
         all.add(new Done(Math.max(lost.after(), builtUpon), true, lost.ops()));
       }
     }
-    // a stable sort: after what they build upon
+    // The sort is stable, so commits stay after those that they depend on.
     all.sort(Comparator.comparingLong(Done::order));
     return all;
   }
@@ -141,7 +153,7 @@ final class CommitLog {
         .anyMatch(op -> lost.ops().stream().anyMatch(of -> relation.test(op, of)));
   }
 
-  /** Whether the part changes what the other one has written. */
+  /** Returns whether the operation changes what the other operation wrote. */
   private static boolean follows(Op op, Op other) {
     return op instanceof Op.Put(var path, _, int version)
         && path.contains(LOCKS)
@@ -149,7 +161,7 @@ final class CommitLog {
         && version == after(other);
   }
 
-  /** Whether the part was done where the other one would have been. */
+  /** Returns whether the operation was applied in place of the lost operation. */
   private static boolean isInsteadOf(Op op, Op lost) {
     return !(op instanceof Op.Check)
         && op.path().contains(LOCKS)
@@ -157,7 +169,10 @@ final class CommitLog {
         && after(op) == after(lost);
   }
 
-  /** The version that a part leaves behind; no version if none. */
+  /**
+   * Returns the entry's version after the operation, or the value for "no version" if the operation
+   * leaves none.
+   */
   private static int after(Op op) {
     return switch (op) {
       case Op.Create _ -> 0;

@@ -7,23 +7,25 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 
-/** The modes after each step of an exchange, as a document shows them. */
+/**
+ * A table of the lock modes after each step of a message exchange, as the documentation shows them.
+ */
 record ExchangeTable(List<Row> rows) {
-  /** Modes of the sender's three locks and the receiver's two. */
+  /** The modes of the sender's three locks and the receiver's two locks. */
   record Row(String token, String message, String ack, String received, String answered) {}
 
-  /** That of the product. */
+  /** Returns the table for the production exchange. */
   static ExchangeTable ofProduct() {
     return read(Path.of("../docs/protocols/messages.md"), "## The exchange");
   }
 
-  /** That of {@link SharedAck}. */
+  /** Returns the table for {@link SharedAck}. */
   static ExchangeTable withOneAck() {
     return read(
         Path.of("src/test/resources/exchange-with-one-ack.md"), "# The exchange with one ack");
   }
 
-  /** The table below this heading. */
+  /** Reads the table below the given heading. */
   private static ExchangeTable read(Path document, String heading) {
     try {
       var lines = Files.readAllLines(document);

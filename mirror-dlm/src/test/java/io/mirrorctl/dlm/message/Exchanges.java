@@ -4,11 +4,14 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.Lockspace;
 import java.time.Duration;
 
-/** Channels of other kinds than the product's, to be measured beside it. */
+/**
+ * A factory for channels with alternative exchange protocols, for comparison with the production
+ * protocol in measurements.
+ */
 public final class Exchanges {
   private Exchanges() {}
 
-  /** One ack for all, as md-cluster has it. */
+  /** Returns a channel with one ack lock for all receivers, as in md-cluster. */
   public static BroadcastChannel sharedAck(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
     var locks = new LockspaceLocks(lockspace);

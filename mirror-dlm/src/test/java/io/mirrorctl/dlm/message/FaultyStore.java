@@ -15,22 +15,22 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** A store to which something happens at one of its commits of locks; all on the loop. */
+/** A store that injects a fault at one of its lock commits. Everything runs on the loop. */
 final class FaultyStore extends ForwardingStore {
 
-  /** What happens to a node at a commit. */
+  /** A fault that affects a node at a commit. */
   enum Fault {
-    /** It dies before the servers get it. */
+    /** The node dies before the servers receive the commit. */
     KILL_BEFORE,
-    /** It dies on the answer. */
+    /** The node dies when the response arrives. */
     KILL_AFTER,
-    /** The servers end its session while the commit is under way. */
+    /** The servers expire the node's session while the commit is in flight. */
     EXPIRE,
-    /** Its connection breaks before the servers get it. */
+    /** The node's connection breaks before the servers receive the commit. */
     LOSE_REQUEST,
-    /** Its connection breaks on the answer. */
+    /** The node's connection breaks before the response is delivered. */
     LOSE_ANSWER,
-    /** Its connection breaks, and stays so for a second. */
+    /** The node's connection breaks and stays down for one second. */
     CUT;
 
     boolean isDeath() {
@@ -47,7 +47,10 @@ final class FaultyStore extends ForwardingStore {
   private boolean dead;
 
   /**
-   * @param happens brings about what is not done here: deaths are told, too
+   * Wraps a store.
+   *
+   * @param happens carries out the faults that this class does not implement itself; it is also
+   *     notified of deaths
    */
   FaultyStore(Store store, CommitLog log, Consumer<Fault> happens) {
     super(store);
@@ -56,13 +59,16 @@ final class FaultyStore extends ForwardingStore {
     this.happens = happens;
   }
 
-  /** At so many commits of locks from now, counted from 1. */
+  /** Schedules a fault for the given lock commit, where 1 is the next commit. */
   void failAt(int commit, Fault fault) {
     left = commit;
     armed = Optional.of(fault);
   }
 
-  /** As if the process were gone: nothing comes from here, nothing is told any more. */
+  /**
+   * Simulates the death of the process: the store sends no more requests and delivers no more
+   * notifications.
+   */
   void die() {
     dead = true;
     store.close();
@@ -105,7 +111,7 @@ final class FaultyStore extends ForwardingStore {
             }));
   }
 
-  /** What a dead process does not hear. */
+  /** Forwards a response unless the process is dead. */
   private <T> CompletableFuture<T> told(CompletableFuture<T> answer) {
     var told = new CompletableFuture<T>();
     var _ =

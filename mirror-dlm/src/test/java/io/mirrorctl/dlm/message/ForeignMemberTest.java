@@ -13,13 +13,16 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
-/** A member that keeps to the exchange by its modes, but says what none of ours would. */
+/**
+ * Tests a member that follows the lock modes of the exchange but sends content that this
+ * implementation never would.
+ */
 class ForeignMemberTest {
   private final PlainWorld world = new PlainWorld(1);
   private final ChannelWorld.Node sender = world.joined();
   private final PlainLocks.Member foreign = world.locks.join(world.simulation.node("foreign"), 7);
 
-  /** Takes its place, and answers the next message with the note. */
+  /** Joins the exchange and responds to the next message with the given note. */
   private void answer(Bytes note) {
     var _ =
         foreign
@@ -39,7 +42,7 @@ class ForeignMemberTest {
     return later;
   }
 
-  /** R14: a refused fact leaves its sender waiting. */
+  /** R14: when a fact is rejected, its sender keeps waiting. */
   @Test
   void whoRefusesAFactIsReportedAndTheSenderWaitsUntilItIsOut() {
     answer(new AckNote(1, new Answer.Refused("cannot grow")).encode());

@@ -12,7 +12,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** The messages of golden/messages.hex by name, in its order. */
+/** The messages in golden/messages.hex, by name and in file order. */
 final class GoldenMessages {
   private static final Splitter FIELDS =
       Splitter.on(CharMatcher.whitespace()).omitEmptyStrings().limit(2);

@@ -36,7 +36,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 class MessageCodecTest {
   private static final Map<String, Bytes> GOLDEN = GoldenMessages.read();
 
-  /** The messages that the golden vectors spell. */
+  /** Returns the messages that the golden vectors encode. */
   private static Map<String, Envelope> spelled() {
     var all = new LinkedHashMap<String, Envelope>();
     all.put(
@@ -165,7 +165,7 @@ class MessageCodecTest {
         .isEqualTo(new MessageRead.Valid(full));
     assertThatThrownBy(() -> new ClusterMessage.Application(Bytes.utf8("x".repeat(56))))
         .isInstanceOf(IllegalArgumentException.class)
-        .hasMessageContaining("56 bytes: it can have 55");
+        .hasMessageContaining("56 bytes exceeds the limit of 55");
     byte[] tooLong = GOLDEN.get("Application").toArray();
     tooLong[8] = 56;
     assertThat(MessageCodec.decode(Bytes.of(tooLong))).isInstanceOf(MessageRead.Unreadable.class);

@@ -12,14 +12,17 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What other nodes say, whatever version they are of. */
+/** Fuzzes the decoding of messages from other nodes, which may run any version. */
 class MessageFuzzTest {
   @TestFactory
   Stream<DynamicTest> whateverOthersSayHasAnAnswer() {
     return FuzzTests.of(MessageFuzzTest.class);
   }
 
-  /** What is read is written the same; of the rest is known whom to answer, and whether one may. */
+  /**
+   * Verifies that a decoded message is encoded to the same bytes. For other input, the decoder must
+   * still determine which node to respond to and whether a response is allowed.
+   */
   static void message(byte[] input) {
     byte[] bytes = Arrays.copyOf(input, MessageCodec.BYTES);
     switch (MessageCodec.decode(Bytes.of(bytes))) {
@@ -36,7 +39,9 @@ class MessageFuzzTest {
     }
   }
 
-  /** A note is an answer in any case, and none counts as consent that is not. */
+  /**
+   * Verifies that every note decodes to a response, and that only a real acceptance counts as one.
+   */
   static void answer(byte[] input) {
     Bytes note = Bytes.of(Arrays.copyOf(input, Math.min(input.length, LockRequest.NOTE_BYTES)));
     Answer answer = Answer.decode(note);

@@ -8,12 +8,15 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.regex.Pattern;
 
-/** Where the fields of a kind lie, as docs/reference/formats.md says. */
+/** The positions of the fields of a message kind, as documented in docs/reference/formats.md. */
 record MessageLayout(List<int[]> fields) {
   private static final Path DOCUMENT = Path.of("../docs/reference/formats.md");
   private static final Pattern ROW = Pattern.compile("\\| (\\d+) \\| (\\d+) \\|.*");
 
-  /** The layout under the heading {@code ### 0x.. Name}; names may have a word behind. */
+  /**
+   * Reads the layout under the heading {@code ### 0x.. Name}. The name may be followed by another
+   * word.
+   */
   static MessageLayout of(String vector) {
     var fields = new ArrayList<int[]>();
     boolean here = false;

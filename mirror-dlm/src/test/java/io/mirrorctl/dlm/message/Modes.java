@@ -3,12 +3,14 @@ package io.mirrorctl.dlm.message;
 import io.mirrorctl.dlm.lock.LockMode;
 
 /**
- * The two modes on {@code message} that keep senders and receivers out of a deadlock: receivers,
- * who hold CR, ask for one that is compatible with CR but not with what the sender holds. In the
- * first version of md-cluster they were CR and EX, and two receivers waited for each other.
+ * The two lock modes on {@code message} that prevent a deadlock between senders and receivers.
+ * Receivers, which hold CR, request a mode that is compatible with CR but not with the sender's
+ * mode. In the first version of md-cluster the modes were CR and EX, and two receivers waited for
+ * each other.
  *
- * @param published held by the sender from the moment its message can be read
- * @param answered asked for by receivers as they answer; granted when the sender is done
+ * @param published the mode that the sender holds from the moment its message can be read
+ * @param answered the mode that receivers request when they respond; it is granted when the sender
+ *     has finished
  */
 record Modes(LockMode published, LockMode answered) {
   static final Modes CURED = new Modes(LockMode.CW, LockMode.PR);

@@ -23,13 +23,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The three locks of the exchange for the nodes of a simulation, as plainly as can be: one object
- * that everybody shares, changed at random moments after a node has asked, telling its nodes at
- * random moments after that. Deaths are purged some time later, with grants frozen until each
- * survivor was told.
+ * A minimal model of the three exchange locks for the nodes of a simulation. All nodes share one
+ * object, which applies each request after a random delay and notifies the nodes after another
+ * random delay. Dead nodes are purged some time later, and grants are frozen until every survivor
+ * has been notified.
  */
 final class PlainLocks {
-  /** What stands in a queue or is granted. */
+  /** A lock that is queued or granted. */
   private static final class Entry {
     private final Member owner;
     private Optional<LockMode> held;
@@ -62,7 +62,7 @@ final class PlainLocks {
     return values.getOrDefault(resource, ValueBlock.ZERO);
   }
 
-  /** Told after each change of the locks. */
+  /** Registers an observer that is notified after each change of the locks. */
   void onChange(Runnable observer) {
     observers.add(observer);
   }
@@ -71,12 +71,12 @@ final class PlainLocks {
     return commits;
   }
 
-  /** Slots of the members that are not purged. */
+  /** Returns the slots of the members that have not been purged. */
   Set<Integer> slots() {
     return members.keySet();
   }
 
-  /** The mode that a slot holds, and the one it waits for. */
+  /** Returns the mode that a slot holds and the mode that it is waiting for. */
   String mode(int slot, String resource) {
     return of(resource).stream()
         .filter(entry -> entry.owner.slot == slot)
@@ -101,7 +101,7 @@ final class PlainLocks {
     return member;
   }
 
-  /** Dead to the others from now on. */
+  /** Purges a member, which the other members treat as dead from now on. */
   void purge(int slot) {
     Member dead = members.remove(slot);
     if (dead == null) {
@@ -165,7 +165,10 @@ final class PlainLocks {
     }
   }
 
-  /** Steps of one owner; those that are left follow when the one in the queue is granted. */
+  /**
+   * A sequence of lock requests from one owner. The remaining requests follow when the queued
+   * request is granted.
+   */
   private final class Run {
     private final Member owner;
     private final List<Ask> asks;
@@ -277,7 +280,7 @@ final class PlainLocks {
     return held == LockMode.EX || (held == LockMode.PW && wanted != LockMode.EX);
   }
 
-  /** One node's part. */
+  /** One node's view of the locks. */
   final class Member implements ChannelLocks {
     private final SimulatedNode node;
     private final int slot;
@@ -306,7 +309,7 @@ final class PlainLocks {
       done = () -> channel.done(generation);
     }
 
-    /** Sees each run before anything comes of it. */
+    /** Registers an observer that sees each sequence of requests before it takes effect. */
     void beforeRun(Consumer<List<Ask>> look) {
       beforeRun = look;
     }
@@ -363,7 +366,7 @@ final class PlainLocks {
       return run.told;
     }
 
-    /** Something that this node's request does to the locks when it gets there. */
+    /** Schedules the change that this node's request makes to the locks when it arrives. */
     private void sent(Runnable change) {
       if (node.isRunning()) {
         simulation.after(
@@ -386,7 +389,7 @@ final class PlainLocks {
         if (run.queued && run.asks.get(run.grants.size()).resource().equals(resource)) {
           run.queued = false;
           run.grant(resource);
-          // the grant stands; the node hears of it and makes the next commit
+          // The grant is in effect. The node is notified and makes the next commit.
           if (run.grants.size() == run.asks.size()) {
             run.end(new LockOutcome.Granted(run.grants.getLast()));
           } else {

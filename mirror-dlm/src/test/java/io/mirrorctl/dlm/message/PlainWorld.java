@@ -5,7 +5,7 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.function.Function;
 
-/** Nodes over {@link PlainLocks}. */
+/** A test cluster whose nodes use {@link PlainLocks}. */
 final class PlainWorld extends ChannelWorld {
   final PlainLocks locks = new PlainLocks(simulation);
   private final Function<ChannelState, MessageExchange> exchange;
@@ -41,7 +41,8 @@ final class PlainWorld extends ChannelWorld {
 
   @Override
   void died(Node node) {
-    // at once, too: so that others have not heard yet of what it did last
+    // The delay may be zero, so that the other nodes have not yet been notified of the node's last
+    // action.
     Duration lease =
         simulation.random().nextBoolean()
             ? Duration.ofSeconds(2)

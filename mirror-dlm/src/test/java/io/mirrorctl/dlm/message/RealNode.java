@@ -33,15 +33,18 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
-/** A node on real servers: membership, lockspace and channel, bound as the product binds them. */
+/**
+ * A node on real ZooKeeper servers, with its membership, lockspace and channel connected as in
+ * production.
+ */
 final class RealNode implements MembershipListener, LockspaceListener, AutoCloseable {
-  /** Nobody is put out for being slow. */
+  /** A timeout that is long enough that no node is ejected for being slow. */
   static final Duration LIMIT = Duration.ofSeconds(60);
 
   static final CompletableFuture<Answer> ACCEPTED =
       CompletableFuture.completedFuture(new Answer.Accepted());
 
-  /** A session of 6 s, so that a busy machine kills nobody. */
+  /** A session timeout of 6 s, so that no session expires on a busy machine. */
   private static final Heartbeat HEARTBEAT = new Heartbeat(300, 4, 5);
 
   private static final Duration IO_MARGIN = Duration.ofMillis(200);
@@ -67,7 +70,9 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
   private volatile boolean lapsed;
 
   /**
-   * @param server the one that this node talks to
+   * Creates a node.
+   *
+   * @param server the server to which this node connects
    */
   RealNode(String server, String root, int number, Duration limit, CommitLog log) {
     this.number = number;
@@ -115,7 +120,10 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     return future.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
   }
 
-  /** It lost its session while it joined, as on a machine with too much to do; another may join. */
+  /**
+   * Thrown when the node lost its session while joining, as can happen on an overloaded machine.
+   * The caller may retry with a new node.
+   */
   static final class TryAgain extends IllegalStateException {
     private static final long serialVersionUID = 1;
 
@@ -125,9 +133,9 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
   }
 
   /**
-   * Into cluster and lockspace, but not yet into the exchange.
+   * Joins the cluster and the lockspace, but not yet the exchange.
    *
-   * @throws TryAgain if it could not join now
+   * @throws TryAgain if the node could not join this time
    */
   RealNode enter() {
     JoinResult result = wait(membership.join(Duration.ofSeconds(60)));
@@ -147,7 +155,7 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     return this;
   }
 
-  /** Takes its place in the exchange; complete when the token is let go again. */
+  /** Joins the exchange. The future completes when the token has been released again. */
   CompletableFuture<Void> takePart() {
     return channel()
         .join()
@@ -181,7 +189,7 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     return channel().send(message).outcome();
   }
 
-  /** Broadcasts, and waits until the token is let go. */
+  /** Broadcasts a message and waits until the token is released. */
   void sendAndRest(ClusterMessage message) {
     if (wait(channel().begin().outcome()) instanceof Begun.Open(var transaction)) {
       wait(transaction.send(message));
@@ -194,7 +202,7 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     return answers.apply(envelope);
   }
 
-  /** From the n-th commit of locks from now on. */
+  /** Schedules a fault for the n-th lock commit from now. */
   void failAt(int commit, FaultyStore.Fault fault) {
     var armed = new CompletableFuture<Void>();
     loop.execute(() -> {
@@ -204,7 +212,7 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     wait(armed);
   }
 
-  /** As SIGKILL, but that the servers hear of it at once. */
+  /** Simulates SIGKILL, except that the servers notice immediately. */
   void kill() {
     if (loop.isCurrent()) {
       dead = true;
@@ -218,12 +226,15 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     return !dead && ends.isEmpty();
   }
 
-  /** Whether it may be gone: somebody has brought it about, or its lease was over at some time. */
+  /**
+   * Returns whether the node may have terminated, either because of an injected fault or because
+   * its lease expired at some point.
+   */
   boolean mayEnd() {
     return dead || lapsed;
   }
 
-  /** Whether its lease was over at some time though nobody has brought that about. */
+  /** Returns whether the node's lease expired at some point without an injected fault. */
   boolean hasLapsed() {
     return lapsed && !dead;
   }
@@ -256,7 +267,7 @@ final class RealNode implements MembershipListener, LockspaceListener, AutoClose
     }
   }
 
-  /** There is nothing to be done for a dead node: its slot is free at once. */
+  /** Frees a dead node's slot immediately, because there is nothing to recover. */
   private void takeOver(int slot, long generation) {
     if (lockspace != null) {
       var _ = lockspace.takenOver(slot, generation, Set.of());

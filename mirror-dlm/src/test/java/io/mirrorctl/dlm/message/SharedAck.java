@@ -12,8 +12,8 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * The exchange of Linux's md-cluster: one {@code ack} on which all receivers stand, and {@code
- * message} held by all of them in turn.
+ * The exchange protocol of Linux md-cluster: all receivers hold one shared {@code ack} lock, and
+ * they all hold {@code message} in turn.
  */
 final class SharedAck implements MessageExchange {
   private final ChannelState state;

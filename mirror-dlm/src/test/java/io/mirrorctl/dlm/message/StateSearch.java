@@ -8,8 +8,8 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 
 /**
- * Goes through all states that a {@link SteppedCluster} can come to, those with fewer steps first.
- * A state is kept as the steps that lead there: they are done again for each step that follows.
+ * A breadth-first search of all states that a {@link SteppedCluster} can reach. A state is stored
+ * as the steps that lead to it, which are replayed for each subsequent step.
  */
 final class StateSearch {
   private final Supplier<SteppedCluster> start;
@@ -19,7 +19,7 @@ final class StateSearch {
     this.start = start;
   }
 
-  /** A state, by the step that led to it. */
+  /** A state, represented by its predecessor and the step that led to it. */
   private record State(State before, int step) {
     SteppedCluster reached(Supplier<SteppedCluster> start) {
       if (before == null) {
@@ -32,10 +32,10 @@ final class StateSearch {
   }
 
   /**
-   * Returns the number of states that are so many steps away or less. Each of them has a way on to
-   * a state of rest, also those at the bound.
+   * Returns the number of states that are reachable in at most the given number of steps. Each of
+   * them, including those at the bound, must have a path to a quiescent state.
    *
-   * @throws AssertionError with the steps to the first state in which something is wrong
+   * @throws AssertionError with the steps to the first state that violates an invariant
    */
   int run(int mostSteps) {
     List<State> states = List.of(new State(null, 0));

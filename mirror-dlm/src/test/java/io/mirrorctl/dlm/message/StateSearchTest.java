@@ -12,10 +12,10 @@ import java.util.Set;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Every order in which the steps of three nodes can come. */
+/** Explores every interleaving of the steps of three nodes. */
 @Tag("slow")
 class StateSearchTest {
-  /** More than any way to rest has. */
+  /** More steps than any path to a quiescent state has. */
   private static final int ALL = 1000;
 
   private static int states(Rules rules, int mostSteps, Event... events) {
@@ -34,7 +34,7 @@ class StateSearchTest {
     assertThat(states(Rules.PRODUCT, ALL, Event.PROPOSAL)).isGreaterThan(5_000);
   }
 
-  /** {@code -Dsearch.steps=N} goes further. */
+  /** {@code -Dsearch.steps=N} searches deeper. */
   @Test
   @Tag("nightly")
   void allOfItAtOnce() {
@@ -45,7 +45,7 @@ class StateSearchTest {
     assertThat(states).isGreaterThan(1000);
   }
 
-  /** A11: the sender goes down to CR, and two receivers wait for each other. */
+  /** A11: the sender converts down to CR, and two receivers wait for each other. */
   @Test
   void theDeadlockOfTheFirstVersionIsFound() {
     var original =

@@ -17,16 +17,17 @@ import java.util.Set;
 import java.util.function.Function;
 
 /**
- * Three nodes of which slot 0 copies a window while other things happen. It does one step at a
- * time, and the same steps always lead to the same state.
+ * A model of three nodes in which slot 0 copies a resync window while other events occur. The model
+ * executes one step at a time, and the same steps always lead to the same state.
  */
 final class SteppedCluster {
   /**
-   * What may be different from the product.
+   * The rules in which the model may differ from production.
    *
-   * @param exchange of messages
-   * @param leaseCounts whether nothing comes of a death before the lease of the dead is over
-   * @param copiesWhenTold whether the others have heard of a window when it is copied
+   * @param exchange the message exchange protocol
+   * @param leaseCounts whether a death takes effect only after the dead node's lease has expired
+   * @param copiesWhenTold whether a window is copied only after the other nodes have been notified
+   *     of it
    */
   record Rules(
       Function<ChannelState, MessageExchange> exchange,
@@ -35,19 +36,19 @@ final class SteppedCluster {
     static final Rules PRODUCT = new Rules(OwnAcks::new, true, true);
   }
 
-  /** What happens besides the copying of the window. */
+  /** An event that occurs in addition to the copying of the window. */
   enum Event {
-    /** Slot 1 writes where slot 0 copies. */
+    /** Slot 1 writes to the range that slot 0 copies. */
     WRITE,
-    /** So does slot 2. */
+    /** Slot 2 also writes to that range. */
     ANOTHER_WRITE,
-    /** Slot 1 proposes something to all. */
+    /** Slot 1 broadcasts a proposal. */
     PROPOSAL,
-    /** One of the three dies. */
+    /** One of the three nodes dies. */
     DEATH
   }
 
-  /** Something that may happen now. */
+  /** A step that is possible in the current state. */
   record Step(String name, Runnable action) {}
 
   private final Rules rules;
@@ -94,7 +95,7 @@ final class SteppedCluster {
     return busy.isPresent();
   }
 
-  /** All that may happen now, in an order that depends on the state alone. */
+  /** Returns all steps that are possible now, in an order that depends only on the state. */
   List<Step> steps() {
     List<Step> steps = new ArrayList<>();
     for (SteppedNode node : nodes) {
@@ -182,7 +183,10 @@ final class SteppedCluster {
     }
   }
 
-  /** As in the product by who has the token, and so behind what the dead may have left half-way. */
+  /**
+   * Takes over from a dead node. As in production, the holder of the token does this, so the
+   * takeover follows anything that the dead node left unfinished.
+   */
   private void takeOver(SteppedNode dead) {
     takenOver = true;
     SteppedNode heir = alive().getFirst();
@@ -198,8 +202,8 @@ final class SteppedCluster {
   }
 
   /**
-   * All that comes of a death, in one step: before it the dead is like one that does nothing for a
-   * while, whose I/O may be under way.
+   * Applies all effects of a death in one step. Before this step, the dead node behaves like a
+   * stalled node whose I/O may be in flight.
    */
   private void purge(SteppedNode dead) {
     dead.dead = true;
@@ -247,13 +251,13 @@ final class SteppedCluster {
     return node.applied.stream().anyMatch(envelope -> envelope.message().equals(message));
   }
 
-  /** Does one of the {@link #steps}. */
+  /** Executes one of the {@link #steps}. */
   void take(int which) {
     steps().get(which).action().run();
     settle();
   }
 
-  /** All that a step makes happen within the nodes, which nobody else sees. */
+  /** Runs the internal effects of a step within the nodes, which other nodes cannot observe. */
   private void settle() {
     boolean changed = true;
     while (changed) {
@@ -272,7 +276,7 @@ final class SteppedCluster {
     }
   }
 
-  /** What always holds. */
+  /** Checks the invariants that must hold in every state. */
   void check() {
     records.incompatible().ifPresent(wrong::add);
     for (SteppedNode node : nodes) {
@@ -294,7 +298,7 @@ final class SteppedCluster {
     assertThat(wrong).isEmpty();
   }
 
-  /** What has to hold where nothing more can happen. */
+  /** Checks the conditions that must hold when no further step is possible. */
   void checkRest() {
     List<SteppedNode> alive = alive();
     for (SteppedNode node : alive) {
@@ -316,7 +320,10 @@ final class SteppedCluster {
     assertThat(open == 0 || alive.size() < nodes.size()).as("all messages have answers").isTrue();
   }
 
-  /** Equal for equal states, and as good as never for others. */
+  /**
+   * Returns a hash that is equal for equal states and almost certainly differs for different
+   * states.
+   */
   long fingerprint() {
     long print = records.state().hashCode();
     for (SteppedNode node : nodes) {

@@ -13,12 +13,12 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * One node's locks, whose requests get to the records one commit at a time, when somebody says so.
- * What comes of a commit is told at once: to hear of it later changes nothing that a later commit
- * of the hearer would not.
+ * One node's locks, whose requests reach the lock records one commit at a time, under the caller's
+ * control. The result of a commit is delivered immediately, because delaying it would change
+ * nothing that delaying the recipient's next commit does not.
  */
 final class SteppedLocks implements ChannelLocks {
-  /** What is under way. */
+  /** A request in flight. */
   private interface Work {
     void commit();
   }
@@ -32,11 +32,16 @@ final class SteppedLocks implements ChannelLocks {
   private String ownAck = "";
   private long heldUp;
 
-  /** All that this node was told, in its order: who was told the same is in the same state. */
+  /**
+   * A hash of all notifications to this node, in order. Nodes that received the same notifications
+   * are in the same state.
+   */
   private long heard;
 
   /**
-   * @param members slots of those that are in the lockspace, as this node knows them
+   * Creates the locks of one node.
+   *
+   * @param members the slots of the lockspace's members, as this node knows them
    */
   SteppedLocks(LockRecords records, int slot, Set<Integer> members) {
     this.records = records;
@@ -49,12 +54,15 @@ final class SteppedLocks implements ChannelLocks {
     ackWanted = channel::ackWanted;
   }
 
-  /** How many requests are on their way. */
+  /** Returns the number of requests in flight. */
   int pending() {
     return pending.size();
   }
 
-  /** Whether nothing of this node's is on its way or waits, and it hears of the next message. */
+  /**
+   * Returns whether this node has no request in flight or waiting, and will be notified of the next
+   * message.
+   */
   boolean rests() {
     return pending.isEmpty()
         && waiting.isEmpty()
@@ -62,14 +70,15 @@ final class SteppedLocks implements ChannelLocks {
         && records.grant(slot, ownAck).map(Grant::mode).equals(Optional.of(LockMode.CR));
   }
 
-  /** One of them arrives. */
+  /** Commits one of the requests in flight. */
   void commit(int which) {
     pending.remove(which).commit();
   }
 
   /**
-   * The records changed: what waited may have been granted, and who waits for this node may be
-   * another. Returns whether this node was told anything.
+   * Rereads the records after a change, because a waiting request may have been granted or a
+   * different node may now be waiting for this one. Returns whether this node was notified of
+   * anything.
    */
   boolean look() {
     long before = heard;
@@ -87,7 +96,7 @@ final class SteppedLocks implements ChannelLocks {
     return heard != before;
   }
 
-  /** What it was told leaves no trace but this. */
+  /** Replaces the history of this node's notifications with the given value. */
   void forget(Object rest) {
     heard = rest.hashCode();
   }
@@ -101,7 +110,7 @@ final class SteppedLocks implements ChannelLocks {
     return heard;
   }
 
-  /** Steps that follow each other, as far as they are granted. */
+  /** A sequence of lock requests that proceeds as far as they are granted. */
   private final class Run implements Work {
     private final List<Ask> asks;
     private final List<Grant> grants = new ArrayList<>();

@@ -18,7 +18,9 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
-/** A node of a {@link SteppedCluster}: the product's channel, inbox and list of windows. */
+/**
+ * A node of a {@link SteppedCluster}, which uses the production channel, inbox and list of windows.
+ */
 final class SteppedNode implements ChannelListener, Loop {
   static final SectorRange WINDOW = new SectorRange(0, 128);
 
@@ -33,13 +35,13 @@ final class SteppedNode implements ChannelListener, Loop {
 
   boolean dead;
 
-  /** Of a node that lives, or died and may still have I/O under way. */
+  /** Whether the node is alive, or has died and may still have I/O in flight. */
   boolean hasLease = true;
 
   boolean writes;
   boolean copies;
 
-  /** Why it cannot follow the others; nobody should ever have to. */
+  /** The reason why the node halted. No node should ever have to halt. */
   String halted = "";
 
   SteppedNode(
@@ -54,7 +56,7 @@ final class SteppedNode implements ChannelListener, Loop {
     inbox = new Inboxes(array(), threads);
   }
 
-  /** Of what may be asked of an array, messages about windows ask for one thing alone. */
+  /** Messages about windows need only one of the operations that an array offers. */
   @SuppressWarnings("unchecked")
   private ArrayControl array() {
     return (ArrayControl)
@@ -69,14 +71,14 @@ final class SteppedNode implements ChannelListener, Loop {
             });
   }
 
-  /** None of its I/O is under way any more. */
+  /** Ends the lease, after which none of the node's I/O is in flight. */
   void endLease() {
     hasLease = false;
     writes = false;
     copies = false;
   }
 
-  /** Does what was put off. */
+  /** Runs the deferred tasks. */
   boolean runTasks() {
     boolean any = !tasks.isEmpty();
     while (!tasks.isEmpty()) {
@@ -106,7 +108,7 @@ final class SteppedNode implements ChannelListener, Loop {
     halted = reason;
   }
 
-  // the loop is the thread of the test, on which time stands still
+  // The loop is the test's thread, on which time does not advance.
 
   @Override
   public void execute(Runnable task) {

@@ -20,7 +20,9 @@ import java.util.Map;
 import java.util.Set;
 import java.util.function.Function;
 
-/** Nodes with lockspaces on a simulated store, and a membership that knows everything. */
+/**
+ * A test cluster whose nodes have lockspaces on a simulated store, with an omniscient membership.
+ */
 final class StoreWorld extends ChannelWorld {
   private static final LockspaceSettings SETTINGS = new LockspaceSettings(32, Map.of());
 
@@ -92,7 +94,7 @@ final class StoreWorld extends ChannelWorld {
     });
   }
 
-  /** A node in cluster and lockspace. */
+  /** A node that is a member of the cluster and of the lockspace. */
   final class Member implements Standing, LockspaceListener {
     final Node node;
     final MemoryStore store;

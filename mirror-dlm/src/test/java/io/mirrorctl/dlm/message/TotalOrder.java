@@ -7,11 +7,17 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 
-/** The one order of all messages, put together from what each node has applied (invariant I6). */
+/**
+ * The total order of all messages, reconstructed from the messages that each node has applied
+ * (invariant I6).
+ */
 final class TotalOrder {
   private final Map<Integer, Envelope> order = new TreeMap<>();
 
-  /** Adds what one incarnation of a node has applied, in its own order. */
+  /**
+   * Adds the messages that one incarnation of a node has applied, in the order in which it applied
+   * them.
+   */
   TotalOrder add(String who, List<Envelope> applied, Collection<ClusterMessage> sent) {
     Envelope last = null;
     for (Envelope envelope : applied) {
@@ -22,7 +28,7 @@ final class TotalOrder {
             .isGreaterThan(last.sequence());
       }
       Envelope before = order.putIfAbsent(envelope.sequence(), envelope);
-      // who sees a message through sends it as it was
+      // A node that completes another node's broadcast sends the message unchanged.
       assertThat(before).as("%s, message %d", who, envelope.sequence()).isIn(null, envelope);
       last = envelope;
     }
@@ -33,7 +39,10 @@ final class TotalOrder {
     return order.values().stream().map(Envelope::message).toList();
   }
 
-  /** Once all have been added: it has missed none between its first and its last. */
+  /**
+   * Asserts that the node missed no message between its first and its last. Call this method after
+   * all nodes have been added.
+   */
   void assertNoneMissed(String who, List<Envelope> applied, Collection<ClusterMessage> sent) {
     if (applied.isEmpty()) {
       return;

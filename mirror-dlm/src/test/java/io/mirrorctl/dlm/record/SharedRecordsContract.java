@@ -22,17 +22,17 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Every sentence of {@link SharedRecords}, on any store. */
+/** Tests every statement in the contract of {@link SharedRecords}, on any store. */
 abstract class SharedRecordsContract {
   private static final OptionalInt NONE = OptionalInt.empty();
 
-  /** Another session with the same servers, empty at the start of each test. */
+  /** Opens another session with the same servers, which are empty at the start of each test. */
   protected abstract Peer peer();
 
-  /** Whether the condition comes to hold before any patience ends. */
+  /** Returns whether the condition becomes true before the timeout. */
   protected abstract boolean until(BooleanSupplier condition);
 
-  /** A node that is in the cluster until {@link #eject}. */
+  /** A node that is a cluster member until {@link #eject} is called. */
   private final class Member implements Standing {
     private final Peer peer = peer();
     private final String entry;

@@ -13,7 +13,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** The way to a disk server is cut. Times are virtual. */
+/** Simulates the loss of the path to a disk server. All times are virtual. */
 @ExtendWith(Silent.class)
 class CutWayLifeTest {
   private static final Duration NOTICED = Duration.ofMillis(1500);
@@ -44,7 +44,10 @@ class CutWayLifeTest {
     return hosts.stream().allMatch(one -> one.array().isPresent() && one.hasServed());
   }
 
-  /** Whether it comes about in this time, in which no disk may be failed. */
+  /**
+   * Returns whether the condition becomes true within the limit. No disk may be failed in the
+   * meantime.
+   */
   private boolean happens(BooleanSupplier condition, Duration limit) {
     return simulation.runUntil(
         () -> {

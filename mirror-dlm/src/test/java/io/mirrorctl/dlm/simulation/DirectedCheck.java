@@ -70,7 +70,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "disk 1..2"),
           new DirectedCheck(
               "path",
-              "dlm.simulation.HungDiskLifeTest#anOperatorNeedNotWaitUntilTheNodeFailsItByItself",
+              "dlm.simulation.HungDiskLifeTest#anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically",
               "to be true"),
           new DirectedCheck(
               "stopped",

@@ -17,7 +17,7 @@ class HostTest {
   private final Simulation simulation = new Simulation(1);
   private final World world = new World(Profile.of(1), simulation, RunTrace.unread(simulation));
 
-  /** After every event until this holds. */
+  /** Changes the members after every event until the condition holds. */
   private boolean changeMembersUntil(BooleanSupplier end) {
     return simulation.runUntil(
         () -> {

@@ -12,7 +12,7 @@ import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** A disk answers nothing any more, on any node. */
+/** Simulates a disk that stops responding to all nodes. */
 @ExtendWith(Silent.class)
 class HungDiskLifeTest {
   private static final Duration LIMIT = Duration.ofMinutes(2);
@@ -32,7 +32,7 @@ class HungDiskLifeTest {
     return hosts.stream().allMatch(host -> host.array().isPresent() && host.hasServed());
   }
 
-  /** All of these nodes use the disk when it begins to hang. */
+  /** Makes a disk hang while all of the given nodes are using it. */
   private SharedDisk hang(List<Host> users) {
     await(() -> serve(users));
     SharedDisk disk = world.disks().getFirst();
@@ -40,7 +40,7 @@ class HungDiskLifeTest {
     return disk;
   }
 
-  /** And none has given up the array. */
+  /** Verifies that the nodes keep running without the disk, and that none has left the array. */
   private void goOnWithout(SharedDisk disk, List<Host> hosts) {
     List<ClusterArray> arrays = hosts.stream().map(host -> host.array().orElseThrow()).toList();
     await(() -> !world.bitmaps().isInSync(disk));
@@ -55,7 +55,7 @@ class HungDiskLifeTest {
     goOnWithout(hang(world.hosts()), world.hosts());
   }
 
-  /** Before the disk is failed: all I/O has to be held then. */
+  /** The node dies before the disk is failed, and all I/O has to be paused at that point. */
   @Test
   void theyDoAlsoIfOneDiesMeanwhile() throws IOException {
     world.begin();
@@ -78,7 +78,7 @@ class HungDiskLifeTest {
     assertThat(last.life()).isPresent();
   }
 
-  /** It looks at the disk before it takes the array into use. */
+  /** The node probes the disk before it starts the array. */
   @Test
   void whoWaitsForItHoldsUpNobody() throws IOException {
     world.begin();
@@ -95,7 +95,10 @@ class HungDiskLifeTest {
     goOnWithout(disk, first.subList(0, 1));
   }
 
-  /** The others reach it. But what the first one has sent there could come over newer data. */
+  /**
+   * The other nodes can reach the disk, but the writes that the first node has sent to it could
+   * overwrite newer data.
+   */
   @Test
   void allGoOnWithoutItAlsoIfItHangsForOneOfThem() throws IOException {
     world.begin();

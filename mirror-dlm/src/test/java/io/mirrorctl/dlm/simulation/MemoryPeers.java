@@ -9,7 +9,7 @@ import java.time.Duration;
 import java.util.SplittableRandom;
 import java.util.function.BooleanSupplier;
 
-/** Sessions with simulated servers, for tests that other stores have to pass too. */
+/** Sessions with simulated servers, for contract tests that other stores must also pass. */
 public final class MemoryPeers {
   private static final Duration PATIENCE = GiveUp.AFTER;
 
@@ -20,7 +20,7 @@ public final class MemoryPeers {
     return Long.getLong("seed", new SplittableRandom().nextLong());
   }
 
-  /** With the seed, for the log. */
+  /** Returns a description for the log, including the seed. */
   @Override
   public String toString() {
     return simulation.toString();

@@ -11,7 +11,10 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Lives in which nodes lose each other find what breaks the arbitration. */
+/**
+ * Checks that simulation runs in which nodes lose contact with each other detect planted
+ * arbitration bugs.
+ */
 @Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedArbitrationBugsTest {

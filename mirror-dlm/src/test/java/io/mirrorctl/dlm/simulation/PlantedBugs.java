@@ -5,8 +5,9 @@ import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
 /**
- * Bugs that lose data or hang, each a small change of the product's source. Names with a letter and
- * a number also stand at the tests that find these bugs.
+ * Planted bugs that cause data loss or hangs. Each is a small change to the production source.
+ * Names that consist of a letter and a number also appear in the comments of the tests that detect
+ * those bugs.
  */
 final class PlantedBugs {
   private PlantedBugs() {}
@@ -213,7 +214,7 @@ final class PlantedBugs {
                   "dlm/cluster/ArrayJoin",
                   "if (!block.windows().isEmpty()) {",
                   "if (block.windows().size() > 99) {")
-              // On a busy machine, a slow write must not pass for a blocked one.
+              // On a busy machine, a slow write must not be mistaken for a blocked one.
               .with("dlm/cluster/SharedWindowsTest", "write.get(200,", "write.get(60_000,"),
           bug(
                   "R17",
@@ -268,7 +269,7 @@ final class PlantedBugs {
               "early",
               "members are filled while a dead node's bits are not known",
               "core/array/SyncWork",
-              "boolean tooEarly = deaths < 0 && !recovering.isEmpty(); // bits of the dead are not here yet",
+              "boolean tooEarly = deaths < 0 && !recovering.isEmpty();",
               "boolean tooEarly = false;"),
           bug(
               "deaths",

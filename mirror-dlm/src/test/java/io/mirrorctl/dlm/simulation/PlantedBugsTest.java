@@ -23,7 +23,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  */
 @ExtendWith(Silent.class)
 class PlantedBugsTest {
-  /** The rarest bugs show in one of several hundred runs of their profile. */
+  /** The rarest bugs appear in one of several hundred runs of their profile. */
   private static final SeedSearch SEARCH =
       new SeedSearch(PlantedLife.class, Profile.ALL.stream().map(Profile::name).toList(), 1000);
 
@@ -34,7 +34,10 @@ class PlantedBugsTest {
             assertThat(bug.files()).allSatisfy(file -> assertThat(bug.source(file)).isNotEmpty()));
   }
 
-  /** Each bug has its own copy of all classes, and a host has Linux AIO for some 30 of them. */
+  /**
+   * Each bug has its own copy of all classes, and a host has enough Linux AIO capacity for only
+   * about 30 copies.
+   */
   @Tag("slow")
   @Test
   void aLifeTakesNoLinuxAioFromOthers() throws Exception {

@@ -6,8 +6,8 @@ import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
 /**
- * Bugs of the checksums of an array that several nodes use. Fixed schedules find more, in {@code
- * PlantedChecksumBugsTest} of mirror-core.
+ * Planted bugs in the checksums of an array that several nodes use. {@code PlantedChecksumBugsTest}
+ * in mirror-core detects further bugs with fixed schedules.
  */
 final class PlantedChecksumBugs {
   private PlantedChecksumBugs() {}

@@ -6,8 +6,8 @@ import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
 /**
- * Bugs that let another disk pass for a member after a connection was lost, or its old data for
- * good ones.
+ * Planted bugs that, after a lost connection, mistake another disk for a member or a disk's stale
+ * data for valid data.
  */
 final class PlantedDiskBugs {
   private PlantedDiskBugs() {}

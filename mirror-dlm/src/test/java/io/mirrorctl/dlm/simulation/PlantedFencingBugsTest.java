@@ -10,7 +10,10 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Lives of the membership alone find what lets a death count that no agent has confirmed. */
+/**
+ * Checks that simulation runs of the membership alone detect planted bugs that accept a death that
+ * no fence agent has confirmed.
+ */
 @Tag("slow")
 @ExtendWith(Silent.class)
 class PlantedFencingBugsTest {
@@ -35,7 +38,7 @@ class PlantedFencingBugsTest {
             "end.complete(null);"));
   }
 
-  /** Found where many are struck at once. */
+  /** Returns the bugs that are detected when many nodes fail simultaneously. */
   static List<PlantedBug> bugsOfOutages() {
     return List.of(
         PlantedBug.of(

@@ -3,7 +3,10 @@ package io.mirrorctl.dlm.simulation;
 import com.google.common.base.Throwables;
 import java.util.function.BiFunction;
 
-/** Runs a life with the classes of its own loader; gives what did not hold, null if all did. */
+/**
+ * Runs a simulation with the classes of its own class loader. The result describes the violated
+ * check, or is null if all checks passed.
+ */
 public final class PlantedLife implements BiFunction<String, Long, String> {
   @Override
   public String apply(String profile, Long seed) {
@@ -13,7 +16,10 @@ public final class PlantedLife implements BiFunction<String, Long, String> {
         .orElse(null);
   }
 
-  /** What the innermost check says, or on which node something was thrown that nobody expects. */
+  /**
+   * Returns the message of the innermost failed check, or names the node on which an unexpected
+   * exception was thrown.
+   */
   private static String what(Throwable finding) {
     return Throwables.getCausalChain(finding).stream()
         .filter(AssertionError.class::isInstance)

@@ -8,14 +8,18 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Lives of a lockspace find what is wrong with locks that stay with their node. */
+/**
+ * Checks that simulation runs of a lockspace detect planted bugs in the locks that a node retains.
+ */
 @Tag("slow")
 class PlantedLockBugsTest {
   private static final int SEEDS = 2000;
 
   /**
-   * @param kind of the lives that find it
-   * @param says what they say
+   * A planted bug and how it is detected.
+   *
+   * @param kind the kind of simulation run that detects the bug
+   * @param says the text that the failure contains
    */
   record Planted(PlantedBug bug, String kind, String says) {
     @Override

@@ -5,7 +5,7 @@ import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
-/** Bugs of atomic writes to an array that several nodes use. */
+/** Planted bugs in atomic writes to an array that several nodes use. */
 final class PlantedRedoBugs {
   private PlantedRedoBugs() {}
 

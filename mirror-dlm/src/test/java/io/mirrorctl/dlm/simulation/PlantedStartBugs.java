@@ -5,7 +5,7 @@ import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
-/** Bugs of requests that begin together, without a thread for each. */
+/** Planted bugs in requests that are started as a batch, without a thread for each. */
 final class PlantedStartBugs {
   private PlantedStartBugs() {}
 

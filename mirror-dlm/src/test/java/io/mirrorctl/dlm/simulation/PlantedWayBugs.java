@@ -5,7 +5,10 @@ import static io.mirrorctl.dlm.simulation.PlantedBugs.bug;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 
-/** Bugs that let a write land after its node has lost the way to the disk server, and gone on. */
+/**
+ * Planted bugs that let a write reach the disk after its node has lost the path to the disk server
+ * and continued.
+ */
 final class PlantedWayBugs {
   private PlantedWayBugs() {}
 

@@ -18,18 +18,19 @@ import java.util.UUID;
 import java.util.function.BiFunction;
 
 /**
- * Nodes that write to one disk with reservations are killed, stopped, leave and come back. Whoever
- * was fenced writes no more, and whoever was not can. Gives what did not hold, null if all did.
+ * A simulation in which nodes that write to one disk with reservations are killed, paused, leave
+ * and rejoin. A fenced node must not write again, and a node that was not fenced must be able to
+ * write. The result describes the violated check, or is null if all checks passed.
  */
 public final class ReservedDiskLife implements BiFunction<String, Long, String> {
   private static final UUID CLUSTER = new UUID(1, 2);
   private static final Duration LENGTH = Duration.ofMillis(1500);
   private static final Duration REST = Duration.ofSeconds(12);
 
-  /** A node that stands still for so long is out. */
+  /** A node that stalls for this long is removed from the cluster. */
   private static final Duration LEASE = Duration.ofMillis(60);
 
-  /** A life of a node. */
+  /** An incarnation of a node. */
   private record Id(int node, long incarnation) {
     @Override
     public String toString() {
@@ -42,7 +43,7 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
   private SharedLun lun;
   private final List<Host> hosts = new ArrayList<>();
 
-  /** Who the cluster says is in it, by node; and all who were, and are not fenced yet. */
+  /** The current cluster members by node, and all former members that are not fenced yet. */
   private final Map<Integer, Id> members = new HashMap<>();
 
   private final Set<Id> unfenced = new HashSet<>();
@@ -91,7 +92,7 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
     }
   }
 
-  /** One of so many takes long. */
+  /** Returns a random latency, which is long in one of {@code odd} cases. */
   private long latency(long longest, int odd) {
     return simulation.between(10_000, simulation.random().nextInt(odd) == 0 ? longest : 500_000);
   }
@@ -111,7 +112,7 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
     simulation.afterNanos(simulation.between(1_000_000, 60_000_000), this::trouble);
   }
 
-  /** The cluster goes on without it. */
+  /** Removes the node from the cluster, which continues without it. */
   private void giveUp(Id dead) {
     if (members.remove(dead.node(), dead)) {
       unfenced.add(dead);
@@ -174,7 +175,8 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
     private void live() {
       while (true) {
         while (!lun.isIdle("h" + number)) {
-          rest(1); // the kernel lets go of the disk when all that a process has sent is back
+          // The kernel releases the disk when all of the process's requests have completed.
+          rest(1);
         }
         var id = new Id(number, ++incarnations);
         Id before = members.put(number, id);
@@ -189,7 +191,7 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
                 lun.path("h" + number, process::inProcess),
                 ReservationKey.of(CLUSTER, number, id.incarnation()),
                 env)) {
-          if (isMember(id)) { // asked after the registration
+          if (isMember(id)) { // Membership is checked after the registration.
             use(opened, id);
           }
         } catch (IOException e) {
@@ -207,7 +209,8 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
       fenceAllGone(opened, id);
       disk = opened;
       while (isMember(id) && !(leaves && !calm)) {
-        rest(simulation.between(0, 8)); // it may be stopped before the write, whatever it has seen
+        // The node may be paused before the write, whatever it has observed.
+        rest(simulation.between(0, 8));
         ByteBuffer data = ByteBuffer.allocate(512).putLong(0, number).putLong(8, id.incarnation());
         opened.write(0, data);
       }
@@ -232,7 +235,7 @@ public final class ReservedDiskLife implements BiFunction<String, Long, String> 
       fenced.addAll(out);
     }
 
-    /** Every survivor does, at the same time. */
+    /** Fences a dead node. All survivors do this concurrently. */
     private void fence(Id dead) {
       ReservedDisk own = disk;
       Id id = self;

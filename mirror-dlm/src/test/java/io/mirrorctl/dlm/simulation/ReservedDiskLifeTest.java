@@ -14,7 +14,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** What the fence by reservations promises, and that lives show when it does not keep it. */
+/**
+ * Tests the guarantees of fencing by reservations, and that simulation runs detect violations of
+ * them.
+ */
 class ReservedDiskLifeTest {
   private static final int SEEDS = Integer.getInteger("reserved.seeds", 60);
 

@@ -23,7 +23,10 @@ class SectorHistoryTest {
     POWER_CUT
   }
 
-  /** With the moments at which it began and was answered; the latter 0 if it was not. */
+  /**
+   * A request with the times at which it started and completed. The completion time is 0 if the
+   * request received no response.
+   */
   private record Request(Kind kind, int version, int begin, int end) {
     boolean isBehind(Request other) {
       return other.end != 0 && other.end < begin;
@@ -34,9 +37,10 @@ class SectorHistoryTest {
     }
 
     /**
-     * What a disk's cache may hold after it, the content last; nothing if it cannot come next.
+     * Returns the versions that a disk's cache may hold after this request, with the current
+     * content last. The result is empty if the request cannot come next.
      *
-     * @param cache all that a power cut could leave before
+     * @param cache all versions that a power failure could have left before this request
      */
     List<List<Integer>> after(List<Integer> cache) {
       int content = cache.getLast();
@@ -49,13 +53,13 @@ class SectorHistoryTest {
       };
     }
 
-    /** Whether it can still take effect when this has. */
+    /** Returns whether the other request can still take effect after this one has. */
     boolean leaves(Request other) {
       return !other.equals(this) && (kind != Kind.POWER_CUT || other.begin > begin);
     }
   }
 
-  /** Tries all orders. */
+  /** Returns whether the requests have a valid order, by trying all orders. */
   private static boolean hasOrder(List<Request> left, List<Integer> cache) {
     return left.stream().allMatch(request -> request.end == 0)
         || left.stream()
@@ -66,7 +70,7 @@ class SectorHistoryTest {
             });
   }
 
-  /** Requests of some clients at the same time, as a history and one by one. */
+  /** Concurrent requests from several clients, recorded both as a history and individually. */
   private static final class Run {
     private final SplittableRandom random;
     private final SectorHistory history = new SectorHistory(0);
@@ -79,7 +83,7 @@ class SectorHistoryTest {
       random = new SplittableRandom(seed);
     }
 
-    /** Whether the history takes all of it. */
+    /** Returns whether the history accepts all requests. */
     boolean isAccepted(boolean losesPower) {
       int clients = 2 + random.nextInt(2);
       try {
@@ -130,7 +134,7 @@ class SectorHistoryTest {
       history.powerCut();
     }
 
-    /** Writes that may have taken effect; none of them was said to be durable. */
+    /** Returns the writes that may have taken effect. None of them was acknowledged as durable. */
     private List<Request> unanswered() {
       return open.keySet().stream()
           .filter(Request::isWrite)
@@ -169,7 +173,7 @@ class SectorHistoryTest {
     history.updated(first, second, false);
     int lost = history.write();
     assertThatThrownBy(() -> history.updated(first, lost, false))
-        .hasMessageContaining("two updates were made of version 1");
+        .hasMessageContaining("two updates were based on version 1");
   }
 
   @Test
@@ -184,7 +188,7 @@ class SectorHistoryTest {
         .hasMessageContaining("version 0 is there after a power cut");
   }
 
-  /** The first was there before the second, which stayed until the third came. */
+  /** The first version preceded the second, which remained until the third was written. */
   @Test
   void whatWasReplacedLongBeforeADurableWriteDoesNotComeBack() {
     var history = new SectorHistory(0);

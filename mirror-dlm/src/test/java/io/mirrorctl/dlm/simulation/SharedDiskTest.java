@@ -27,7 +27,7 @@ class SharedDiskTest {
     assertThat(disk.hasFailed()).isFalse();
   }
 
-  /** As nodes may have gone on without it. */
+  /** The disk counts as failed because the nodes may have continued without it. */
   @Test
   void aDiskThatKeepsNodesWaitingBeyondTheirTimeOutCountsAsFailedUntilItIsInSyncAgain() {
     disk.hang();

@@ -29,7 +29,7 @@ class SimulationTest {
     return new Op.Create(path, Bytes.EMPTY, life);
   }
 
-  /** What three nodes go through that watch each other, are cut off and paused. */
+  /** Returns the events of three nodes that watch each other and are disconnected and paused. */
   private static List<String> trace(long seed) {
     var simulation = new Simulation(seed);
     var servers = new MemoryServers(simulation);

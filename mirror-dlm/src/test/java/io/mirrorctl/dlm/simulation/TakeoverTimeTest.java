@@ -14,7 +14,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** How long a dead node's bits wait for another one, in virtual time. */
+/** Tests how long it takes, in virtual time, until another node takes over a dead node's bitmap. */
 @ExtendWith(Silent.class)
 class TakeoverTimeTest {
   private static final Duration SESSION = Host.SETTINGS.heartbeat().sessionTimeout();
@@ -37,7 +37,8 @@ class TakeoverTimeTest {
     List<Host> survivors = world.hosts().subList(1, world.hosts().size());
     Host victim = world.hosts().getFirst();
     await(simulation, () -> world.hosts().stream().allMatch(Host::hasServed));
-    simulation.run(Duration.ofMillis(simulation.random().nextInt(1000))); // between two renewals
+    // The node dies at a random point between two lease renewals.
+    simulation.run(Duration.ofMillis(simulation.random().nextInt(1000)));
     int slot = victim.array().orElseThrow().slot();
     Duration killed = simulation.time();
 

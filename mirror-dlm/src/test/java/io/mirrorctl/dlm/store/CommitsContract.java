@@ -19,7 +19,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
-/** What {@link Store} says of entries and commits. */
+/** Tests the contract of {@link Store} for entries and commits. */
 abstract class CommitsContract extends StorePeers {
   @Test
   void whatIsNotThereReadsAsEmptyAndHasNoChildren() {
@@ -73,7 +73,7 @@ abstract class CommitsContract extends StorePeers {
     assertThat(answer(a.store().children("/"))).containsExactlyInAnyOrder("a", "ab");
   }
 
-  /** More than ZooKeeper's client takes in one answer unless it is told to. */
+  /** The list is larger than the response that ZooKeeper's client accepts by default. */
   @Test
   void allChildrenAreToldHoweverManyThereAre() {
     Peer a = peer();

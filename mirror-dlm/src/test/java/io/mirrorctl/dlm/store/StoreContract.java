@@ -13,11 +13,14 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
 /**
- * Every sentence of {@link Store}, for whatever claims to be one: here those about sessions, above
- * the others.
+ * Tests every statement in the contract of {@link Store}, for any implementation. This class covers
+ * sessions, and its superclasses cover the rest.
  */
 public abstract class StoreContract extends WatchesContract {
-  /** Whether the answer came on the loop; asked there, so that it cannot be there at once. */
+  /**
+   * Verifies that the response is delivered on the loop. The request is made on the loop, so that
+   * the response cannot already have arrived.
+   */
   private <T> void answersOnTheLoop(Peer peer, Supplier<CompletableFuture<T>> request) {
     var onLoop = new CompletableFuture<Boolean>();
     peer.loop()

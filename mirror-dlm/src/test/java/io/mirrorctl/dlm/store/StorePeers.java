@@ -14,45 +14,51 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.function.BooleanSupplier;
 
-/** Sessions of a store with the same servers, and what its contract asks of them. */
+/**
+ * The base class of the store contract tests. It provides sessions with the same servers, and the
+ * operations that the tests need on them.
+ */
 public abstract class StorePeers {
   static final Bytes ONE = Bytes.utf8("one");
   static final Bytes TWO = Bytes.utf8("two");
 
-  /** A session under test, and what may happen to it. */
+  /** A session under test, and the faults that can be injected into it. */
   public interface Peer {
     Store store();
 
-    /** The loop the store was made with. */
+    /** Returns the loop with which the store was created. */
     Loop loop();
 
-    /** Its time and chance. */
+    /** Returns the session's source of time and randomness. */
     default Env env() {
       return Env.system();
     }
 
-    /** Cuts the session off from the servers. */
+    /** Disconnects the session from the servers. */
     void cut();
 
-    /** Ends {@link #cut}. */
+    /** Restores the connection after {@link #cut}. */
     void restore();
 
-    /** The connection breaks at the next commit, after or before the servers got it. */
+    /** Breaks the connection at the next commit, either after or before the servers receive it. */
     void loseNextAnswer(boolean done);
 
-    /** The servers end the session. */
+    /** Makes the servers expire the session. */
     void expire();
   }
 
-  /** Another session with the same servers, empty at the start of each test. */
+  /** Opens another session with the same servers, which are empty at the start of each test. */
   protected abstract Peer peer();
 
-  /** The same; its session ends soon after its connection, where that takes time. */
+  /**
+   * Opens a session like {@link #peer}. With stores for which expiry takes time, this session
+   * expires soon after it loses its connection.
+   */
   protected Peer shortLivedPeer() {
     return peer();
   }
 
-  /** Whether the condition comes to hold before any patience ends. */
+  /** Returns whether the condition becomes true before the timeout. */
   protected abstract boolean until(BooleanSupplier condition);
 
   protected final <T> T answer(CompletableFuture<T> future) {
@@ -102,7 +108,7 @@ public abstract class StorePeers {
     return events;
   }
 
-  /** Afterwards all that was committed before has been told to the peer. */
+  /** Waits until the peer has been notified of all earlier commits. */
   final void catchUp(Peer peer) {
     refused(peer, new Check("/nowhere", 0));
   }

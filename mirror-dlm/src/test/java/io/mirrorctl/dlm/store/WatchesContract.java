@@ -12,7 +12,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 
-/** What {@link Store} says of watches. */
+/** Tests the contract of {@link Store} for watches. */
 abstract class WatchesContract extends CommitsContract {
   @Test
   void aChangeIsToldBeforeTheAnswerOfAReadThatSawIt() {

@@ -19,11 +19,14 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A process that runs a {@code main} of the test's class path, and dies with the test's JVM even if
- * either is killed or stopped.
+ * A child process that runs a {@code main} method from the test's class path. The child dies with
+ * the test's JVM, even if either process is killed or stopped.
  */
 public final class ChildJvm implements AutoCloseable {
-  /** The kernel kills a child when the thread ends that started it: so that one never does. */
+  /**
+   * The thread that starts the children. It never exits, because the kernel kills a child when the
+   * thread that started it exits.
+   */
   private static final ExecutorService SPAWNER =
       Executors.newSingleThreadExecutor(
           Thread.ofPlatform().name("child-spawner").daemon(true).factory());
@@ -43,15 +46,15 @@ public final class ChildJvm implements AutoCloseable {
   }
 
   /**
-   * Starts a child whose standard streams are ours to use.
+   * Starts a child whose standard streams are available to the caller.
    *
-   * @param options of the JVM, as {@code -Xmx64m}
+   * @param options the JVM options, such as {@code -Xmx64m}
    */
   public static ChildJvm start(Class<?> main, List<String> options, String... arguments) {
     return start(command(main, options, arguments));
   }
 
-  /** Starts a child that writes into a file what it has to say. */
+  /** Starts a child whose output goes to a file. */
   public static ChildJvm start(
       Path output, Class<?> main, List<String> options, String... arguments) {
     return start(
@@ -66,7 +69,7 @@ public final class ChildJvm implements AutoCloseable {
         List.of(
             "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "--enable-native-access=ALL-UNNAMED"));
     command.addAll(List.of("-cp", System.getProperty("java.class.path")));
-    command.addAll(options); // a class path among them counts and not ours
+    command.addAll(options); // A class path among the options overrides this JVM's class path.
     command.addAll(List.of(ChildJvm.class.getName(), main.getName()));
     command.addAll(Arrays.asList(arguments));
     return new ProcessBuilder(command).redirectErrorStream(true);
@@ -88,7 +91,7 @@ public final class ChildJvm implements AutoCloseable {
     return new ChildJvm(process);
   }
 
-  /** What the child writes, unless it goes to a file. */
+  /** Returns the child's output, unless it is redirected to a file. */
   public BufferedReader output() {
     return process.inputReader();
   }
@@ -101,17 +104,17 @@ public final class ChildJvm implements AutoCloseable {
     return process.isAlive();
   }
 
-  /** SIGSTOP: returns once it stands still. */
+  /** Sends SIGSTOP and waits until the child has stopped. */
   public void pause() {
     signal("STOP");
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   public void resume() {
     signal("CONT");
   }
 
-  /** SIGKILL: returns once it has gone. */
+  /** Sends SIGKILL and waits until the child has exited. */
   public void kill() {
     process.destroyForcibly();
     try {
@@ -147,7 +150,10 @@ public final class ChildJvm implements AutoCloseable {
     }
   }
 
-  /** In the child: ties it to its parent, then runs the class named first. */
+  /**
+   * Runs in the child: ties the child's lifetime to its parent, then runs the class that the first
+   * argument names.
+   */
   public static void main(String[] arguments) throws Throwable {
     dieWithParent();
     Class.forName(arguments[0])
@@ -155,7 +161,7 @@ public final class ChildJvm implements AutoCloseable {
         .invoke(null, (Object) Arrays.copyOfRange(arguments, 1, arguments.length));
   }
 
-  @SuppressWarnings("restricted") // asks the kernel
+  @SuppressWarnings("restricted") // This method makes a system call.
   private static void dieWithParent() throws Throwable {
     Linker linker = Linker.nativeLinker();
     var prctl = linker.defaultLookup().find("prctl");

@@ -9,7 +9,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 
 class ChildJvmTest {
-  /** Tells its pid, or that of a child of its own that stands still, and waits. */
+  /** A program that prints its PID, or the PID of a stopped child of its own, and then waits. */
   static final class Waiting {
     private Waiting() {}
 

@@ -138,7 +138,7 @@ class ConnectingTest {
                 Kind.USER_REFUSED,
                 ZooKeeperOptions.of(server.connectString(), root + "/mine/cluster")))
         .contains("znode " + root + "/mine is missing")
-        .contains("not allowed to make it");
+        .contains("not allowed to create it");
   }
 
   @Test
@@ -168,13 +168,13 @@ class ConnectingTest {
     create(foreign, root, "somebody's settings");
     assertThat(refusal(Kind.FOREIGN_ROOT, options()))
         .contains(root)
-        .contains("not ours")
+        .contains("not a mirrorctl store")
         .contains("somebody's settings");
     create(foreign, root + "-full", "");
     create(foreign, root + "-full/child", "");
     assertThat(
             refusal(Kind.FOREIGN_ROOT, ZooKeeperOptions.of(server.connectString(), root + "-full")))
-        .contains("not ours");
+        .contains("not a mirrorctl store");
     assertThat(foreign.getData(root + "-full", false, null)).isEmpty();
   }
 

@@ -2,11 +2,11 @@ package io.mirrorctl.dlm.zookeeper;
 
 import java.nio.file.Path;
 
-/** An {@link EmbeddedZooKeeper} in a process of its own, until killed. */
+/** A program that runs an {@link EmbeddedZooKeeper} in a separate process until it is killed. */
 public final class EmbeddedServer {
   private EmbeddedServer() {}
 
-  /** Tells the connect string in one line. */
+  /** Starts the server and prints the connect string on one line. */
   public static void main(String[] arguments) throws Exception {
     try (var server =
         EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(Path.of(arguments[0])))) {

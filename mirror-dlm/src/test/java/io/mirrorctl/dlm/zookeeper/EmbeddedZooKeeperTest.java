@@ -98,7 +98,7 @@ class EmbeddedZooKeeperTest {
       assertThatThrownBy(this::start)
           .isInstanceOf(StoreException.class)
           .hasMessageContaining("in use by this process");
-      // and the refusal has not given up the first one's lock
+      // The rejected attempt has not released the first server's lock.
       try (var child = ChildJvm.start(EmbeddedServer.class, List.of(SMALL), directory.toString())) {
         assertThat(child.output().lines()).anyMatch(line -> line.contains("in use by process"));
       }
@@ -126,7 +126,7 @@ class EmbeddedZooKeeperTest {
 
   @Test
   void itIsFoundAtTheSamePortAgain() throws Exception {
-    int port = FreePorts.next(); // nobody else takes it meanwhile
+    int port = FreePorts.next(); // No other process takes this port in the meantime.
     EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory).withPort(port)).close();
     try (var server = start()) {
       assertThat(server.port()).isEqualTo(port);

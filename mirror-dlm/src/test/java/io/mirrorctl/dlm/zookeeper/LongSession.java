@@ -7,9 +7,9 @@ import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A session that lasts longer than its node believes. That is for nodes that live by {@link
- * SteadyTime}: the servers go by the true time, and would end their sessions when the machine halts
- * for a while.
+ * A session whose real timeout is longer than the one reported to its node. It is for nodes that
+ * use {@link SteadyTime}: the servers use real time, and would otherwise expire their sessions when
+ * the machine stalls for a while.
  */
 public final class LongSession extends ForwardingStore {
   private static final Duration LENGTH = Duration.ofSeconds(20);
@@ -24,9 +24,9 @@ public final class LongSession extends ForwardingStore {
   }
 
   /**
-   * Begins one.
+   * Opens a session.
    *
-   * @param believed how long the node is told that it lasts
+   * @param believed the session timeout that is reported to the node
    */
   public static CompletableFuture<LongSession> connect(
       ZooKeeperOptions options, Duration believed, Loop loop) {

@@ -12,7 +12,10 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Another version of ZooKeeper's server, whose jars are in a directory: see .ci/zookeeper. */
+/**
+ * Runs the store contract against another version of the ZooKeeper server, whose jars are in a
+ * directory; see .ci/zookeeper.
+ */
 @EnabledIfSystemProperty(named = "zookeeper.jars", matches = ".+")
 class OtherVersionsTest extends StoreContract {
   private static StandaloneServer server;

@@ -28,7 +28,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A server that answers what has waited for longer than a millisecond with "throttled". */
+/**
+ * Tests a server that responds with "throttled" to every request that has waited longer than one
+ * millisecond.
+ */
 class OverloadedServerTest {
   private static final int BURST = 200;
 
@@ -74,7 +77,7 @@ class OverloadedServerTest {
     overload();
     List<CompletableFuture<Optional<Entry>>> reads = new ArrayList<>();
     for (int i = 0; i < BURST; i++) {
-      var _ = create("/n" + i); // so that the reads have to wait
+      var _ = create("/n" + i); // These writes make the reads wait.
       reads.add(store.read("/there"));
     }
     for (var read : reads) {

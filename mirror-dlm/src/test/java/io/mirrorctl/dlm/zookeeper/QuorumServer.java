@@ -6,7 +6,7 @@ import org.apache.zookeeper.server.quorum.QuorumPeerMain;
 public final class QuorumServer {
   private QuorumServer() {}
 
-  /** Serves until killed. */
+  /** Runs the server until the process is killed. */
   public static void main(String[] arguments) {
     QuorumPeerMain.main(arguments);
   }

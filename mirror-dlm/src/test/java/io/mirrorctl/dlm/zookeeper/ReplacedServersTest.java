@@ -23,16 +23,16 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** An ensemble of one server, which another one replaces by dynamic reconfiguration. */
+/** Tests an ensemble whose only server is replaced by another through dynamic reconfiguration. */
 @Tag("slow")
 class ReplacedServersTest {
   @TempDir Path directory;
   private final Sessions sessions = new Sessions();
 
   /**
-   * A server.
+   * A server of the ensemble.
    *
-   * @param line as the ensemble's configuration names it
+   * @param line the server's line in the ensemble's configuration
    */
   private record Server(int number, int port, String line) {
     static Server plan(int number, String clientHost) throws IOException {
@@ -84,10 +84,10 @@ class ReplacedServersTest {
   }
 
   @Test
-  @SuppressWarnings("try") // closing may be interrupted, as ZooKeeper declares it
+  @SuppressWarnings("try") // ZooKeeper declares that close can be interrupted.
   void aSessionAndThoseAfterItFollowToTheNewServer() throws Exception {
     Server old = Server.plan(1, "127.0.0.1");
-    Server young = Server.plan(2, "0.0.0.0"); // as servers have it that were not told otherwise
+    Server young = Server.plan(2, "0.0.0.0"); // Servers use this address by default.
     ChildJvm first = start(old, List.of(old));
     var options =
         ZooKeeperOptions.of(old.connectString(), "/followed")
@@ -125,7 +125,7 @@ class ReplacedServersTest {
   }
 
   @Test
-  @SuppressWarnings("try") // closing may be interrupted, as ZooKeeper declares it
+  @SuppressWarnings("try") // ZooKeeper declares that close can be interrupted.
   void whoLosesItsConnectionWhileItAsksForTheServersAsksAgain() throws Exception {
     Server server = Server.plan(1, "127.0.0.1");
     start(server, List.of(server));

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Logins by SASL, with DIGEST-MD5. */
+/** Tests SASL authentication with DIGEST-MD5. */
 @Tag("slow")
 class SaslTest {
   private static final String JAAS = "java.security.auth.login.config";

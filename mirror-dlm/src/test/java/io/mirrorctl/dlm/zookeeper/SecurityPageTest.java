@@ -21,7 +21,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** ZooKeeper over TLS as docs/security.md says, from making the keys to a node's session. */
+/**
+ * Tests ZooKeeper over TLS as docs/security.md describes it, from creating the keys to opening a
+ * node's session.
+ */
 @Tag("slow")
 class SecurityPageTest {
   private static final Path PAGE = Path.of("../docs/security.md");
@@ -31,7 +34,7 @@ class SecurityPageTest {
 
   private final Sessions sessions = new Sessions();
 
-  /** This host has another name than the page's, and its files are elsewhere. */
+  /** This host's name and file locations differ from those on the page. */
   @BeforeAll
   static void makeCertificates() throws Exception {
     HostNeeds.requirePrograms("sh", "openssl");
@@ -53,7 +56,7 @@ class SecurityPageTest {
     sessions.close();
   }
 
-  /** The first one of this kind under a heading. */
+  /** Returns the first code block of the given kind under a heading. */
   private static String block(String heading, String kind) {
     Matcher block =
         Pattern.compile(

@@ -12,12 +12,15 @@ import java.util.concurrent.TimeUnit;
 import org.apache.zookeeper.Watcher.Event.KeeperState;
 import org.apache.zookeeper.ZooKeeper;
 
-/** The sessions of a test, each with a loop of its own; all end with it. */
+/**
+ * The ZooKeeper sessions of a test, each with its own loop. All of them are closed when the test
+ * ends.
+ */
 public final class Sessions implements AutoCloseable {
   private final Deque<AutoCloseable> open = new ConcurrentLinkedDeque<>();
   private final List<Throwable> thrown = new ArrayList<>();
 
-  /** A loop that notes what its tasks throw, for {@link #close} to throw it. */
+  /** Returns a loop that records the exceptions of its tasks, which {@link #close} rethrows. */
   public Loop loop(String name) {
     Loop loop =
         Loop.start(
@@ -31,7 +34,7 @@ public final class Sessions implements AutoCloseable {
     return loop;
   }
 
-  /** A session. */
+  /** Opens a session on the given loop. */
   public ZooKeeperStore connect(ZooKeeperOptions options, Loop loop) {
     ZooKeeperStore store =
         ZooKeeperStore.connect(options.withConnectTimeout(GiveUp.AFTER), loop)
@@ -44,18 +47,18 @@ public final class Sessions implements AutoCloseable {
     return store;
   }
 
-  /** A session on a loop of its own. */
+  /** Opens a session on its own loop. */
   public ZooKeeperStore connect(ZooKeeperOptions options) {
     return connect(options, loop("loop of " + options.connectString()));
   }
 
-  /** Closes something else at the end. */
+  /** Registers another resource to be closed at the end of the test. */
   public <T extends AutoCloseable> T also(T resource) {
     open.push(resource);
     return resource;
   }
 
-  /** Has the servers end a session at once: by its own password, from elsewhere. */
+  /** Makes the servers end a session immediately, by using its password from another client. */
   public static void expire(ZooKeeperStore store, String servers) {
     var connected = new CountDownLatch(1);
     try {

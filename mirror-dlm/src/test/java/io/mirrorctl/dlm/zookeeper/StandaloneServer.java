@@ -8,7 +8,7 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** One real server in a process of its own, with whatever settings. */
+/** A real ZooKeeper server in a separate process, with arbitrary settings. */
 final class StandaloneServer implements AutoCloseable {
   private static final List<String> OPTIONS =
       List.of("-Xmx96m", "-Dzookeeper.admin.enableServer=false");
@@ -23,12 +23,12 @@ final class StandaloneServer implements AutoCloseable {
     this.output = output;
   }
 
-  /** With a port for everybody. */
+  /** Starts a server with a plaintext client port. */
   static StandaloneServer open(Path directory, List<String> settings) {
     return start(directory, "clientPort", settings, OPTIONS);
   }
 
-  /** The same with more options of the JVM. */
+  /** Starts a server with a plaintext client port and additional JVM options. */
   static StandaloneServer open(Path directory, List<String> settings, List<String> more) {
     return start(directory, "clientPort", settings, options(more));
   }
@@ -39,12 +39,12 @@ final class StandaloneServer implements AutoCloseable {
     return options;
   }
 
-  /** With a port for TLS alone. */
+  /** Starts a server with only a TLS port. */
   static StandaloneServer secure(Path directory, List<String> settings) {
     return start(directory, "secureClientPort", settings, OPTIONS);
   }
 
-  /** Of another version. */
+  /** Starts a server of another version. */
   static StandaloneServer of(Path jars, Path directory) {
     return open(
         directory,
@@ -82,7 +82,7 @@ final class StandaloneServer implements AutoCloseable {
     return host + ":" + port;
   }
 
-  /** All that it has said. */
+  /** Returns the server's output. */
   List<String> log() throws IOException {
     return Files.readAllLines(output);
   }

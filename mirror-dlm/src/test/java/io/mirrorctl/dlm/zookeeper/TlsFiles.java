@@ -13,7 +13,7 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
 
-/** Keys from the JDK's keytool, and stores that trust them. */
+/** Keys that are generated with the JDK's keytool, and trust stores for them. */
 final class TlsFiles {
   private static final String PASSWORD = "changeit-7";
 
@@ -25,7 +25,7 @@ final class TlsFiles {
     this.password = Files.writeString(directory.resolve("password"), PASSWORD);
   }
 
-  /** A key with a certificate of its own for the name. */
+  /** Creates a key with a self-signed certificate for the name. */
   Path key(String name, String alternatives) throws Exception {
     Path store = directory.resolve(name + ".p12");
     keytool(
@@ -45,7 +45,10 @@ final class TlsFiles {
     return store;
   }
 
-  /** A trust store that believes the key of that name alone; its certificate is in NAME.cer. */
+  /**
+   * Creates a trust store that trusts only the key of that name. The key's certificate is in
+   * NAME.cer.
+   */
   Path trustIn(String name) throws Exception {
     char[] secret = PASSWORD.toCharArray();
     KeyStore own = KeyStore.getInstance(directory.resolve(name + ".p12").toFile(), secret);
@@ -60,12 +63,15 @@ final class TlsFiles {
     return store;
   }
 
-  /** A client that believes {@code trust} and shows {@code key}, if any. */
+  /**
+   * Returns the settings of a client that trusts {@code trust} and presents {@code key}, if there
+   * is one.
+   */
   ZooKeeperOptions.Tls client(Path trust, Optional<Path> key) {
     return new ZooKeeperOptions.Tls(trust, Optional.of(password), key, key.map(_ -> password));
   }
 
-  /** For a server's configuration. */
+  /** Returns the TLS settings for a server's configuration. */
   List<String> server(Path key, Path trust, String clientAuth) {
     return List.of(
         "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",

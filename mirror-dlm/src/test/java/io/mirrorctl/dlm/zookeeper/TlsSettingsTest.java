@@ -16,7 +16,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Files that cannot be used are named, with what is wrong and what helps. */
+/** Tests that the error for an unusable file names the file, the problem and the remedy. */
 class TlsSettingsTest {
   private static final Optional<Path> NONE = Optional.empty();
 
@@ -75,7 +75,7 @@ class TlsSettingsTest {
     assertRefused(new ZooKeeperOptions.Tls(trust, password, Optional.of(file), NONE), file, why);
   }
 
-  /** Authorities often come as .crt. */
+  /** The certificates of certificate authorities are often distributed as .crt files. */
   @Test
   void pemFilesMayHaveAnyName() throws Exception {
     String certificate =

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A server that speaks TLS only and wants to see the client's certificate. */
+/** Tests a server that accepts only TLS and requires a client certificate. */
 class TlsTest {
   private static final Duration GIVE_UP = Duration.ofSeconds(2);
   private static final Duration PATIENCE = GiveUp.AFTER;
@@ -71,7 +71,7 @@ class TlsTest {
 
   private String refusal(Kind kind, ZooKeeperOptions options) {
     Throwable cause = failure(options, GIVE_UP);
-    // a busy machine needs longer for a handshake
+    // A handshake takes longer on a busy machine.
     for (int more = 2; cause.getMessage().contains("no answer") && more < 100; more *= 2) {
       cause = failure(options, GIVE_UP.multipliedBy(more));
     }
@@ -154,7 +154,7 @@ class TlsTest {
     connect();
     var plain = ZooKeeperOptions.of(server.connectString(), "/tls");
     assertThat(refusal(Kind.UNREACHABLE, failure(plain, GIVE_UP)))
-        .contains("does this port want TLS?");
+        .contains("does this port require TLS?");
   }
 
   @Test

@@ -19,8 +19,8 @@ import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 
 /**
- * Three real ZooKeeper servers in processes of their own, numbered 0 to 2, that can be killed,
- * stopped and started again. Sessions may last from one second to as long as a test waits.
+ * Three real ZooKeeper servers in separate processes, numbered 0 to 2, that can be killed, paused
+ * and restarted. They accept session timeouts from one second up to a test's own timeout.
  */
 public final class ZooKeeperEnsemble implements AutoCloseable {
   private static final int SIZE = 3;
@@ -52,7 +52,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
     return start(directory, TICK);
   }
 
-  /** The same with other ticks. */
+  /** Starts the servers with the given tick time, and waits until all of them serve. */
   public static ZooKeeperEnsemble start(Path directory, Duration tick) {
     var ensemble = new ZooKeeperEnsemble(directory, tick);
     boolean serving = false;
@@ -104,12 +104,12 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
     return ports.get(PORTS_EACH * server);
   }
 
-  /** To reach any of the servers. */
+  /** Returns the connect string for all servers. */
   public String connectString() {
     return IntStream.range(0, SIZE).mapToObj(this::connectString).collect(Collectors.joining(","));
   }
 
-  /** To reach this server and no other. */
+  /** Returns the connect string for this server only. */
   public String connectString(int server) {
     return "127.0.0.1:" + clientPort(server);
   }
@@ -124,17 +124,17 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
             home(server).resolve("zoo.cfg").toString());
   }
 
-  /** SIGKILL. */
+  /** Sends SIGKILL to a server. */
   public void kill(int server) {
     servers[server].kill();
   }
 
-  /** SIGSTOP. */
+  /** Sends SIGSTOP to a server. */
   public void pause(int server) {
     servers[server].pause();
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT to a server. */
   public void resume(int server) {
     servers[server].resume();
   }
@@ -143,12 +143,12 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
     return servers[server].isAlive();
   }
 
-  /** Number of the leader; waits until there is one. */
+  /** Waits until there is a leader, and returns its number. */
   public int leader() {
     return awaitMode("leader");
   }
 
-  /** Number of a server that follows the leader; waits until there is one. */
+  /** Waits until there is a follower, and returns its number. */
   public int follower() {
     return awaitMode("follower");
   }
@@ -175,7 +175,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
         .getAsInt();
   }
 
-  /** "leader" or "follower", if the server serves at all. */
+  /** Returns "leader" or "follower", or empty if the server is not serving. */
   private Optional<String> mode(int server) {
     if (!servers[server].isAlive()) {
       return Optional.empty();

@@ -28,7 +28,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The store where only several servers can show it. */
+/** Tests the store behavior that requires several servers. */
 @Tag("slow")
 class ZooKeeperEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
@@ -189,7 +189,7 @@ class ZooKeeperEnsembleTest {
           ZooKeeperOptions.of(ensemble.connectString(), root)
               .withConnectTimeout(Duration.ofSeconds(6));
       Throwable failure =
-          await() // the server that is left needs a while to notice, and to answer
+          await() // The remaining server needs some time to notice and to respond.
               .until(
                   () -> failure(ZooKeeperStore.connect(options, sessions.loop("no quorum"))),
                   found -> found.getMessage().contains("serves nobody"));

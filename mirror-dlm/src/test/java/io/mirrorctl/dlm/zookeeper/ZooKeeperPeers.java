@@ -11,7 +11,10 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 import org.awaitility.core.ConditionTimeoutException;
 
-/** Sessions with a ZooKeeper, each over a connection that can fail; a root for each instance. */
+/**
+ * Creates ZooKeeper sessions, each over a connection that can be made to fail. Each instance has
+ * its own root path.
+ */
 public final class ZooKeeperPeers implements AutoCloseable {
   private static final AtomicInteger ROOTS = new AtomicInteger();
 
@@ -51,7 +54,7 @@ public final class ZooKeeperPeers implements AutoCloseable {
     return peer(Duration.ofSeconds(15));
   }
 
-  /** The same with a session that lasts so long without a connection. */
+  /** Returns a peer with the given session timeout. */
   StorePeers.Peer peer(Duration session) {
     TcpProxy proxy = sessions.also(new TcpProxy(server));
     Loop loop = sessions.loop("peer");

@@ -33,26 +33,29 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Known pitfalls of ZooKeeper and Curator, and how they are avoided. Tests begin with the number.
+ * Tests that known pitfalls of ZooKeeper and Curator are avoided. Each test name begins with the
+ * pitfall's number.
  *
  * <ul>
- *   <li>Z1: a client takes the znode of its previous session for its own (CURATOR-604). A store is
- *       one session, and entries name theirs.
- *   <li>Z2: after a long pause two clients believe that they hold a lock. The lease, and a check of
- *       the member entry in each commit, prevent harm: {@code LockSimulationTest}.
- *   <li>Z3: a disconnected client continues as if it held its lock. Commits fail at once and are
- *       not sent later.
- *   <li>Z4: Curator reports {@code LOST} late. The lease has clocks of its own: {@code LeaseTest}.
- *   <li>Z5: the answer to a release is lost, and the lock is never free. Entries are read again.
- *   <li>Z6: reconnections leave znodes, and container parents vanish. Neither sequential nor
+ *   <li>Z1: a client mistakes a znode of its previous session for its own (CURATOR-604). A store
+ *       uses a single session, and each entry names its session.
+ *   <li>Z2: after a long pause, two clients believe that they hold a lock. The lease, and a check
+ *       of the member entry in each commit, prevent harm; see {@code LockSimulationTest}.
+ *   <li>Z3: a disconnected client continues as if it held its lock. Commits fail immediately and
+ *       are not sent later.
+ *   <li>Z4: Curator reports {@code LOST} late. The lease uses its own clocks; see {@code
+ *       LeaseTest}.
+ *   <li>Z5: the response to a release is lost, and the lock is never freed. Entries are read again.
+ *   <li>Z6: reconnections leave znodes behind, and container parents vanish. Neither sequential nor
  *       container znodes are used.
- *   <li>Z7: a client does not know the znode that it created, as the answer was lost. Callers
+ *   <li>Z7: a client does not know which znode it created, because the response was lost. Callers
  *       choose the names.
- *   <li>Z8: every change wakes all clients. A watch is for one entry.
- *   <li>Z9: reads may be old, also after {@code sync}. Commits check the versions that were read.
- *   <li>Z10: a callback that blocks ends the session. Callbacks run on a loop of their own.
- *   <li>Z11: a short interruption is taken for a loss. These are different events.
- *   <li>Z12: recipes fail when connections do. None is used.
+ *   <li>Z8: every change wakes all clients. Each watch covers only one entry.
+ *   <li>Z9: reads may be stale, even after {@code sync}. Commits check the versions that were read.
+ *   <li>Z10: a blocking callback ends the session. Callbacks run on a separate loop.
+ *   <li>Z11: a short interruption is mistaken for a lost session. The two are reported as different
+ *       events.
+ *   <li>Z12: Curator's recipes fail when connections fail. No recipe is used.
  * </ul>
  */
 @Tag("slow")
@@ -196,7 +199,7 @@ class ZooKeeperPitfallsTest {
       awaitEvent(SessionEvent.RECONNECTED);
     }
     assertThat(store.session().getAllChildrenNumber(root)).isEqualTo(before);
-    // a container or an ephemeral znode has an owner
+    // Container and ephemeral znodes have an owner.
     for (String znode : List.of("/pitfalls", root)) {
       Stat stat = store.session().exists(znode, false);
       assertThat(stat.getEphemeralOwner()).as(znode).isZero();
@@ -258,7 +261,7 @@ class ZooKeeperPitfallsTest {
   @Test
   void z10ABlockedCallbackDoesNotEndTheSession() throws InterruptedException {
     Loop loop = sessions.loop("blocked");
-    // not ended either by a machine that stands still for 5 s
+    // The session must also survive a machine that stalls for 5 s.
     ZooKeeperStore blocks = connect(server.connectString(), loop, Duration.ofSeconds(14));
     blocks.onSession(events::add);
     done(blocks, create("/n", Op.Life.PERSISTENT), create("/mine", Op.Life.EPHEMERAL));
