@@ -17,13 +17,16 @@ import java.util.function.BiPredicate;
 import java.util.zip.CRC32C;
 
 /**
- * Invariant I13, from the bytes on the disks: if the value of a block counts, every in-sync member
- * holds a block with that value. It shares no code with what it judges.
+ * A test oracle that checks invariant I13 on the raw bytes of the disks: if the checksum of a block
+ * is valid, every in-sync member holds a block with that checksum. It shares no code with the
+ * implementation that it checks.
  *
- * <p>A value counts if all in-sync members have the sign, none has the bit of its chunk or the mark
- * of its page in any slot, and the newest valid copy of its page has it.
+ * <p>A checksum is valid if all in-sync members have the checksum flag in their superblocks, no
+ * member has the bit of the block's chunk or the mark of its page set in any slot, and the newest
+ * valid copy of its page contains the checksum.
  *
- * <p>It remembers what it has read, until it hears that a disk has {@linkplain #changed changed}.
+ * <p>The oracle caches what it has read until it is notified that a disk has {@linkplain #changed
+ * changed}.
  *
  * <p>Threading: one thread.
  */
@@ -51,8 +54,10 @@ public final class ChecksumOracle {
   private static final int MARKS_PER_BLOCK = 8 * (BLOCK - CONTENT);
 
   /**
-   * @param value its checksum as data
-   * @param kind its first line, if it has the right CRC for a block of the checksums' area
+   * A block that was read from a disk.
+   *
+   * @param value the checksum of the block as data
+   * @param kind the first line of the block, if its CRC is valid for a block of the checksum area
    */
   private record Block(ByteBuffer bytes, int value, String kind) {}
 
@@ -72,7 +77,7 @@ public final class ChecksumOracle {
 
   private final Map<String, Map<Long, Block>> known = new HashMap<>();
 
-  /** These sectors of the disk may have changed. */
+  /** Invalidates the cache for sectors of the disk that may have changed. */
   public void changed(SimDisk disk, SectorRange range) {
     Map<Long, Block> blocks = known.computeIfAbsent(disk.name(), _ -> new HashMap<>());
     for (long at = range.startBytes() / BLOCK * BLOCK; at < range.end() * SECTOR; at += BLOCK) {
@@ -86,9 +91,9 @@ public final class ChecksumOracle {
   }
 
   /**
-   * The same where members have bad-block logs.
+   * Checks the invariant for members that have bad-block logs.
    *
-   * @param isLogged whether a disk says that it does not hold all of a block
+   * @param isLogged returns whether a disk's bad-block log marks any part of a block
    */
   public void check(List<SimDisk> inSync, BiPredicate<SimDisk, Integer> isLogged) {
     int[] values = values(inSync);
@@ -99,14 +104,14 @@ public final class ChecksumOracle {
             && values[block] != read(disk, data + (long) block * BLOCK).value
             && !isLogged.test(disk, block)) {
           throw new AssertionError(
-              "I13: among %s a checksum counts for block %d, and %s holds other data"
+              "I13: among %s a checksum is valid for block %d, but %s holds different data"
                   .formatted(inSync, block, disk));
         }
       }
     }
   }
 
-  /** Whether the members have checksums, and one counts for every block. */
+  /** Returns whether the members have checksums, and every block has a valid checksum. */
   public boolean isCovered(List<SimDisk> inSync) {
     int[] values = values(inSync);
     return values.length > 0 && Arrays.stream(values).allMatch(value -> value != 0);
@@ -117,14 +122,17 @@ public final class ChecksumOracle {
     return Arrays.stream(Arrays.copyOf(values(inSync), blocks)).allMatch(value -> value != 0);
   }
 
-  /** Whether the members have checksums, and no bit and no mark. */
+  /** Returns whether the members have checksums, and no bit or mark is set. */
   public boolean isUnmarked(List<SimDisk> inSync) {
     return layout(inSync)
         .filter(layout -> marked(inSync, layout).isEmpty() && dirty(inSync, layout).isEmpty())
         .isPresent();
   }
 
-  /** The values that count by block, 0 where none does; empty without checksums. */
+  /**
+   * Returns the valid checksum of each block, or 0 for a block without one. The result is empty if
+   * the array has no checksums.
+   */
   private int[] values(List<SimDisk> inSync) {
     Layout layout = layout(inSync).orElse(null);
     if (layout == null) {
@@ -154,7 +162,7 @@ public final class ChecksumOracle {
     long bytes = superblock(inSync.getFirst()).getLong(SIZE) * SECTOR;
     long at = Math.ceilDiv(bytes, BLOCK) * BLOCK;
     List<ByteBuffer> labels = copies(inSync, at, "MirrorSumsLabel\n", bytes);
-    Invariant.check(!labels.isEmpty(), "I13: %s have the sign of checksums, and no label", inSync);
+    Invariant.check(!labels.isEmpty(), "I13: %s have the checksum flag, and no label", inSync);
     ByteBuffer label = labels.getFirst();
     var layout =
         new Layout((int) (bytes / BLOCK), at, label.getInt(NUMBER), label.getInt(VALUES_PER_PAGE));
@@ -162,7 +170,10 @@ public final class ChecksumOracle {
     return Optional.of(layout);
   }
 
-  /** By page. A slot of whose marks no member has a valid copy has all. */
+  /**
+   * Returns the marked pages. If no member has a valid copy of a slot's marks, all pages count as
+   * marked.
+   */
   private BitSet marked(List<SimDisk> inSync, Layout layout) {
     var marked = new BitSet();
     for (int slot = 0; slot < layout.slots; slot++) {
@@ -180,7 +191,7 @@ public final class ChecksumOracle {
     return marked.get(0, layout.pages());
   }
 
-  /** By block. The bits of a slot fit into one block. */
+  /** Returns the blocks whose chunks are dirty. The bits of a slot must fit into one block. */
   private BitSet dirty(List<SimDisk> inSync, Layout layout) {
     var dirty = new BitSet();
     for (SimDisk disk : inSync) {
@@ -200,7 +211,7 @@ public final class ChecksumOracle {
         .max(Comparator.comparingLong(copy -> copy.getLong(NUMBER)));
   }
 
-  /** The valid copies of a block that is so far from the start of the data. */
+  /** Returns the valid copies of the block at the given offset from the start of the data. */
   private List<ByteBuffer> copies(List<SimDisk> inSync, long at, String kind, long index) {
     ByteBuffer uuid = superblock(inSync.getFirst()).slice(SET_UUID, 16);
     return inSync.stream()

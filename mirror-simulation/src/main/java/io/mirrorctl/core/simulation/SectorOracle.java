@@ -9,11 +9,12 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicIntegerArray;
 
 /**
- * What every sector of an array may hold: each write of a sector has the next version of that
- * sector, and its bytes show that version, unless it wrote zeroes.
+ * A test oracle that tracks what each sector of an array may contain. Each write of a sector
+ * creates the next version of that sector, and the written bytes encode the version unless they are
+ * zeroes.
  *
- * <p>Threading: a sector is written by one thread at a time, the test sees to it; everything else
- * is for any thread.
+ * <p>Threading: the test must ensure that only one thread at a time writes a given sector. Any
+ * thread may call the other methods.
  */
 public final class SectorOracle {
   private static final int SECTOR = 512;
@@ -27,7 +28,7 @@ public final class SectorOracle {
   private final AtomicIntegerArray durable;
   private final AtomicIntegerArray seen;
 
-  /** 1 while what was seen of a sector need not last: see {@link #torn}. */
+  /** 1 for each sector whose observed version need not persist; see {@link #torn}. */
   private final AtomicIntegerArray torn;
 
   private final AtomicInteger losses = new AtomicInteger();
@@ -46,7 +47,7 @@ public final class SectorOracle {
     return sectors;
   }
 
-  /** Begins a write of these sectors and gives the bytes to write. */
+  /** Starts a write of these sectors and returns the bytes to write. */
   public ByteBuffer issue(int first, int count, boolean zero) {
     ByteBuffer data = ByteBuffer.allocate(count * SECTOR).order(ByteOrder.LITTLE_ENDIAN);
     for (int sector = first; sector < first + count; sector++) {
@@ -65,7 +66,7 @@ public final class SectorOracle {
     return data.flip();
   }
 
-  /** The write that was issued last for these sectors was answered. */
+  /** Records that the most recently issued write of these sectors was acknowledged. */
   public void acknowledge(int first, int count, boolean durably) {
     for (int sector = first; sector < first + count; sector++) {
       acknowledged.set(sector, issued.get(sector));
@@ -77,16 +78,16 @@ public final class SectorOracle {
   }
 
   /**
-   * The node that was writing this sector died. If a member may be lost too, what was seen of the
-   * write may be gone with that one: the double fault that invariant I10 leaves out.
+   * Records that the node that was writing this sector died. If a member is lost too, the data that
+   * reads have seen of the write may be lost with it. Invariant I10 excludes this double fault.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * A member is lost, or a part of it. What was seen of writes that have no answer may be gone with
-   * it: the double fault that invariant I10 leaves out.
+   * Records that a member, or a part of it, is lost. The data that reads have seen of
+   * unacknowledged writes may be lost with it. Invariant I10 excludes this double fault.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -96,11 +97,12 @@ public final class SectorOracle {
   }
 
   /**
-   * As {@link #memberLost()}, when the program has died, no read is under way, and it is known what
-   * the members held: only what the lost one had and the other has not may be gone.
+   * Records the loss of a member like {@link #memberLost()}, for the case that the process has
+   * died, no read is in flight, and the contents of the members are known. Only data that the lost
+   * member had and the remaining member lacks may be lost.
    *
-   * @param lost what the lost member held, from sector 0 on
-   * @param stays the same of a member in sync that stays
+   * @param lost the contents of the lost member, from sector 0
+   * @param stays the contents of a remaining in-sync member, from sector 0
    */
   public void memberLost(byte[] lost, byte[] stays) {
     for (int sector = 0; sector < sectors; sector++) {
@@ -114,12 +116,15 @@ public final class SectorOracle {
     }
   }
 
-  /** How often something was lost: a read during which that happens may return anything older. */
+  /**
+   * Returns the number of losses so far. A read during which a loss occurs may return any older
+   * version.
+   */
   public int losses() {
     return losses.get();
   }
 
-  /** What a flush that begins now has to cover. */
+  /** Returns the versions that a flush that starts now must make durable. */
   public int[] beforeFlush() {
     return copy(acknowledged);
   }
@@ -130,7 +135,10 @@ public final class SectorOracle {
     }
   }
 
-  /** The power went everywhere: what was not made durable may be older now. */
+  /**
+   * Records a power failure on all hosts. Sectors whose writes were not durable may have reverted
+   * to older versions.
+   */
   public void lostPower() {
     losses.incrementAndGet();
     for (int sector = 0; sector < sectors; sector++) {
@@ -140,8 +148,8 @@ public final class SectorOracle {
   }
 
   /**
-   * A member that counts as in sync holds this after a power cut. It has lost what was there,
-   * though it had answered a flush, and nobody can know.
+   * Records that an in-sync member holds this data after a power failure. The member has lost newer
+   * data although it acknowledged a flush, which the array cannot detect.
    */
   public void lostAllTheSame(int sector, byte[] data) {
     int held = version(sector, data, 0);
@@ -150,7 +158,7 @@ public final class SectorOracle {
     }
   }
 
-  /** What a read that begins now may not be older than. */
+  /** Returns the oldest versions that a read that starts now may return. */
   public int[] beforeRead(int first, int count) {
     int[] least = new int[count];
     for (int i = 0; i < count; i++) {
@@ -159,7 +167,10 @@ public final class SectorOracle {
     return least;
   }
 
-  /** Checks what a read returned, and that later ones do not return anything older. */
+  /**
+   * Checks the data that a read returned, and records it so that later reads must not return older
+   * versions.
+   */
   public void sawAll(int first, byte[] data, int[] least) {
     for (int i = 0; i < least.length; i++) {
       int sector = first + i;
@@ -171,22 +182,25 @@ public final class SectorOracle {
     }
   }
 
-  /** After a crash that lost no disk's cache: what was acknowledged or seen is there. */
+  /**
+   * Checks that all acknowledged or observed data is present after a crash in which no disk lost
+   * its cache.
+   */
   public void checkAfterProgramDied(byte[] data) {
     check(data, beforeRead(0, sectors));
   }
 
-  /** After a power cut: what was flushed is there. */
+  /** Checks that all flushed data is present after a power failure. */
   public void checkAfterPowerCut(byte[] data) {
     check(data, promised());
   }
 
-  /** The versions that a power cut at this moment must leave, or newer ones. */
+  /** Returns the oldest versions that may remain after a power failure at this moment. */
   public int[] promised() {
     return copy(durable);
   }
 
-  /** The same text for all oracles that {@link #check} the same data alike. */
+  /** Returns a text that is equal for all oracles whose {@link #check} accepts the same data. */
   public String accepted(int[] least) {
     StringBuilder accepted = new StringBuilder();
     for (int sector = 0; sector < sectors; sector++) {
@@ -198,26 +212,31 @@ public final class SectorOracle {
     return accepted.toString();
   }
 
-  /** What a member in sync holds from this sector on: nothing older than what was answered. */
+  /**
+   * Checks that the data of an in-sync member, starting at this sector, is not older than the
+   * acknowledged writes.
+   */
   public void checkMember(int first, byte[] data) {
     for (int i = 0; i < data.length / SECTOR; i++) {
       int _ = version(first + i, data, i * SECTOR, acknowledged.get(first + i));
     }
   }
 
-  /** Each sector is one of its versions as a whole, and not older than that. */
+  /**
+   * Checks that each sector holds one complete version that is not older than the given minimum.
+   */
   public void check(byte[] data, int[] least) {
     for (int sector = 0; sector < sectors; sector++) {
       int _ = version(sector, data, sector * SECTOR, least[sector]);
     }
   }
 
-  /** Which version of a sector the bytes at this offset are. */
+  /** Returns the version of a sector that the bytes at this offset represent. */
   public int version(int sector, byte[] data, int at) {
     return version(sector, data, at, 0);
   }
 
-  /** The lowest version not below {@code least} that the bytes can be. */
+  /** Returns the lowest version, not below {@code least}, that the bytes can represent. */
   private int version(int sector, byte[] data, int at, int least) {
     ByteBuffer found = ByteBuffer.wrap(data, at, SECTOR).order(ByteOrder.LITTLE_ENDIAN);
     long magic = found.getLong(at);

@@ -30,33 +30,33 @@ import java.util.TreeMap;
 import java.util.random.RandomGenerator;
 
 /**
- * A disk in memory for tests: sparse, with a volatile write cache, errors on demand, and a hook
- * before every operation.
+ * A sparse in-memory disk for tests, with a volatile write cache, fault injection, and a hook that
+ * runs before every operation.
  *
- * <p>An object is a handle on the disk. {@link #powerCut} and {@link #close} end it; {@link
- * #reopen} gives the next one, on the same content and with the same faults.
+ * <p>Each instance is a handle on the disk. {@link #powerCut} and {@link #close} invalidate the
+ * handle, and {@link #reopen} returns a new handle with the same content and the same faults.
  *
- * <p>Power cut: every sector changed since the last flush keeps its content or falls back, each for
- * itself, so writes are torn; of a write that was held by the hook any part may have been written.
- * Sectors are of {@code blockSizes().minimum()} bytes.
+ * <p>In a power cut, each sector that changed since the last flush independently keeps its content
+ * or reverts to an older version, so writes can be torn. Any part of a write that the hook was
+ * delaying may have been written. A sector has {@code blockSizes().minimum()} bytes.
  *
- * <p>Threading: safe from any thread. Operations take effect one by one, in the order of {@link
+ * <p>Threading: any thread. Operations take effect one at a time, in the order shown by {@link
  * #log}.
  */
 public final class SimDisk implements BlockDevice {
   private static final int MOST_LOGGED = 100_000;
 
-  /** What can be done to operations before they run. */
+  /** A callback that intercepts operations before they run. */
   @FunctionalInterface
   public interface Hook {
     /**
-     * Called by the thread of each request, with no lock held; may wait, or throw what the request
-     * is to fail with. Nothing of the request has happened yet.
+     * Runs on the thread of each request, with no lock held and before the request has any effect.
+     * It may block, or throw an exception to fail the request.
      */
     void before(SimOperation operation) throws IOException;
   }
 
-  /** What all handles of one disk have in common; its monitor guards everything in it. */
+  /** The state that all handles of one disk share. Its monitor guards all its fields. */
   private static final class Shared {
     private final SimStorage storage;
     private final List<SimFault> faults = new ArrayList<>();
@@ -70,7 +70,7 @@ public final class SimDisk implements BlockDevice {
             DeviceFeature.SHARED_FLUSH);
     private Hook hook = _ -> {};
 
-    /** What reads return in place of a sector's content, by its offset. */
+    /** The data that reads return instead of a sector's real content, by byte offset. */
     private final NavigableMap<Long, byte[]> misread = new TreeMap<>();
 
     private long failedFlushes;
@@ -86,7 +86,7 @@ public final class SimDisk implements BlockDevice {
     CUT
   }
 
-  /** A write that its thread has asked for and that has not taken effect. */
+  /** A write that has been issued but has not yet taken effect. */
   private static final class Write {
     private final long offset;
     private final byte[] data;
@@ -102,18 +102,20 @@ public final class SimDisk implements BlockDevice {
   private final BlockSizes sizes;
   private final Shared shared;
 
-  // guarded by shared
+  // Guarded by shared.
   private State state = State.OPEN;
   private int inFlight;
   private final Set<Write> pending = new LinkedHashSet<>();
 
-  /** A disk of zeroes with sectors of 512 bytes. */
+  /** Creates a zero-filled disk with 512-byte sectors. */
   public SimDisk(String name, long sizeBytes) {
     this(name, sizeBytes, 512);
   }
 
   /**
-   * @param minimum bytes in a sector
+   * Creates a zero-filled disk.
+   *
+   * @param minimum the sector size in bytes
    */
   public SimDisk(String name, long sizeBytes, int minimum) {
     this(
@@ -131,23 +133,23 @@ public final class SimDisk implements BlockDevice {
     this.shared = shared;
   }
 
-  // ---- what tests do to the disk
+  // ---- Test controls
 
-  /** Puts in an error; several may be there at once. */
+  /** Injects a fault. Several faults can be active at the same time. */
   public void inject(SimFault fault) {
     synchronized (shared) {
       shared.faults.add(fault.injected());
     }
   }
 
-  /** Takes out all errors. */
+  /** Removes all faults. */
   public void heal() {
     synchronized (shared) {
       shared.faults.clear();
     }
   }
 
-  /** Sets the hook of all handles, instead of the one before. */
+  /** Sets the hook for all handles, replacing the previous hook. */
   public void hook(Hook hook) {
     synchronized (shared) {
       shared.hook = hook;
@@ -155,9 +157,9 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Sets what the disk can do. Without {@link DeviceFeature#DISCARD_ZEROES} discarded sectors read
-   * as rubbish; without {@link DeviceFeature#FAST_ZEROES} fast zeroes are refused; with {@link
-   * DeviceFeature#READ_ONLY} every change is.
+   * Sets the disk's features. Without {@link DeviceFeature#DISCARD_ZEROES}, discarded sectors
+   * return garbage. Without {@link DeviceFeature#FAST_ZEROES}, fast zeroing is rejected. With
+   * {@link DeviceFeature#READ_ONLY}, every modification is rejected.
    */
   public void features(Set<DeviceFeature> features) {
     synchronized (shared) {
@@ -165,7 +167,10 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Cuts the power: this handle is dead, and unflushed sectors may have lost their content. */
+  /**
+   * Simulates a power cut. This handle becomes invalid, and unflushed sectors may lose their
+   * content.
+   */
   public void powerCut(RandomGenerator random) {
     synchronized (shared) {
       die(random);
@@ -174,8 +179,9 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * The program that uses this handle dies while the disk goes on: the handle is dead, of writes in
-   * flight any part may have been written, and nothing else is lost.
+   * Simulates a crash of the program that uses this handle, while the disk keeps running. The
+   * handle becomes invalid, and any part of a write in flight may have been written. No other data
+   * is lost.
    */
   public void programDies(RandomGenerator random) {
     synchronized (shared) {
@@ -192,7 +198,7 @@ public final class SimDisk implements BlockDevice {
     pending.clear();
   }
 
-  /** A new handle after {@link #close} or {@link #powerCut}. */
+  /** Returns a new handle after {@link #close} or {@link #powerCut}. */
   public SimDisk reopen() {
     synchronized (shared) {
       checkState(state != State.OPEN, "%s is open", name);
@@ -200,7 +206,10 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** What a read would give, without counting as one and past all errors; also when closed. */
+  /**
+   * Returns the disk's content without counting a read and regardless of injected faults. Also
+   * works after the handle is closed.
+   */
   public byte[] peek(long offset, int length) {
     byte[] content = new byte[length];
     synchronized (shared) {
@@ -209,21 +218,25 @@ public final class SimDisk implements BlockDevice {
     return content;
   }
 
-  /** Changes whole sectors durably, unnoticed by all users: silent corruption. */
+  /**
+   * Simulates silent corruption by durably changing whole sectors without notifying any user of the
+   * disk.
+   */
   public void corrupt(long offset, byte[] data) {
-    checkArgument((offset | data.length) % sizes.minimum() == 0, "not whole sectors");
+    checkArgument(
+        (offset | data.length) % sizes.minimum() == 0, "the range must consist of whole sectors");
     synchronized (shared) {
       shared.storage.corrupt(offset, data);
     }
   }
 
   /**
-   * Reads of these whole sectors return these data until they are written again. Unlike after
-   * {@link #corrupt}, {@link #peek} still shows what the disk should hold.
+   * Makes reads of these whole sectors return the given data until the sectors are rewritten.
+   * Unlike after {@link #corrupt}, {@link #peek} still returns the correct content.
    */
   public void misread(long offset, byte[] data) {
     int unit = sizes.minimum();
-    checkArgument((offset | data.length) % unit == 0, "not whole sectors");
+    checkArgument((offset | data.length) % unit == 0, "the range must consist of whole sectors");
     synchronized (shared) {
       for (int done = 0; done < data.length; done += unit) {
         byte[] wrong = Arrays.copyOfRange(data, done, done + unit);
@@ -234,14 +247,14 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Whether a sector is left of {@link #misread}. */
+  /** Returns whether any sector is still affected by {@link #misread}. */
   public boolean misreads() {
     synchronized (shared) {
       return !shared.misread.isEmpty();
     }
   }
 
-  /** What the storage below a disk held at one moment. */
+  /** The content of a disk's underlying storage at one point in time. */
   public static final class Snapshot {
     private final Map<Long, byte[]> content;
 
@@ -250,14 +263,14 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Takes a snapshot, of which nobody that uses the disk hears. */
+  /** Takes a snapshot without notifying any user of the disk. */
   public Snapshot snapshot() {
     synchronized (shared) {
       return new Snapshot(shared.storage.copy());
     }
   }
 
-  /** Puts the disk back to what it was; no handle may be open. */
+  /** Restores the disk from a snapshot. No handle may be open. */
   public void putBack(Snapshot snapshot) {
     synchronized (shared) {
       checkState(state != State.OPEN, "%s is open", name);
@@ -265,7 +278,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** Sectors that a power cut could change now. */
+  /** Returns the number of sectors that a power cut could change now. */
   public int unflushedSectors() {
     synchronized (shared) {
       return shared.storage.unflushedSectors();
@@ -273,8 +286,8 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Numbers of sectors that a power cut could change although a flush has been answered since: one
-   * before that failed. In rising order.
+   * Returns, in ascending order, the sectors that a power cut could change even after a successful
+   * flush, because an earlier flush failed.
    */
   public List<Long> doubtfulSectors() {
     synchronized (shared) {
@@ -283,7 +296,8 @@ public final class SimDisk implements BlockDevice {
   }
 
   /**
-   * Operations of this kind that have run since the start or {@link #clearLog}, failed ones too.
+   * Returns the number of operations of this kind, including failed ones, since the disk was
+   * created or {@link #clearLog} was called.
    */
   public long count(SimOperation.Kind kind) {
     synchronized (shared) {
@@ -291,7 +305,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** The last 100 000 operations in the order in which they took effect. */
+  /** Returns the last 100,000 operations in the order in which they took effect. */
   public List<SimOperation.Logged> log() {
     synchronized (shared) {
       return List.copyOf(shared.log);
@@ -306,7 +320,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  // ---- the device
+  // ---- BlockDevice methods
 
   @Override
   public String name() {
@@ -413,7 +427,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  /** As many as flushes have failed. */
+  /** Returns the number of failed flushes. */
   @Override
   public long losses() {
     synchronized (shared) {
@@ -433,7 +447,8 @@ public final class SimDisk implements BlockDevice {
         }
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
-        throw new InterruptedIOException("interrupted while requests of " + name + " in flight");
+        throw new InterruptedIOException(
+            "interrupted while requests to " + name + " were in flight");
       }
     }
   }
@@ -443,7 +458,7 @@ public final class SimDisk implements BlockDevice {
     return name;
   }
 
-  // ---- one operation
+  // ---- Executing an operation
 
   private void run(SimOperation operation, byte[] data, Runnable effect) throws IOException {
     checkRange(operation.kind().name(), operation.offset(), operation.length());
@@ -518,7 +533,7 @@ public final class SimDisk implements BlockDevice {
     return Optional.empty();
   }
 
-  /** The sectors of a failing write that are not bad themselves. */
+  /** Writes the sectors of a failing write that lie outside the bad range. */
   private void writeAround(SectorRange bad, long offset, byte[] data) {
     int unit = sizes.minimum();
     for (int done = 0; done < data.length; done += unit) {
@@ -554,7 +569,10 @@ public final class SimDisk implements BlockDevice {
     return pending.stream().sorted(Comparator.comparingLong(write -> write.offset)).toList();
   }
 
-  /** Of a write in flight when the power goes, each sector may have been written. */
+  /**
+   * Writes a random subset of the sectors of a write that was in flight during a crash or power
+   * cut.
+   */
   private void tear(Write write, RandomGenerator random) {
     int unit = sizes.minimum();
     for (int done = 0; done < write.data.length; done += unit) {
@@ -592,7 +610,7 @@ public final class SimDisk implements BlockDevice {
     if (operation.kind() == SimOperation.Kind.ZERO
         && operation.options().contains(WriteOption.FAST_ONLY)
         && !shared.features.contains(DeviceFeature.FAST_ZEROES)) {
-      throw new DeviceException(IoFailure.NOT_SUPPORTED, name + " has no fast zeroes");
+      throw new DeviceException(IoFailure.NOT_SUPPORTED, name + " does not support fast zeroing");
     }
   }
 }

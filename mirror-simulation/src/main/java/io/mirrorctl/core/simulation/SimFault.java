@@ -10,10 +10,10 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * An error that a {@link SimDisk} is to show; made here, put in by {@link SimDisk#inject}. Without
- * further words it lasts for ever.
+ * A fault for a {@link SimDisk}. It is created by a factory method of this class and activated by
+ * {@link SimDisk#inject}. By default a fault is permanent.
  *
- * <p>Threading: to be built before it is injected; the disk guards it afterwards.
+ * <p>Threading: configure a fault before injecting it; afterwards the disk's lock guards it.
  */
 public final class SimFault {
   private static final SectorRange EVERYWHERE = new SectorRange(0, Long.MAX_VALUE / 512);
@@ -31,14 +31,14 @@ public final class SimFault {
     this.failure = failure;
   }
 
-  /** Reads that touch the range fail. */
+  /** Returns a fault that fails reads that overlap the range. */
   public static SimFault reads(SectorRange range, IoFailure failure) {
     return new SimFault(EnumSet.of(SimOperation.Kind.READ), range, failure);
   }
 
   /**
-   * Writes, zeroes and discards that touch the range fail; what they have outside the range is
-   * written all the same, as on a disk that breaks in mid-request.
+   * Returns a fault that fails writes, zeroing and discards that overlap the range. Data outside
+   * the range is still written, as on a disk that fails in the middle of a request.
    */
   public static SimFault writes(SectorRange range, IoFailure failure) {
     return new SimFault(
@@ -48,38 +48,41 @@ public final class SimFault {
   }
 
   /**
-   * Flushes and durable writes fail. What was unflushed then may be lost at the next power cut even
-   * if a later flush succeeds, unless it is written again.
+   * Returns a fault that fails flushes and durable writes. Data that was unflushed at that time may
+   * be lost in the next power cut even if a later flush succeeds, unless it is rewritten.
    */
   public static SimFault flushes(IoFailure failure) {
     return new SimFault(EnumSet.of(SimOperation.Kind.FLUSH), EVERYWHERE, failure);
   }
 
-  /** Every request fails: the disk is gone. */
+  /** Returns a fault that fails every request, as if the disk were offline. */
   public static SimFault everything(IoFailure failure) {
     return new SimFault(EnumSet.allOf(SimOperation.Kind.class), EVERYWHERE, failure);
   }
 
-  /** Only the next {@code count} requests that it concerns fail. */
+  /** Limits the fault to the next {@code count} matching requests. */
   public SimFault times(long count) {
     checkState(!injected, "already injected");
     remaining = count;
     return this;
   }
 
-  /** Only the next request that it concerns fails. */
+  /** Limits the fault to the next matching request. */
   public SimFault once() {
     return times(1);
   }
 
-  /** For reads: a write that covers a bad sector makes that sector good, as disks remap it. */
+  /**
+   * Makes a read fault disappear from each sector that is rewritten, as when a disk remaps a bad
+   * sector.
+   */
   public SimFault healedByRewrite() {
     checkState(!injected, "already injected");
     healedByRewrite = true;
     return this;
   }
 
-  /** What is left of this fault when these sectors are good again. */
+  /** Returns the parts of this fault that remain after the given sectors have been repaired. */
   List<SimFault> without(SectorRange good) {
     List<SimFault> rest = new ArrayList<>(2);
     if (range.start() < good.start()) {

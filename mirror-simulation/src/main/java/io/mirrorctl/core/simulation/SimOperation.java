@@ -9,12 +9,12 @@ import java.util.Set;
 /**
  * A request to a {@link SimDisk}.
  *
- * @param offset bytes; 0 for a flush
- * @param length bytes; 0 for a flush
+ * @param offset the offset in bytes, or 0 for a flush
+ * @param length the length in bytes, or 0 for a flush
  */
 public record SimOperation(Kind kind, long offset, long length, Set<WriteOption> options) {
 
-  /** What is asked for. */
+  /** The type of a request. */
   public enum Kind {
     READ,
     WRITE,
@@ -23,20 +23,20 @@ public record SimOperation(Kind kind, long offset, long length, Set<WriteOption>
     ZERO
   }
 
-  /** Whether it changes any byte of these sectors. */
+  /** Returns whether the request modifies any byte of these sectors. */
   public boolean changes(SectorRange range) {
     return (kind == Kind.WRITE || kind == Kind.DISCARD || kind == Kind.ZERO) && touches(range);
   }
 
-  /** Whether it reads or changes any byte of these sectors. */
+  /** Returns whether the request reads or modifies any byte of these sectors. */
   public boolean touches(SectorRange range) {
     return SectorRange.coveringBytes(offset, length).overlaps(range);
   }
 
   /**
-   * An operation and how it ended.
+   * An operation and its outcome.
    *
-   * @param failure empty if it was served
+   * @param failure the failure, or empty if the operation succeeded
    */
   public record Logged(SimOperation operation, Optional<IoFailure> failure) {}
 }

@@ -11,29 +11,41 @@ import java.util.random.RandomGenerator;
 import java.util.stream.Stream;
 
 /**
- * The content of a simulated disk: what reads show, and for every unflushed sector what a power cut
- * may bring back instead. Not thread-safe; {@link SimDisk} guards it.
+ * The content of a simulated disk: the data that reads return and, for every unflushed sector, the
+ * older versions to which a power cut may revert it. This class is not thread-safe; {@link SimDisk}
+ * guards it.
  */
 final class SimStorage {
   static final int PAGE = 65536;
   private static final byte[] ZERO_PAGE = new byte[PAGE];
 
-  /** Older versions kept of a sector that is written again and again without a flush. */
+  /**
+   * The maximum number of older versions retained for a sector that is rewritten repeatedly without
+   * a flush.
+   */
   private static final int MOST_VERSIONS = 4;
 
   private final int sector;
 
-  /** What reads show; an absent page is a hole. */
+  /** The current content, by page number. An absent page is a hole. */
   private final Map<Long, byte[]> pages = new HashMap<>();
 
-  /** For every sector changed since the last flush: what it was, the durable version first. */
+  /**
+   * The older versions of every sector that changed since the last flush, with the durable version
+   * first.
+   */
   private final Map<Long, List<byte[]>> olderVersions = new HashMap<>();
 
-  /** Unflushed sectors that a failed flush did not save: a later flush does not save them. */
+  /**
+   * The unflushed sectors that a failed flush did not persist. Later flushes do not persist them
+   * either.
+   */
   private final Set<Long> doubtful = new HashSet<>();
 
   /**
-   * @param sector bytes that are written whole or not at all; divides the page
+   * Creates empty storage.
+   *
+   * @param sector the number of bytes that are written atomically; must divide the page size
    */
   SimStorage(int sector) {
     this.sector = sector;
@@ -55,7 +67,9 @@ final class SimStorage {
     }
   }
 
-  /** Makes the range read as zeroes; whole pages become holes unless they are to be kept. */
+  /**
+   * Makes the range read as zeroes. Whole pages become holes unless {@code keepAllocated} is set.
+   */
   void zero(long offset, long length, boolean keepAllocated) {
     long end = offset + length;
     if (keepAllocated) {
@@ -74,7 +88,7 @@ final class SimStorage {
     }
   }
 
-  /** Where the hole or the data at {@code offset} ends, looking no further than {@code limit}. */
+  /** Returns the end of the hole or data extent at {@code offset}, but at most {@code limit}. */
   long endOfExtent(long offset, long limit) {
     long number = offset / PAGE;
     if (isHole(offset)) {
@@ -94,12 +108,12 @@ final class SimStorage {
     return !pages.containsKey(offset / PAGE);
   }
 
-  /** Everything written so far is durable, except what a failed flush did not save. */
+  /** Makes all written data durable, except for the sectors that a failed flush did not persist. */
   void flush() {
     olderVersions.keySet().retainAll(doubtful);
   }
 
-  /** What a failed flush did not save; in rising order. */
+  /** Returns the sectors that a failed flush did not persist, in ascending order. */
   List<Long> doubtful() {
     return doubtful.stream().sorted().toList();
   }
@@ -108,7 +122,7 @@ final class SimStorage {
     doubtful.addAll(olderVersions.keySet());
   }
 
-  /** These sectors are durable. */
+  /** Makes the given sectors durable. */
   void makeDurable(long offset, long length) {
     for (long s = offset / sector; s < (offset + length) / sector; s++) {
       olderVersions.remove(s);
@@ -121,8 +135,9 @@ final class SimStorage {
   }
 
   /**
-   * Every unflushed sector keeps its content or falls back to an older version. How many fall back
-   * is drawn first, so that all and none of them come up too.
+   * Simulates a power cut, in which every unflushed sector keeps its content or reverts to an older
+   * version. The probability of reverting is chosen first, so that the cases in which all or no
+   * sectors revert also occur.
    */
   void powerCut(RandomGenerator random) {
     double loss =
@@ -131,7 +146,7 @@ final class SimStorage {
           case 1 -> 0;
           default -> random.nextDouble();
         };
-    // in a fixed order, so that a seed says everything
+    // The order is fixed, so that the seed determines the result.
     for (long s : olderVersions.keySet().stream().sorted().toList()) {
       if (random.nextDouble() < loss) {
         List<byte[]> versions = olderVersions.get(s);
@@ -142,14 +157,14 @@ final class SimStorage {
     doubtful.clear();
   }
 
-  /** All that reads show, of whole pages by their number. */
+  /** Returns a copy of the current content, by page number. */
   Map<Long, byte[]> copy() {
     Map<Long, byte[]> copy = new HashMap<>();
     pages.forEach((number, page) -> copy.put(number, page.clone()));
     return copy;
   }
 
-  /** Holds a copy again, durably, and nothing else. */
+  /** Durably replaces the whole content with a copy taken earlier. */
   void putBack(Map<Long, byte[]> copy) {
     pages.clear();
     copy.forEach((number, page) -> pages.put(number, page.clone()));
@@ -157,7 +172,10 @@ final class SimStorage {
     doubtful.clear();
   }
 
-  /** Changes content bypassing every cache: durable at once, no version kept. */
+  /**
+   * Changes content while bypassing the cache. The change is durable immediately, and no older
+   * version is retained.
+   */
   void corrupt(long offset, byte[] data) {
     write(offset, data);
     makeDurable(offset, data.length);

@@ -1,5 +1,5 @@
 /**
- * Disks of simulations: in memory, with errors and power cuts on demand.
+ * In-memory disks for simulations, with injected faults and power cuts.
  *
  * <p>Not API: may change in any release.
  */

@@ -12,23 +12,23 @@ import io.mirrorctl.core.simulation.SimDisk;
 import java.nio.ByteBuffer;
 
 /**
- * Some sectors at the end of the array that all clients write, always together and atomically: a
- * read finds all of a write or nothing.
+ * A group of sectors at the end of the array that all clients write, always together and
+ * atomically. A read must see either all or none of a write.
  *
- * @param history of the first sector; the others have the same versions
+ * @param history the history of the first sector; the other sectors have the same versions
  */
 record AtomicBlock(SectorHistory history) {
   static final int SECTORS = 4;
 
   private static final int MOST_BYTES = 4096;
 
-  /** What the array loses of its end for them. */
+  /** Returns the number of sectors that the redo area occupies at the end of the array. */
   static int redoSectors() {
     long array = World.ARRAY_SECTORS * 512L;
     return (int) (array - RedoArea.startIn(array, World.SLOTS, MOST_BYTES)) / 512;
   }
 
-  /** Gives a member that nobody uses yet its part of the redo area. */
+  /** Initializes the redo area on a member that is not yet in use. */
   static void prepare(SimDisk disk) {
     ByteBuffer block = ByteBuffer.wrap(disk.peek(World.SUPERBLOCK, SuperblockCodec.BLOCK_BYTES));
     SuperblockRead read =
@@ -57,14 +57,18 @@ record AtomicBlock(SectorHistory history) {
     return history.sector();
   }
 
-  /** Which version a read has found, from this byte of the data on. */
+  /**
+   * Returns the version that a read found, starting at offset {@code at} in the data, and checks
+   * that all sectors have that version.
+   */
   int version(SectorOracle oracle, byte[] data, int at) {
     int version = oracle.version(first(), data, at);
     for (int i = 1; i < SECTORS; i++) {
       int other = oracle.version(first() + i, data, at + 512 * i);
       Invariant.check(
           version == other,
-          "an atomic write is there in part: sector %d has version %d, and sector %d has %d",
+          "an atomic write is only partly applied: sector %d has version %d, and sector"
+              + " %d has %d",
           first(),
           version,
           first() + i,

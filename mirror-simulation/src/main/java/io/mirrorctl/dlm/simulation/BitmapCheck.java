@@ -24,17 +24,18 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * Invariants I1 and I2, by what stands on the disks: each member that counts as in sync holds
- * everything that was acknowledged, and where they differ, a bit of some slot is set on each of
- * them, but for those that have failed since they came in. A member does not hold what is in its
- * bad-block log. Looked at after every write that takes effect.
+ * Checks invariants I1 and I2 against the contents of the disks, after every write that takes
+ * effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync members differ, a
+ * bitmap bit must be set in some slot on each of them, except on members that have had a failure
+ * since they became in sync. Sectors in a member's bad-block log do not count as held by that
+ * member.
  */
 final class BitmapCheck {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
 
-  /** Hears of another set of members. */
+  /** A listener for changes to the set of members. */
   interface Change {
-    /** Throws if it may not be now. */
+    /** Reports a change, and throws if a change is not allowed at this time. */
     void told(String what, Predicate<SharedDisk> leavesOut);
   }
 
@@ -45,20 +46,22 @@ final class BitmapCheck {
   private final Change onChange;
   private final Map<SharedDisk, Optional<Superblock>> superblocks = new HashMap<>();
 
-  /** The events with which each member last came in sync. */
+  /** The event count at which each member last became in sync. */
   private final Map<SharedDisk, Long> cameIn = new HashMap<>();
 
   /**
-   * Disks that a newer member has let go of. They keep what they said last, and their numbers may
-   * be others' by now.
+   * The disks that a member with a newer superblock has removed. They retain their last superblock,
+   * and their device numbers may have been reused.
    */
   private final Set<SharedDisk> removed = new HashSet<>();
 
-  /** Sectors in which members in sync differ now. */
+  /** The sectors in which in-sync members currently differ. */
   private final BitSet differing = new BitSet();
 
   /**
-   * @param onChange called when a superblock takes another set of members
+   * Creates a checker for the given disks.
+   *
+   * @param onChange called when a superblock records a different set of members
    */
   BitmapCheck(
       List<SharedDisk> disks, long chunkBytes, int slots, SectorOracle oracle, Change onChange) {
@@ -69,7 +72,7 @@ final class BitmapCheck {
     this.onChange = onChange;
   }
 
-  /** These sectors of the disk may have changed. */
+  /** Checks the invariants after the given sectors of a disk may have changed. */
   void changed(SharedDisk disk, SectorRange range) {
     if (range.overlaps(SUPERBLOCK)) {
       Optional<Superblock> before = superblock(disk);
@@ -95,7 +98,10 @@ final class BitmapCheck {
     }
   }
 
-  /** Whether a disk that comes back only hears what the members in sync say already. */
+  /**
+   * Returns whether a returning disk is only receiving the state that the in-sync members already
+   * record.
+   */
   private boolean isCatchingUp(SharedDisk disk, Superblock after) {
     return !isInSync(after)
         && disks.stream()
@@ -126,25 +132,31 @@ final class BitmapCheck {
     if (before.filter(own -> isAnyoneOut(own, after)).isPresent()) {
       oracle.memberLost();
     }
-    boolean isAnnounced = after.devRoles().isEmpty(); // marked as about to be added
-    boolean isOut = removed.contains(disk); // what was sent to it before may arrive at any time
+    boolean isAnnounced = after.devRoles().isEmpty(); // The disk is marked as about to be added.
+    // Requests sent to the disk earlier may arrive at any time.
+    boolean isOut = removed.contains(disk);
     if (!isAnnounced
         && !isOut
         && !isCatchingUp(disk, after)
         && before.filter(own -> own.devRoles().equals(after.devRoles())).isEmpty()) {
-      onChange.told("%s is told of other members".formatted(disk.name()), leavesOut(after));
+      onChange.told(
+          "a different set of members is written to %s".formatted(disk.name()), leavesOut(after));
     }
     List<SharedDisk> inSync = inSync();
     boolean news = before.filter(own -> own.events() == after.events()).isEmpty();
     if (news && inSync.stream().anyMatch(one -> after.events() == cameIn.getOrDefault(one, -1L))) {
       Invariant.check(
           differing.isEmpty(),
-          "I11: a member comes in sync and differs in sectors %s, or its I/O is not held",
+          "I11: a member becomes in sync while it differs in sectors %s, or while its"
+              + " I/O is not held",
           differing);
     }
   }
 
-  /** Disks that are out by this superblock: what was sent to them before may still be under way. */
+  /**
+   * Returns a predicate for the disks that this superblock excludes. Earlier requests to those
+   * disks may still be in flight.
+   */
   private Predicate<SharedDisk> leavesOut(Superblock told) {
     return disk ->
         superblock(disk)
@@ -165,8 +177,9 @@ final class BitmapCheck {
   }
 
   /**
-   * Members of the same events go by the same roles (I5). If a change was not completed and a
-   * member that was to leave has stayed, some of them may still mark that member as leaving.
+   * Checks that members with the same event count record the same roles (I5). If a change did not
+   * complete and a member that was to leave has stayed, some members may still mark that member as
+   * leaving.
    */
   private void checkRoles() {
     Map<Long, SharedDisk> byEvents = new HashMap<>();
@@ -181,7 +194,7 @@ final class BitmapCheck {
                         .orElseThrow()
                         .devRoles()
                         .equals(told(disk).orElseThrow().devRoles()),
-                "I5: %s and %s have %d events and other roles",
+                "I5: %s and %s both have %d events but record different roles",
                 other == null ? "" : other.name(),
                 disk.name(),
                 own.events());
@@ -189,15 +202,17 @@ final class BitmapCheck {
     }
   }
 
-  /** Finds out in which of these sectors members in sync differ. */
+  /** Determines in which of the given sectors the in-sync members differ. */
   private void compare(List<SharedDisk> inSync, int start, int end) {
     differing.clear(start, end);
-    byte[][] holder = new byte[end - start][]; // the data of the first member that holds a sector
+    // For each sector, the data of the first member that holds it.
+    byte[][] holder = new byte[end - start][];
     for (SharedDisk disk : inSync) {
       byte[] data = data(disk, start, end);
       for (SectorRange part : held(disk, start, end)) {
         int known = Math.clamp(oracle.sectors(), (int) part.start(), (int) part.end());
-        int at = 512 * (int) (part.start() - start); // after the known ones is a redo area
+        // The redo area follows the sectors that the oracle knows.
+        int at = 512 * (int) (part.start() - start);
         checkHeld(disk, (int) part.start(), Arrays.copyOfRange(data, at, 512 * (known - start)));
         for (int i = (int) part.start() - start; i < part.end() - start; i++) {
           holder[i] = holder[i] == null ? data : holder[i];
@@ -210,7 +225,7 @@ final class BitmapCheck {
     checkMarked(inSync);
   }
 
-  /** Those of these sectors of the array that are not in the disk's bad-block log. */
+  /** Returns those of the given array sectors that are not in the disk's bad-block log. */
   List<SectorRange> held(SharedDisk disk, int start, int end) {
     Superblock own = superblock(disk).orElseThrow();
     BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
@@ -231,7 +246,10 @@ final class BitmapCheck {
     return inSync().contains(disk);
   }
 
-  /** Whether it says that it is in sync or being filled, and no newer member knows better. */
+  /**
+   * Returns whether the disk's superblock says that it is in sync or being rebuilt, and no newer
+   * superblock contradicts that.
+   */
   boolean isInUse(SharedDisk disk) {
     return superblock(disk).filter(Superblock::isActive).isPresent() && !removed.contains(disk);
   }
@@ -243,12 +261,12 @@ final class BitmapCheck {
             || newer.roleOf(own.devNumber()) >= newer.raidDisks());
   }
 
-  /** Whether it says that it is or was a member. */
+  /** Returns whether the disk's superblock says that it is or was a member. */
   boolean isKnown(SharedDisk disk) {
     return superblock(disk).filter(own -> !own.devRoles().isEmpty()).isPresent();
   }
 
-  /** Whether no bit of any slot is set on a member in sync. */
+  /** Returns whether all bits of all slots are clear on every in-sync member. */
   boolean areClear() {
     return inSync().stream()
         .allMatch(disk ->
@@ -256,7 +274,7 @@ final class BitmapCheck {
                 .noneMatch(chunk -> isMarked(disk, chunk)));
   }
 
-  /** This sector was written, and the client has its answer. */
+  /** Checks the members after a write to this sector has been acknowledged to the client. */
   void acknowledged(int sector) {
     List<SharedDisk> holders =
         inSync().stream().filter(disk -> !held(disk, sector, sector + 1).isEmpty()).toList();
@@ -290,12 +308,14 @@ final class BitmapCheck {
         marked |= here;
         Invariant.check(
             here || disk.hasFailed(),
-            "I2: members in sync differ in chunk %d, and no bit on %s says so",
+            "I2: members in sync differ in chunk %d, and no bit on %s is set for it",
             chunk,
             disk.name());
       }
       Invariant.check(
-          marked, "I2: members in sync differ in chunk %d, and no bit anywhere says so", chunk);
+          marked,
+          "I2: members in sync differ in chunk %d, and no bit anywhere is set for it",
+          chunk);
     }
   }
 
@@ -318,7 +338,10 @@ final class BitmapCheck {
     return false;
   }
 
-  /** Those that the freshest superblock has in sync, and that know it. */
+  /**
+   * Returns the members that are in sync according to their own superblock and have the highest
+   * event count.
+   */
   List<SharedDisk> inSync() {
     long newest =
         disks.stream()
@@ -340,7 +363,7 @@ final class BitmapCheck {
     return told(disk).map(Superblock::settled);
   }
 
-  /** As it is on the disk. */
+  /** Returns the superblock exactly as it is stored on the disk. */
   private static Optional<Superblock> told(SharedDisk disk) {
     ByteBuffer block =
         ByteBuffer.wrap(disk.storage().peek(SUPERBLOCK.start() * 512, SuperblockCodec.BLOCK_BYTES));

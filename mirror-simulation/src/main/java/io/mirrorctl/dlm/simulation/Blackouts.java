@@ -10,15 +10,15 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Crashes all hosts during or after a membership change, and then lets one host return with a
- * single disk and {@code --run}.
+ * A simulation scenario that crashes all hosts during or after a membership change, and then
+ * restarts one host with a single disk and {@code --run}.
  *
- * <p>A disk that lacks an acknowledged write must be refused. A disk with the newest superblock
- * must start, even if ZooKeeper was restored to a time when that disk was stale. Both expectations
- * come from the contents of the disks, not from the cluster's record.
+ * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk
+ * with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale.
+ * Both expectations are derived from the contents of the disks, not from the cluster's record.
  */
 final class Blackouts {
-  /** By then, all sessions have expired and all requests have reached the disks. */
+  /** The time after which all sessions have expired and all requests have reached the disks. */
   private static final Duration DOWNTIME = Duration.ofSeconds(3);
 
   private static final Duration CHANGE_TIME = Duration.ofMillis(300);
@@ -30,7 +30,9 @@ final class Blackouts {
   private boolean crashAtCommit;
 
   /**
-   * @param failMember lets an operator at this host fail any member
+   * Creates the scenario.
+   *
+   * @param failMember simulates an operator who fails an arbitrary member from the given host
    */
   Blackouts(World world, Consumer<Host> failMember) {
     this.world = world;
@@ -116,7 +118,10 @@ final class Blackouts {
     }
   }
 
-  /** Lets one host serve the array from this disk and crash. Returns the refusal, if any. */
+  /**
+   * Starts the array on one host from this disk alone, and then crashes the host. Returns the
+   * reason if the start was refused.
+   */
   private Optional<String> startFrom(SharedDisk disk) {
     Host host = any(world.hosts());
     world.trace().say("%s returns with only %s", host.toString(), disk.name());

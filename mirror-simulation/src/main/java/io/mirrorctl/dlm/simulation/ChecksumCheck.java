@@ -24,22 +24,23 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * Invariants I13 and I14 in a life of an array with checksums. After every write that takes effect,
- * the values that count are those of the data: on all in-sync members together, and on each one
- * alone. No node calls good data wrong.
+ * Checks invariants I13 and I14 during a simulation run of an array with checksums. After every
+ * write that takes effect, the valid checksums must match the data, both for all in-sync members
+ * together and for each member alone. No node may report correct data as corrupt.
  *
  * <p>Data is corrupted only where it has checksums: in blocks that no client writes, and at the
- * {@linkplain #end end}. Where none counts, a client or a copy may get wrong data, and there is
- * nothing to judge.
+ * {@linkplain #end end} of the run. Without a valid checksum, a client or a copy may receive
+ * corrupt data, so there would be nothing to verify.
  */
 final class ChecksumCheck {
   static final ChecksumArea AREA = new ChecksumArea(World.ARRAY_SECTORS * 512L, World.SLOTS, 12);
 
-  /** The room after the array's data: for the checksums, and for {@link #grow}. */
+  /** The space after the array's data, for the checksums and for {@link #grow}. */
   static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
-   * The number of blocks at the start whose pages no client writes, if clients stay in one place.
+   * The number of blocks at the start of the array whose checksum pages no client write affects,
+   * provided that the clients stay in one region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
@@ -47,10 +48,10 @@ final class ChecksumCheck {
   private final SplittableRandom random;
   private final ChecksumOracle oracle = new ChecksumOracle();
 
-  /** The name of the disk with wrong data; empty as long as there is none. */
+  /** The name of the disk with corrupt data, or an empty string while there is none. */
   private String liar = "";
 
-  /** What a member held some time before the clients ended. */
+  /** The content of a member shortly before the clients stopped. */
   private byte[] older = new byte[0];
 
   private int checks;
@@ -60,7 +61,7 @@ final class ChecksumCheck {
     this.random = world.simulation().random().split();
   }
 
-  /** Gives a new array with checksums smaller pages, so that it has several. */
+  /** Reduces the checksum page size of a new array, so that the array has several pages. */
   static void prepare(SimDisk member, UUID array) {
     ByteBuffer label = ByteBuffer.allocate(BLOCK_BYTES);
     ChecksumCodec.encodeLabel(label, array, new ChecksumCodec.Label(AREA, false));
@@ -75,7 +76,7 @@ final class ChecksumCheck {
     return inSync().stream().map(SharedDisk::storage).toList();
   }
 
-  /** These sectors of the disk may have changed. */
+  /** Checks the invariants after the given sectors of a disk may have changed. */
   void changed(SharedDisk disk, SectorRange range) {
     oracle.changed(disk.storage(), range);
     oracle.check(members(), this::isLogged);
@@ -90,7 +91,7 @@ final class ChecksumCheck {
     return !world.bitmaps().held(disk, (int) all.start(), (int) all.end()).equals(List.of(all));
   }
 
-  /** The power has gone: anything may have changed. */
+  /** Checks the invariants after a power cut, which may have changed any sector. */
   void lostPower() {
     for (SharedDisk disk : world.disks()) {
       oracle.changed(disk.storage(), SectorRange.coveringBytes(0, disk.storage().sizeBytes()));
@@ -98,16 +99,16 @@ final class ChecksumCheck {
     inSync().forEach(disk -> changed(disk, new SectorRange(0, 0)));
   }
 
-  /** A node has taken the array into use. */
+  /** Starts to monitor an array that a node has just assembled. */
   void watch(Host host, ClusterArray array) {
     if (array.array().checksums().status().isEmpty() && !isSwitched()) {
-      fail("I13: %s keeps no checksums".formatted(host));
+      fail("I13: %s does not maintain checksums".formatted(host));
     }
     array
         .array()
         .listen(event -> {
           if (isFalse(event)) {
-            fail("I14: %s calls good data wrong: %s".formatted(host, event));
+            fail("I14: %s reports correct data as corrupt: %s".formatted(host, event));
           }
         });
   }
@@ -124,7 +125,7 @@ final class ChecksumCheck {
     world.simulation().fail(new AssertionError(what));
   }
 
-  /** Begins a check that mends; on a thread of the node. */
+  /** Starts a check that repairs corrupt copies. Runs on a thread of the node. */
   void mend(ClusterArray array) throws IOException {
     Background.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
   }
@@ -133,7 +134,7 @@ final class ChecksumCheck {
     checks += report.complete() ? 1 : 0;
     for (Mismatch mismatch : report.mismatches()) {
       if (!mismatch.wrong().stream().allMatch(liar::equals)) {
-        fail("I14: a check calls good data wrong: " + mismatch);
+        fail("I14: a check reports correct data as corrupt: " + mismatch);
       }
     }
   }
@@ -150,7 +151,7 @@ final class ChecksumCheck {
     array.array().members().growSize(sectors, false, false);
   }
 
-  /** Turns checksums off, or on if they are off. It runs on a thread of the node. */
+  /** Turns checksums off, or on if they are off. Runs on a thread of the node. */
   static void toggle(ClusterArray array) throws IOException {
     Checksums checksums = array.array().checksums();
     if (checksums.isEnabled()) {
@@ -161,8 +162,8 @@ final class ChecksumCheck {
   }
 
   /**
-   * Corrupts unwritten blocks, always on the same disk. Returns false if they could not be
-   * repaired.
+   * Corrupts unwritten blocks, always on the same disk. Does nothing and returns false if such
+   * corruption could not be repaired.
    */
   boolean corrupt() {
     var _ =
@@ -187,7 +188,7 @@ final class ChecksumCheck {
     return true;
   }
 
-  /** Checks that the unwritten blocks read as zeroes. It runs on a thread of the node. */
+  /** Checks that the unwritten blocks read as zeroes. Runs on a thread of the node. */
   void readUnwritten(ClusterArray array) throws IOException {
     ByteBuffer data = ByteBuffer.allocate(UNWRITTEN_BLOCKS * BLOCK_BYTES);
     array.device().read(0, data.duplicate());
@@ -197,7 +198,7 @@ final class ChecksumCheck {
     }
   }
 
-  /** A page of checksums on this disk rots, or gets what was meant for another page. */
+  /** Corrupts a checksum page on this disk, simulating bit rot or a misdirected write. */
   void spoilPage(SharedDisk disk) {
     long at = World.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
     long from = World.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
@@ -208,15 +209,18 @@ final class ChecksumCheck {
     changed(disk, SectorRange.coveringBytes(at, BLOCK_BYTES));
   }
 
-  /** The members are whole; clients go on for a moment, so that a disk has writes to lose. */
+  /**
+   * Saves a member's content while all members are in sync, and lets the clients run briefly so
+   * that the disk has writes to lose.
+   */
   void beforeClientsEnd() {
     older = members().getFirst().peek(World.DATA, (int) AREA.end());
     world.simulation().run(Duration.ofMillis(300));
   }
 
   /**
-   * The clients have ended, and all bits are clear. Everything gets its checksums; then one disk
-   * has wrong data, and is mended.
+   * Runs the final phase, after the clients have stopped and all bits are clear. It waits until all
+   * blocks have checksums, corrupts one disk, and verifies that the disk is repaired.
    */
   void end(Faults faults) {
     if (isSwitched() || !liar.isEmpty()) {
@@ -224,16 +228,17 @@ final class ChecksumCheck {
       return;
     }
     Host leaver = world.hosts().get(random.nextInt(world.hosts().size()));
-    leaver.want(random.nextBoolean()); // else it leaves marks, and no bits
+    leaver.want(random.nextBoolean()); // If the node stops, it leaves marks but no bitmap bits.
     world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
     leaver.want(true);
-    if (!oracle.isCovered(members())) { // a page was spoilt, or members differed when it was made
+    if (!oracle.isCovered(
+        members())) { // A page was corrupted, or the members differed when it was computed.
       awaitCheck(faults);
       Invariant.check(oracle.isCovered(members()), "I13: a check leaves blocks without checksums");
     }
     SimDisk disk = members().get(random.nextInt(members().size()));
     liar = disk.name();
-    world.trace().say("FAULT: %s has lost and misplaced writes, and rots", liar);
+    world.trace().say("FAULT: %s has lost writes, misdirected writes and bit rot", liar);
     loseWrites(disk);
     disk.misread(anyBlock(), disk.peek(anyBlock(), BLOCK_BYTES));
     byte[] rot = new byte[512];
@@ -268,7 +273,10 @@ final class ChecksumCheck {
     return World.DATA + random.nextLong(AREA.blocks()) * BLOCK_BYTES;
   }
 
-  /** Its old data and its old pages agree with each other. */
+  /**
+   * Simulates lost writes by reverting the disk's data and its checksum pages, which remain
+   * consistent with each other.
+   */
   private void loseWrites(SimDisk disk) {
     for (int at = 0; at < older.length; at += BLOCK_BYTES) {
       if (at < AREA.arrayBytes() || at >= AREA.pageAt(0)) {
@@ -277,9 +285,9 @@ final class ChecksumCheck {
     }
   }
 
-  /** Some node checks all of the array, and has stored its pages. */
+  /** Waits until a node has checked the whole array and stored its checksum pages. */
   private void awaitCheck(Faults faults) {
-    world.await("all members are equal again", world::areWhole);
+    world.await("all members are in sync again", world::areWhole);
     int before = checks;
     world.await(
         "a check has ended",

@@ -20,9 +20,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * A client that uses the array through all nodes, and keeps to the rules of a disk that several
- * hosts have: of each stripe of sectors one is its own to write, and what a node has left
- * unanswered it writes again through another, when nothing of the first is under way any more.
+ * A simulated client that uses the array through all nodes and follows the rules for a disk shared
+ * by several hosts. It writes only its own sector of each stripe. If a node does not complete a
+ * write, the client retries it through another node, but only once no part of the first attempt is
+ * still in flight.
  */
 final class Client {
   private static final int SECTOR = 512;
@@ -45,7 +46,7 @@ final class Client {
     env.io().execute(this::work);
   }
 
-  /** Whether it has ended, which it does when the faults have. */
+  /** Returns whether the client has stopped, which happens when fault injection ends. */
   boolean isIdle() {
     return idle;
   }
@@ -76,7 +77,7 @@ final class Client {
       }
       idle = true;
     } catch (InterruptedException e) {
-      throw new IllegalStateException("nobody interrupts it", e);
+      throw new IllegalStateException("unexpected interrupt of a simulated client", e);
     }
   }
 
@@ -96,12 +97,12 @@ final class Client {
     return nodes.get(random.nextInt(nodes.size()));
   }
 
-  /** That which came in last. */
+  /** Returns the node that joined most recently. */
   private Host.Life newestNode() throws InterruptedException {
     return Collections.max(nodes(), Comparator.comparingLong(Host.Life::since));
   }
 
-  /** Waits until it is there. */
+  /** Returns this client's home node, waiting until it serves the array. */
   private Host.Life ownNode() throws InterruptedException {
     Host host = world.hosts().get(number % world.hosts().size());
     while (host.array().isEmpty()) {
@@ -113,7 +114,7 @@ final class Client {
     return host.life().orElseThrow();
   }
 
-  /** Waits until there are any. */
+  /** Returns the nodes that serve the array, waiting until there is at least one. */
   private List<Host.Life> nodes() throws InterruptedException {
     while (true) {
       List<Host.Life> nodes =
@@ -132,7 +133,7 @@ final class Client {
     T run(BlockDevice device) throws IOException;
   }
 
-  /** The answer, or nothing if there was an error. */
+  /** Sends a request to a node and returns the response, or empty if the request failed. */
   private <T> Optional<T> ask(Host.Life node, OnDevice<T> request) throws InterruptedException {
     Optional<ClusterArray> array = node.array();
     if (array.isEmpty()) {
@@ -155,7 +156,10 @@ final class Client {
     }
   }
 
-  /** Whether the next read or write is to begin together with others. */
+  /**
+   * Returns whether the next read or write should be started asynchronously, in a batch with other
+   * requests.
+   */
   private boolean starts() {
     return world.profile().startsRequests() && random.nextInt(4) > 0;
   }
@@ -211,7 +215,7 @@ final class Client {
     }
   }
 
-  /** Reads, writes or updates what others write at the same time. */
+  /** Reads, writes or updates a sector that other clients write concurrently. */
   private void dispute(Host.Life node) throws InterruptedException {
     SectorHistory history = world.disputed().get(random.nextInt(world.disputed().size()));
     if (random.nextInt(4) == 0) {
@@ -232,12 +236,15 @@ final class Client {
     }
   }
 
-  /** Whether to ask for a durable write of what others write, too; without power cuts never. */
+  /**
+   * Returns whether to make a write to a contended sector durable. Always false in runs without
+   * power cuts.
+   */
   private boolean isDurable() {
     return world.profile().faults().contains(Fault.POWER_CUT) && random.nextInt(4) == 0;
   }
 
-  /** Reads or writes all of what others write at the same time. */
+  /** Reads or atomically writes the whole block that other clients write concurrently. */
   private void disputeAtomically(Host.Life node, AtomicBlock block) throws InterruptedException {
     SectorHistory history = block.history();
     if (random.nextBoolean()) {
@@ -283,7 +290,7 @@ final class Client {
     }
   }
 
-  /** Whether the node says that it has. */
+  /** Writes a sector, and returns whether the node acknowledged the write. */
   private boolean isWritten(Host.Life node, int sector, ByteBuffer data, boolean durable)
       throws InterruptedException {
     boolean starts = starts();
@@ -308,7 +315,7 @@ final class Client {
         starts ? node.start((long) sector * SECTOR, own, true, durable) : node.ask(byThread));
     if (load.where() == Profile.Where.TWICE) {
       rest(random.nextInt(1000));
-      if (!answers.getFirst().isDone()) { // nor is the node dead
+      if (!answers.getFirst().isDone()) { // This also implies that the node is still alive.
         answers.add(node.ask(byThread));
       }
     }
@@ -316,7 +323,7 @@ final class Client {
     for (CompletableFuture<Void> answer : answers) {
       written &= answered(node, answer.thenApply(_ -> true)).isPresent();
     }
-    Arrays.fill(own.array(), (byte) 0xaa); // it belongs to its owner again
+    Arrays.fill(own.array(), (byte) 0xaa); // The client may reuse the buffer now.
     return written;
   }
 
@@ -356,7 +363,7 @@ final class Client {
         rest(10_000);
       }
       if (random.nextBoolean()) {
-        return; // what is there now may be the old or the new
+        return; // The sector may now hold either the old or the new data.
       }
       rest(random.nextInt(10_000));
       node = anyNode();

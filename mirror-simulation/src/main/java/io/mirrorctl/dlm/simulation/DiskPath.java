@@ -27,7 +27,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import org.jspecify.annotations.Nullable;
 
-/** A disk as one incarnation of a node has it open. */
+/** The path from one incarnation of a simulated node to a disk that the node has open. */
 final class DiskPath implements VolatileDevice {
   private final SharedDisk disk;
   private final Life life;
@@ -37,68 +37,76 @@ final class DiskPath implements VolatileDevice {
   private Optional<ShutdownListener> shutdownListener = Optional.empty();
   private boolean closed;
 
-  /** An operator brings it, and the node has only looked whether it is free. */
+  /**
+   * Whether an operator is adding the disk and the node has so far only checked that it is unused.
+   */
   private boolean isLookedAt;
 
-  /** The node that has it open. */
+  /** The node incarnation that has the disk open. */
   interface Life {
     SimulatedNode process();
 
-    /** A request is about to be submitted; throws if it must not be. */
+    /** Called before a request is submitted. Throws if the request is not allowed. */
     void submits(String what, SharedDisk disk, long offset, long length);
 
-    /** Asked of a request that has not come to the disk yet. */
+    /** Returns whether a request that has not yet reached the disk is lost. */
     boolean getsLost();
 
-    /** How much the disk takes of a write of so many bytes. */
+    /** Returns how many bytes of a write the disk stores. */
     int takes(long offset, int bytes);
 
-    /** Asked of a write that ends in an error: whether it was done all the same. */
+    /** Returns whether a write that reported an error took effect anyway. */
     boolean isErrorWrong();
 
-    /** Whether the others have gone on without it. */
+    /** Returns whether the other nodes have continued without this node. */
     boolean isOut();
 
-    /** Whether it is about what clients have stored, on a member. */
+    /** Returns whether a request accesses client data on a member. */
     boolean isData(String what, SharedDisk disk, long offset, long length);
 
     /**
-     * Such a request may take effect from now on, until what this returns is run.
+     * Registers a request that may take effect from now until the returned action is run.
      *
-     * @param since when the node began to wait for the answer
-     * @param changes sectors of the disk that it may change
+     * @param since the time at which the node began to wait for the response
+     * @param changes the sectors of the disk that the request may modify
      */
     Runnable inFlight(SharedDisk disk, long since, SectorRange changes, boolean isData);
 
-    /** Runs it when it comes to the disk. */
+    /** Runs the request when it reaches the disk. */
     void sends(SharedDisk disk, Runnable request);
 
-    /** Whether disks are accessed through servers. */
+    /** Returns whether disks are accessed through disk servers. */
     boolean isRemote();
 
-    /** Whether it has a connection to the disk's server. */
+    /** Returns whether the node is connected to the disk's server. */
     boolean isConnectedTo(SharedDisk disk);
 
-    /** For a new path, if the disk's server can cut sessions. */
+    /** Returns the sessions for a new path, if the disk's server can terminate sessions. */
     Optional<PathSessions> sessionsWith(SharedDisk disk);
 
-    /** Whether this node does not reach the disk. */
+    /** Returns whether the disk is unreachable from this node. */
     boolean isCutFrom(SharedDisk disk);
 
-    /** Whether a request can be begun without a thread, this time. */
+    /** Returns whether the next request can be started without a thread. */
     boolean takesStarts();
 
-    /** Whether one that is begun so ends undone at once, as something would have to wait for it. */
+    /**
+     * Returns whether such a request ends immediately as unfinished, because it would have to
+     * block.
+     */
     boolean wouldWait();
 
-    /** Reports the completion of such a request, on the one thread that reports completions. */
+    /** Reports the completion of such a request, on the single thread that reports completions. */
     void tell(Runnable end);
 
-    /** The true time, in nanoseconds. */
+    /** Returns the true simulation time in nanoseconds. */
     long now();
   }
 
-  /** A disk for an operator to bring: until the node writes there, it reads no member. */
+  /**
+   * Returns a path to a disk that an operator is adding. Until the node writes to it, reads do not
+   * count as reads of a member.
+   */
   static DiskPath incoming(SharedDisk disk, Life life) {
     var path = new DiskPath(disk, life, false);
     path.isLookedAt = true;
@@ -121,15 +129,16 @@ final class DiskPath implements VolatileDevice {
     return life;
   }
 
-  /** Whether {@link #admits} can be asked. */
+  /** Returns whether {@link #admits} may be called. */
   boolean isExpecting() {
     return admission != null;
   }
 
   /**
-   * A new connection leads to this disk, while all that was sent waits.
+   * Runs the admission check for the disk to which a new connection leads, while all pending
+   * requests wait.
    *
-   * @return whether the node takes it for the one that it means
+   * @return whether the node accepts it as the expected disk
    * @throws IOException if that cannot be determined
    */
   boolean admits(SharedDisk found) throws IOException {
@@ -175,7 +184,7 @@ final class DiskPath implements VolatileDevice {
     return sessions.map(RemoteSessions.class::cast);
   }
 
-  /** Nothing that it has answered is lost but by a power cut, which kills all nodes. */
+  /** Does nothing, because completed writes are lost only in a power cut, which kills all nodes. */
   @Override
   public void acknowledgeLoss() {}
 
@@ -215,8 +224,8 @@ final class DiskPath implements VolatileDevice {
   /**
    * Sends a request to the disk.
    *
-   * @param since when the node began to wait for the answer
-   * @param answer called in the node's process, by nobody's thread
+   * @param since the time at which the node began to wait for the response
+   * @param answer called in the node's process, but not on one of its threads
    */
   private void submit(
       long since,
@@ -228,7 +237,7 @@ final class DiskPath implements VolatileDevice {
     life.submits(what, disk, offset, length);
     if (life.isCutFrom(disk) || sessions.filter(PathSessions::isAbandoned).isPresent()) {
       disk.missedRequest();
-      answer.with(new DeviceException(IoFailure.GONE, name() + " is not reached"));
+      answer.with(new DeviceException(IoFailure.GONE, name() + " is unreachable"));
       return;
     }
     isLookedAt &= what.equals("read");
@@ -262,7 +271,10 @@ final class DiskPath implements VolatileDevice {
         inSession.isPresent() ? inSession.get() : end);
   }
 
-  /** The disk uses the buffer itself, whenever it comes to it. */
+  /**
+   * Starts a transfer. The disk accesses the caller's buffer directly, at the time it executes the
+   * request.
+   */
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     return start(

@@ -1,62 +1,71 @@
 package io.mirrorctl.dlm.simulation;
 
-/** Something that goes wrong, or that an operator does at a bad moment. */
+/**
+ * A fault that a simulation injects, or an operator action that it performs at an inconvenient
+ * time.
+ */
 enum Fault {
-  /** The process of a node is killed, and starts again later. */
+  /** A node's process is killed, and restarts later. */
   KILL,
-  /** It stands still for a while. */
+  /** A node's process is paused for a while. */
   PAUSE,
-  /** It does not reach the servers. */
+  /** A node cannot reach the ZooKeeper servers. */
   CUT,
-  /** The servers end its session. */
+  /** ZooKeeper expires a node's session. */
   EXPIRE,
-  /** Nobody reaches the servers. */
+  /** No node can reach the ZooKeeper servers. */
   NO_SERVERS,
-  /** A node stops the array, and takes it into use again later. */
+  /** A node stops the array, and assembles it again later. */
   STOP_ARRAY,
-  /** An operator has a node leave the cluster, which comes back at once. */
+  /** An operator makes a node leave the cluster, and the node rejoins immediately. */
   LEAVE,
-  /** A disk takes longer for everything. */
+  /** A disk is slow for all requests. */
   SLOW_DISK,
-  /** The power goes, everywhere. */
+  /** All hosts and disks lose power. */
   POWER_CUT,
-  /** A disk answers nothing for a while. */
+  /** A disk does not respond for a while. */
   HANGING_DISK,
-  /** A disk answers nothing for up to two minutes. */
+  /** A disk does not respond for up to two minutes. */
   SILENT_DISK,
-  /** A disk is gone. */
+  /** A disk goes offline. */
   LOST_DISK,
   /** A disk cannot read or write some sectors. */
   BAD_SECTORS,
-  /** A disk takes very long for some writes. */
+  /** A disk is very slow for some writes. */
   WEAK_DISK,
-  /** A disk takes very long for some writes of what clients have stored. */
+  /** A disk is very slow for some writes of client data. */
   SLOW_DATA,
-  /** All disks are gone. */
+  /** All disks go offline. */
   NO_STORAGE,
-  /** All disks refuse to write some sectors. */
+  /** All disks reject writes to some sectors. */
   NO_SPACE,
-  /** No disk can read or write some sectors. */
+  /** Some sectors can be neither read nor written on any disk. */
   BAD_EVERYWHERE,
-  /** No disk can read some sectors any more, and a member is failed and filled again. */
+  /** Some sectors become unreadable on all disks, and a member is failed and rebuilt. */
   LOST_SECTORS,
-  /** A node does not reach a disk. */
+  /** A node cannot reach a disk. */
   LOST_PATH,
-  /** What a node asks of a disk comes there seconds later. */
+  /** A node's requests reach a disk only after a delay of several seconds. */
   CLOGGED_PATH,
-  /** A node loses its way to a disk's server, which others have, and has it back later. */
+  /** A node temporarily loses its path to a disk server that other nodes can still reach. */
   LOST_WAY,
-  /** The same for longer, also for several nodes or disks, with servers that can cut sessions. */
+  /**
+   * Like {@link #LOST_WAY}, but for longer, possibly for several nodes or disks, and with disk
+   * servers that can terminate sessions.
+   */
   CUT_WAY,
-  /** After an outage, a disk's server has another disk for a while. */
+  /** After an outage, a disk server exports a different disk for a while. */
   OTHER_DISK,
-  /** An operator fails a member, and takes it back later. */
+  /** An operator fails a member, and re-adds it later. */
   FAIL_MEMBER,
-  /** An operator has the members compared. */
+  /** An operator starts a check, which compares the members. */
   CHECK,
-  /** The same, and what checksums prove wrong is mended; the array has checksums. */
+  /**
+   * An operator starts a check that repairs the copies that checksums prove corrupt. The array has
+   * checksums.
+   */
   MEND,
-  /** A page of checksums is wrong on a disk. */
+  /** A checksum page is corrupted on one disk. */
   WRONG_PAGE,
   /** Blocks that no client writes are corrupted on one member, and are read soon afterwards. */
   CORRUPTION,
@@ -64,15 +73,15 @@ enum Fault {
   SWITCH_CHECKSUMS,
   /** An operator grows an array with checksums. */
   MOVE_CHECKSUMS,
-  /** An operator takes back what is faulty, now. */
+  /** An operator immediately re-adds the faulty members. */
   RE_ADD,
   /** An operator adds a disk. */
   ADD,
-  /** An operator lets go of a disk that is not in use. */
+  /** An operator removes a disk that is not in use. */
   REMOVE,
-  /** An operator has a member replaced. */
+  /** An operator replaces a member. */
   REPLACE,
-  /** An operator lets the array use all of its disks. */
+  /** An operator grows the array to use all of its disks. */
   GROW,
   /** All hosts crash around a membership change, and one returns with a single disk. */
   BLACKOUT,

@@ -22,11 +22,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 
-/** What goes wrong in a life, and what operators do meanwhile. Each fault ends some time later. */
+/** Injects the faults and operator actions of a simulation run. Each fault ends after some time. */
 final class Faults {
   private static final long MILLI = 1_000_000;
 
-  /** So many milliseconds a connection whose way is lost may look well. */
+  /**
+   * The maximum time, in milliseconds, for which a connection on a lost path may appear healthy.
+   */
   private static final int MOST_UNNOTICED = 1500;
 
   private final World world;
@@ -47,7 +49,7 @@ final class Faults {
     return count;
   }
 
-  /** From now on, dead nodes stay dead until {@link #heal}. */
+  /** Keeps dead nodes from restarting until {@link #heal}. */
   void deadStay() {
     deadStay = true;
   }
@@ -58,7 +60,7 @@ final class Faults {
     }
   }
 
-  /** One more, whatever it is. */
+  /** Injects one more randomly chosen fault. */
   void next() {
     count++;
     Host host = any(world.hosts());
@@ -133,7 +135,7 @@ final class Faults {
     return all.get(random.nextInt(all.size()));
   }
 
-  /** Mostly short, now and then very long. */
+  /** Returns a random duration that is usually short and occasionally very long. */
   private Duration aWhile() {
     return Duration.ofNanos(MILLI << random.nextInt(14)).plusNanos(random.nextLong(MILLI));
   }
@@ -155,7 +157,10 @@ final class Faults {
     comeBack(() -> restart(host));
   }
 
-  /** After a while, or earlier at a bad moment of somebody else. */
+  /**
+   * Runs a recovery action after a random delay, or earlier when another node reaches a critical
+   * moment.
+   */
   private void comeBack(Runnable back) {
     later(back);
     Moment moment = any(world.profile().moments());
@@ -164,7 +169,10 @@ final class Faults {
     }
   }
 
-  /** Between two of the node's next requests to disks, or whenever the profile wants it. */
+  /**
+   * Applies a fault between two of the node's next disk requests, or at another moment that the
+   * profile specifies.
+   */
   private void atBadMoment(Host host, String what, Consumer<Host> fate) {
     Moment moment = any(world.profile().moments());
     int times = 1 + random.nextInt(moment == Moment.REQUEST ? 40 : 10);
@@ -197,7 +205,7 @@ final class Faults {
     return any(world.hosts().stream().filter(other -> other != host).toList());
   }
 
-  /** Makes it likely that somebody comes to this moment. */
+  /** Makes it likely that some node reaches the given moment. */
   private void provoke(Moment moment) {
     Host host = any(world.hosts());
     if (moment == Moment.CHANGE || moment == Moment.FILLING) {
@@ -215,7 +223,7 @@ final class Faults {
           SimulatedNode process = victim.process();
           process.pause();
           later(() -> {
-            world.trace().say("%s goes on", victim.toString());
+            world.trace().say("%s resumes", victim.toString());
             process.resume();
           });
         });
@@ -224,7 +232,7 @@ final class Faults {
   private void cut(Host host) {
     atBadMoment(
         host,
-        "does not reach the servers",
+        "cannot reach the ZooKeeper servers",
         victim -> {
           SimulatedNode process = victim.process();
           process.cut();
@@ -232,7 +240,10 @@ final class Faults {
         });
   }
 
-  /** The node hears of it, or goes on in good faith until its lease is over. */
+  /**
+   * Expires a node's session. The node is either notified, or continues unaware until its lease
+   * expires.
+   */
   private void expire(Host host) {
     atBadMoment(
         host,
@@ -248,13 +259,13 @@ final class Faults {
   }
 
   private void stopServers() {
-    world.trace().say("FAULT: the servers are away");
+    world.trace().say("FAULT: the servers are down");
     world.servers().stop();
     later(world.servers()::start);
   }
 
   private void stopArray(Host host) {
-    world.trace().say("%s is to stop the array", host.toString());
+    world.trace().say("%s is asked to stop the array", host.toString());
     host.want(false);
     comeBack(() -> host.want(true));
   }
@@ -311,7 +322,7 @@ final class Faults {
   private void weaken(SharedDisk disk, long sector) {
     world
         .trace()
-        .say("FAULT: %s takes very long for some writes from sector %d on", disk.name(), sector);
+        .say("FAULT: %s is very slow for some writes from sector %d onward", disk.name(), sector);
     disk.weaken(sector);
     simulation.after(Duration.ofSeconds(5), disk::heal);
   }
@@ -332,7 +343,7 @@ final class Faults {
     later(disk::heal);
   }
 
-  /** Mostly no longer than requests are under way. */
+  /** Makes all disks unavailable, usually for no longer than requests are in flight. */
   private void loseStorage() {
     Duration time = random.nextInt(4) == 0 ? aWhile() : Duration.ofMillis(1 + random.nextInt(30));
     onAllDisks("are gone", time, () -> List.of(SimFault.everything(IoFailure.GONE)));
@@ -356,7 +367,10 @@ final class Faults {
         });
   }
 
-  /** Where clients come seldom: each of their read errors holds the copying up. */
+  /**
+   * Makes sectors unreadable on all disks. They are in a rarely accessed region, because each
+   * client read error delays copying.
+   */
   private void loseSectors(Host host) {
     long first =
         World.DATA / 512 + world.place(host) + World.REACH / 2 + random.nextInt(World.REACH / 2);
@@ -366,7 +380,10 @@ final class Faults {
     failMember(host);
   }
 
-  /** Where members are being copied, else where clients write at the moment. */
+  /**
+   * Returns the sector at which members are being copied, or otherwise where clients are currently
+   * writing.
+   */
   private int busyPlace() {
     return world.copied().orElse(world.place(any(world.hosts())));
   }
@@ -394,7 +411,7 @@ final class Faults {
   }
 
   private void losePath(Host host, SharedDisk disk) {
-    world.trace().say("FAULT: %s does not reach %s", host.toString(), disk.name());
+    world.trace().say("FAULT: %s cannot reach %s", host.toString(), disk.name());
     host.ways().cut(disk);
     later(() -> host.ways().restore(disk));
   }
@@ -406,16 +423,16 @@ final class Faults {
         Duration.ofMillis(200 + random.nextInt(10_000)), () -> host.ways().restore(disk));
   }
 
-  /** Mostly for longer than a disk may be silent. */
+  /** Interrupts the path from a host to a disk, usually for longer than the disk timeout. */
   private void loseWay(Host host, SharedDisk disk) {
-    world.trace().say("FAULT: %s loses its way to %s", host.toString(), disk.name());
+    world.trace().say("FAULT: %s loses its path to %s", host.toString(), disk.name());
     host.ways().clog(disk);
     simulation.after(
         Duration.ofMillis(random.nextInt(MOST_UNNOTICED)), () -> host.ways().notice(disk));
     simulation.after(Duration.ofMillis(random.nextInt(3000)), () -> host.ways().restore(disk));
   }
 
-  /** Mostly one way; else all of the host, or all to the disk. */
+  /** Cuts paths: usually one path, and otherwise all paths of the host or all paths to the disk. */
   private void cutWays(Host host, SharedDisk disk) {
     int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
     switch (random.nextInt(6)) {
@@ -426,7 +443,7 @@ final class Faults {
   }
 
   private void cutWay(Host host, SharedDisk disk, int leastMillis) {
-    world.trace().say("FAULT: the way of %s to %s is cut", host.toString(), disk.name());
+    world.trace().say("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
     Ways ways = host.ways();
     ways.clog(disk);
     simulation.after(Duration.ofMillis(random.nextInt(MOST_UNNOTICED)), () -> ways.notice(disk));
@@ -449,7 +466,9 @@ final class Faults {
   }
 
   /**
-   * @param next when the command has ended, in whatever way
+   * Runs an operator command on a host.
+   *
+   * @param next runs when the command has ended, whatever its outcome
    */
   private void operate(Host host, String what, Command command, Runnable next) {
     Optional<ClusterArray> array = host.array();
@@ -480,7 +499,7 @@ final class Faults {
     }
   }
 
-  /** And takes it back later. */
+  /** Fails a member and re-adds it later. */
   private void failMember(Host host) {
     operate(host, "fail", this::failAny, () -> later(this::repair));
   }
@@ -509,12 +528,15 @@ final class Faults {
                 SearchTime.limited(host.env())));
   }
 
-  /** An operator at any node has the array checked and mended. */
+  /** Runs a check that repairs checksum errors, on a random node. */
   void mend() {
     operate(any(world.hosts()), "check --mend", world.checksums().orElseThrow()::mend);
   }
 
-  /** What may happen while a disk has wrong data, without harm for the right ones. */
+  /**
+   * Performs an action that may occur while a disk has incorrect data, and that must not damage the
+   * correct copies.
+   */
   void besideWrongData() {
     Host host = any(world.hosts());
     if (random.nextBoolean()) {
@@ -528,7 +550,7 @@ final class Faults {
     }
   }
 
-  /** With a disk that the array has not, if there is one. */
+  /** Runs a command with a disk that is not in the array, if there is one. */
   private void takeIn(Host host, String what, OnDisk command) {
     operate(
         host,
@@ -552,7 +574,7 @@ final class Faults {
     }
   }
 
-  /** Takes all faulty members back. */
+  /** Re-adds all faulty members. */
   private void reAddAll(ClusterArray array) throws IOException {
     for (MemberStatus member : array.array().status().members()) {
       if (member.state() instanceof MemberState.Faulty) {
@@ -561,7 +583,10 @@ final class Faults {
     }
   }
 
-  /** A disk that was locked out for flapping is the only one that may need an operator. */
+  /**
+   * Re-adds the disks that were locked out for flapping, which are the only disks that may need an
+   * operator.
+   */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {
       if (disk.cause() == FailureCause.FLAPPING) {
@@ -570,7 +595,7 @@ final class Faults {
     }
   }
 
-  /** All faults are over, but that the dead are dead. */
+  /** Ends all faults, except that dead nodes stay dead. */
   void heal() {
     world.moments().end();
     world.servers().start();
@@ -584,7 +609,10 @@ final class Faults {
     }
   }
 
-  /** What operators do until all members are back; a node may have come in without one. */
+  /**
+   * Performs the operator actions that bring all members back. A node may have joined without some
+   * member.
+   */
   void repair() {
     world.hosts().stream()
         .filter(host -> host.array().isPresent())

@@ -36,24 +36,25 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A host with a node on it, which joins, takes the array into use, and comes back when it was put
- * out, as the node process of the command line does.
+ * A simulated host with one node. Like the node process of the command line, the node joins the
+ * cluster, starts the array, and rejoins after losing its membership.
  */
 final class Host {
-  /** A session of 1.2 s. */
+  /** The settings for a session timeout of 1.2 s. */
   static final MemberSettings SETTINGS = MemberSettings.of(1).with(new Heartbeat(100, 3, 4));
 
   /**
-   * Microseconds in a second that a clock is wrong at most: together less than one in a hundred.
+   * The maximum clock drift in microseconds per second. Two clocks together differ by less than one
+   * percent.
    */
   private static final int MOST_DRIFT = 4000;
 
   private static final Duration REST = Duration.ofMillis(200);
 
-  /** Of nodes with each other. */
+  /** The time that nodes wait for each other. */
   private static final Duration PATIENCE = Duration.ofSeconds(35);
 
-  /** In reasons why a node is out. */
+  /** Matches that timeout in the reason why a node has halted. */
   private static final Pattern TOO_LONG = Pattern.compile("\\b35(000 ms| s)\\b");
 
   private final int number;
@@ -66,17 +67,20 @@ final class Host {
   private PastLives past = new PastLives();
   private int processes;
 
-  /** The incarnation that may have the array in use. */
+  /** The incarnation that may be using the array. */
   private Optional<Life> life = Optional.empty();
 
-  /** Killed ones, whose requests may still be on their way. */
+  /** The killed incarnations whose requests may still be in flight. */
   private final List<Life> killed = new ArrayList<>();
 
   private boolean wanted = true;
   private boolean served;
   private boolean earlierRelease;
 
-  /** Whether an operator does what a refusal has said, as all disks are at hand. */
+  /**
+   * Whether the operator follows the advice of a refusal and starts the array degraded, because all
+   * disks are available.
+   */
   private boolean runs;
 
   /** If set, the current process starts the array from this disk alone, with {@code --run}. */
@@ -89,7 +93,7 @@ final class Host {
   Host(int number, World world) {
     this.number = number;
     this.world = world;
-    // slow copying lasts long enough for much to happen meanwhile
+    // Slow copying lasts long enough for many faults to occur meanwhile.
     this.speed =
         new SyncSpeed(
             (long) world.profile().pace().slowestCopying()
@@ -118,7 +122,7 @@ final class Host {
     return env;
   }
 
-  /** The incarnation that may have the array in use, also if it is about to end. */
+  /** Returns the incarnation that may be using the array, even if it is about to end. */
   Optional<Life> life() {
     return life;
   }
@@ -127,7 +131,7 @@ final class Host {
     return process.isRunning() ? life.flatMap(one -> one.array) : Optional.empty();
   }
 
-  /** The process dies; its clients see their connections end. */
+  /** Kills the process. Its clients see their connections close. */
   void kill() {
     world.trace().say("%s is killed", this);
     process.kill();
@@ -136,13 +140,13 @@ final class Host {
     life = Optional.empty();
   }
 
-  /** The whole host dies: what is on its way to a disk may not get there any more. */
+  /** Crashes the whole host. Requests in transit may never reach their disks. */
   void crash() {
     life.ifPresent(one -> one.crashed = true);
     kill();
   }
 
-  /** After {@link #kill}. */
+  /** Restarts the process after {@link #kill}. */
   void restart() {
     if (process.isKilled()) {
       world.trace().say("%s starts again", this);
@@ -176,27 +180,29 @@ final class Host {
     earlierRelease = earlier;
   }
 
-  /** How it reaches the disks. */
+  /** Returns the host's paths to the disks. */
   Ways ways() {
     return ways;
   }
 
-  /** Whether the array is to be in use here. */
+  /** Sets whether the array should be running on this host. */
   void want(boolean next) {
     wanted = next;
   }
 
-  /** Its node leaves the cluster, with the array in use, and the next one joins. */
+  /**
+   * Makes the node leave the cluster while the array is running. The next incarnation then joins.
+   */
   void leave() {
     life.ifPresent(one -> one.leaves = true);
   }
 
-  /** From here on it is to be seen whether it serves clients. */
+  /** Starts a new period for checking whether this host serves clients. */
   void beginToServe() {
     served = false;
   }
 
-  /** A client has the answer to a write. */
+  /** Records that a client has received the response to a write. */
   void serve() {
     served = true;
   }
@@ -223,23 +229,28 @@ final class Host {
     try {
       env.sleep(REST);
     } catch (InterruptedException e) {
-      throw new IllegalStateException("nobody interrupts it", e);
+      throw new IllegalStateException("unexpected interrupt", e);
     }
   }
 
   /**
-   * However long a disk hangs, nobody keeps others waiting until they have enough of it. That may
-   * happen where all disks hang, or several at a time take seconds for a write.
+   * Checks that no node keeps the other nodes waiting until they time out, however long a disk
+   * hangs. That is allowed only if all disks hang, or several take seconds for a write at the same
+   * time.
    */
   private void checkPatience(String reason) {
     if (world.profile().faults().contains(Fault.SILENT_DISK)
         && TOO_LONG.matcher(reason).find()
         && !world.disks().stream().allMatch(disk -> disk.hasHung(PATIENCE.toNanos()))) {
-      world.simulation().fail(new AssertionError("I9: %s is put out: %s".formatted(this, reason)));
+      world
+          .simulation()
+          .fail(
+              new AssertionError(
+                  "I9: %s was forced out of the cluster: %s".formatted(this, reason)));
     }
   }
 
-  /** Nobody writes the slot of a node before its lease is over. */
+  /** Checks that no node writes the slot of another node before that node's lease has expired. */
   private void checkLeft(int slot, Life writer) {
     if (life.isPresent()
         && life.get() != writer
@@ -254,13 +265,13 @@ final class Host {
     }
   }
 
-  /** Changes of the set of members wait for all I/O, but for that to members that are out. */
+  /** Checks that a change of the member set waits for all I/O, except I/O to excluded members. */
   void checkHeld(String change, Predicate<SharedDisk> leavesOut) {
     if (life.isEmpty() || life.get().isOut()) {
       return;
     }
     Set<Data> data = life.get().data;
-    // what they bring is used by nobody, also when the disk is back
+    // The data of these reads is never used, even if the disk returns.
     data.removeIf(request -> request.isRead() && leavesOut.test(request.disk));
     data.stream()
         .map(request -> request.disk)
@@ -269,14 +280,15 @@ final class Host {
         .ifPresent(disk -> {
           long held = data.stream().filter(request -> request.disk.equals(disk)).count();
           throw new AssertionError(
-              "I11: %s while %d requests of %s to %s are under way"
+              "I11: %s while %d requests of %s to %s are in flight"
                   .formatted(change, held, this, disk.name()));
         });
   }
 
   /**
-   * Else each disk may end with another one of them, or with parts of both. A disk that the other
-   * node has given up leaves the array before that write has its answer.
+   * Checks that writes of different nodes do not overlap. Otherwise each disk could end up with a
+   * different write, or with parts of both. A disk that the other node has abandoned leaves the
+   * array before that write is acknowledged.
    */
   private void checkOrdered(Data next, Life writer) {
     killed.removeIf(one -> one.data.isEmpty());
@@ -291,12 +303,12 @@ final class Host {
                 .simulation()
                 .fail(
                     new AssertionError(
-                        "I12: %s writes sectors %s of %s while a write of %s to %s is under way"
+                        "I12: %s writes sectors %s of %s while a write of %s to %s is in flight"
                             .formatted(
                                 writer, next.changes, next.disk.name(), this, request.changes))));
   }
 
-  /** A request under way for what clients have stored. */
+  /** A request in flight that reads or writes client data. */
   private static final class Data {
     private final SharedDisk disk;
     private final long since;
@@ -318,7 +330,7 @@ final class Host {
     return "n" + number;
   }
 
-  /** One incarnation. */
+  /** One incarnation of the host's node. */
   final class Life implements DiskPath.Life {
     private final SimulatedNode own = process;
     private final CompletableFuture<String> ended = new CompletableFuture<>();
@@ -405,7 +417,7 @@ final class Host {
         }
         array = Optional.empty();
         if (leaves) {
-          return; // which stops it
+          return; // Leaving the cluster stops the array.
         }
         taken.stop();
         world.trace().say("%s has stopped the array", Host.this);
@@ -438,7 +450,7 @@ final class Host {
       return session;
     }
 
-    /** When it took the array into use. */
+    /** Returns the time at which this incarnation started the array. */
     long since() {
       return since;
     }
@@ -451,7 +463,7 @@ final class Host {
       return DiskPath.incoming(disk, this);
     }
 
-    /** A client's request, run by this node; ends at the latest when the process does. */
+    /** Runs a client request on this node. The request ends at the latest when the process does. */
     <T> CompletableFuture<T> ask(World.Request<T> request) {
       var answer = new CompletableFuture<T>();
       requests.add(answer);
@@ -468,7 +480,7 @@ final class Host {
       return answer;
     }
 
-    /** A client's read or write that is begun together with others; as {@link #ask}. */
+    /** Works like {@link #ask} for a client read or write that is started in a batch. */
     CompletableFuture<Void> start(long offset, ByteBuffer buffer, boolean write, boolean durable) {
       var answer = new CompletableFuture<Void>();
       requests.removeIf(CompletableFuture::isDone);
@@ -486,7 +498,7 @@ final class Host {
       return array;
     }
 
-    /** Whether nothing that it asked of a disk can take effect any more. */
+    /** Returns whether none of this incarnation's disk requests can still take effect. */
     boolean isSilent() {
       return inFlight == 0;
     }
@@ -502,7 +514,8 @@ final class Host {
       if (!lease.isValid()
           || world
               .leases()
-              .isOver(session, lease.length())) { // thrown, it would look like an error of the disk
+              .isOver(
+                  session, lease.length())) { // A thrown exception would look like a disk error.
         world
             .simulation()
             .fail(
@@ -542,7 +555,7 @@ final class Host {
       return another ? Moment.TAKEOVER : Moment.REQUEST;
     }
 
-    /** Whose bits are written there, if any are. */
+    /** Returns the bitmap slot that a request writes, if any. */
     private static OptionalInt slot(String what, long offset) {
       long slot = Math.floorDiv(offset - World.SLOT_0, World.SLOT_BYTES);
       return what.equals("write") && slot >= 0 && slot < World.SLOTS
@@ -555,7 +568,10 @@ final class Host {
       return crashed && world.simulation().random().nextBoolean();
     }
 
-    /** A crash cuts off what clients write atomically; of all else sectors are whole anyway. */
+    /**
+     * Returns how many bytes of a write take effect. A crash truncates atomic client writes; for
+     * all other writes, only individual sectors are atomic anyway.
+     */
     @Override
     public int takes(long offset, int bytes) {
       boolean isCutOff = crashed && world.atomic().isPresent() && offset >= World.DATA;
@@ -584,9 +600,10 @@ final class Host {
     }
 
     /**
-     * Whether it looks for another array's superblock, or for the label of a redo area, as it does
-     * before it joins those that have the array in use, or takes a disk back. Others change the
-     * members meanwhile: it goes by nothing that it finds there before nobody can.
+     * Returns whether a request probes for another array's superblock or for the label of a redo
+     * area. A node does that before it joins the nodes that use the array or re-adds a disk. Other
+     * nodes may change the members meanwhile, because the node does not rely on what it reads until
+     * they no longer can.
      */
     private boolean isLook(String what, SharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))

@@ -6,18 +6,20 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.function.LongConsumer;
 
-/** When sessions renewed their leases, by the true time and as the servers saw it. */
+/** Records when sessions renewed their leases, in true time and as the servers saw it. */
 final class Leases {
   private static final String RENEWED = "/leases/";
 
-  /** The clocks of a simulation are wrong by less than one part in so many. */
+  /** The clocks of a simulation drift by less than one part in this number. */
   private static final int DRIFT = 200;
 
   private final Simulation simulation;
   private final Map<Long, Long> renewals = new HashMap<>();
 
   /**
-   * @param renewed called with the session of each renewal, whose node does not know of it yet
+   * Creates the record.
+   *
+   * @param renewed called with the session of each renewal, before its node knows of the renewal
    */
   Leases(Simulation simulation, MemoryServers servers, LongConsumer renewed) {
     this.simulation = simulation;
@@ -33,12 +35,15 @@ final class Leases {
     return !(op instanceof Op.Delete) && op.path().contains(RENEWED);
   }
 
-  /** Whether a lease of this length is over by any clock that keeps time, valid as it may look. */
+  /**
+   * Returns whether a lease of this length has expired on every correctly running clock, even if it
+   * appears valid.
+   */
   boolean isOver(long session, Duration length) {
     return isOlder(session, length.plus(length.dividedBy(DRIFT)));
   }
 
-  /** Whether the last renewal was longer ago, by the true time. */
+  /** Returns whether the last renewal is older than the given duration, in true time. */
   boolean isOlder(long session, Duration time) {
     return simulation.nanos() - renewals.getOrDefault(session, 0L) > time.toNanos();
   }

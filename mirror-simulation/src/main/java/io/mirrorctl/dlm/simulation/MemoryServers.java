@@ -21,15 +21,15 @@ import java.util.concurrent.CompletionStage;
 import java.util.function.Consumer;
 
 /**
- * The servers that keep the tree, as one: what the nodes of a simulation share.
+ * A simulated ZooKeeper ensemble, modelled as one server, which the nodes of a simulation share.
  *
- * <p>As with real ones, a session sees the commits of others late, by its own delay, and is ended
- * some time after the servers last heard of it: mostly two thirds to eleven tenths of its timeout
- * after it fell silent, now and then no more than a third, as when a sign of life never reached the
- * leader.
+ * <p>As with real servers, a session sees the commits of other sessions after its own delay, and
+ * expires some time after the servers last heard from it. That time is usually between two thirds
+ * and eleven tenths of the session timeout. Occasionally it is as short as a third, as when a
+ * heartbeat never reached the leader.
  */
 public final class MemoryServers {
-  /** A commit that was done. */
+  /** A completed commit. */
   public record Done(long order, long session, List<Op> ops) {}
 
   private static final long FIRST_ORDER = 0x1_0000_0000L;
@@ -52,20 +52,24 @@ public final class MemoryServers {
     this.lastSession = 0x1000_0000L + simulation.random().nextInt(1 << 16);
   }
 
-  /** How long a message is under way; one in a hundred takes up to twenty times as long. */
+  /**
+   * Sets the range of message latencies. One message in a hundred takes up to twenty times as long.
+   */
   public MemoryServers latency(Duration least, Duration most) {
     leastLatency = least.toNanos();
     mostLatency = most.toNanos();
     return this;
   }
 
-  /** From here on no session ends before it was silent for all of its timeout. */
+  /** Prevents sessions from expiring before they have been silent for their entire timeout. */
   public MemoryServers patient() {
     patient = true;
     return this;
   }
 
-  /** How long from now until a session ends that has fallen silent, in nanoseconds. */
+  /**
+   * Returns the time, in nanoseconds, after which a session that has just fallen silent expires.
+   */
   long patience(long timeout) {
     if (patient) {
       return simulation.between(timeout, timeout * 11 / 10);
@@ -81,15 +85,15 @@ public final class MemoryServers {
     refusing = kind;
   }
 
-  /** As {@link #connect}, for callers that may be refused. */
+  /** Works like {@link #connect}, but reports a refusal through the returned stage. */
   public CompletionStage<Store> begin(SimulatedNode node, Duration sessionTimeout) {
     return begin(node, node.loop(), sessionTimeout);
   }
 
   /**
-   * The same.
+   * Opens a session on the given loop.
    *
-   * @param loop of the node, on which the session delivers its results and events
+   * @param loop the node's loop on which the session delivers its results and events
    */
   public CompletionStage<Store> begin(SimulatedNode node, Loop loop, Duration sessionTimeout) {
     Optional<Kind> refusal =
@@ -103,9 +107,9 @@ public final class MemoryServers {
   }
 
   /**
-   * A new session of the node.
+   * Opens a new session for the node.
    *
-   * @throws IllegalStateException if the servers are stopped or the node is cut off
+   * @throws IllegalStateException if the servers are stopped or the node is disconnected
    */
   public MemoryStore connect(SimulatedNode node, Duration sessionTimeout) {
     return connect(node, node.loop(), sessionTimeout);
@@ -113,7 +117,7 @@ public final class MemoryServers {
 
   private MemoryStore connect(SimulatedNode node, Loop loop, Duration sessionTimeout) {
     if (stopped || !node.isConnected()) {
-      throw new IllegalStateException("node %s does not reach the servers".formatted(node));
+      throw new IllegalStateException("node %s cannot reach the servers".formatted(node));
     }
     lastSession += simulation.between(1, 1000);
     var session = new MemorySession(this, simulation, node, loop, lastSession, sessionTimeout);
@@ -122,14 +126,17 @@ public final class MemoryServers {
     return session.store();
   }
 
-  /** No server answers, or there is no quorum; sessions do not end meanwhile. */
+  /**
+   * Stops the servers, as if none responded or there were no quorum. Sessions do not expire
+   * meanwhile.
+   */
   public void stop() {
     stopped = true;
     List.copyOf(sessions.values()).forEach(MemorySession::cutConnection);
     sessions.values().forEach(MemorySession::silence);
   }
 
-  /** The servers are back and give every session its whole timeout. */
+  /** Restarts the servers, which give every session its full timeout again. */
   public void start() {
     stopped = false;
     sessions.values().forEach(MemorySession::silence);
@@ -139,7 +146,7 @@ public final class MemoryServers {
     return stopped;
   }
 
-  /** Ends a session at once, as the servers may at any time. */
+  /** Expires a session immediately, as real servers may at any time. */
   public void expire(long sessionId) {
     MemorySession session = sessions.get(sessionId);
     if (session != null) {
@@ -151,22 +158,25 @@ public final class MemoryServers {
     return sessions.containsKey(sessionId);
   }
 
-  /** The newest state of an entry, as no node sees it. */
+  /** Returns the newest state of an entry, bypassing all sessions. */
   public Optional<Entry> peek(String path) {
     return tree.entry(StorePath.entry(path), tree.head());
   }
 
-  /** The newest names below a path, as no node sees them. */
+  /** Returns the newest child names of a path, bypassing all sessions. */
   public List<String> peekChildren(String path) {
     return tree.children(StorePath.any(path), tree.head());
   }
 
-  /** Reports every commit at the moment it is done, and also ephemeral entries that are removed. */
+  /**
+   * Registers an observer that is notified of every commit as it completes, including the removal
+   * of ephemeral entries.
+   */
   public void onCommit(Consumer<Done> observer) {
     observers.add(observer);
   }
 
-  /** What all sessions together have cost. */
+  /** Returns the total request counts of all sessions. */
   public StoreCounts counts() {
     return stores.stream().map(MemoryStore::counts).reduce(StoreCounts.NONE, StoreCounts::plus);
   }

@@ -15,11 +15,11 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * A session as its server keeps it: how far it has seen the commits, what it watches, and the two
- * streams of its connection, each in order.
+ * The server-side state of a simulated session: the last commit that it has seen, its watches, and
+ * the two ordered streams of its connection.
  */
 final class MemorySession {
-  /** A request whose answer waits until the session has seen the commits up to {@code seen}. */
+  /** A request whose response waits until the session has seen the commits up to {@code seen}. */
   private record Waiting(int seen, Runnable answer) {}
 
   private record Watching(String path, WatchDepth depth, Consumer<Change> told) {
@@ -96,7 +96,7 @@ final class MemorySession {
     return node.isConnected() && !servers.isStopped();
   }
 
-  // what comes from the client
+  // Requests from the client.
 
   void read(IntFunction<Runnable> answerAsOf) {
     arrives(() -> queue(0, () -> send(answerAsOf.apply(seen))));
@@ -110,7 +110,7 @@ final class MemorySession {
     });
   }
 
-  /** Done, and the connection breaks before the answer. */
+  /** Applies a commit and breaks the connection before the response. */
   void commitWithoutAnswer(List<Op> ops) {
     arrives(() -> {
       servers.commit(id, ops);
@@ -118,7 +118,7 @@ final class MemorySession {
     });
   }
 
-  /** The connection breaks, and what was under way is done before another one is made. */
+  /** Breaks the connection, and applies the commit in flight before the client reconnects. */
   void commitAfterCut(List<Op> ops) {
     int before = connection;
     cutConnection();
@@ -151,15 +151,15 @@ final class MemorySession {
     arrives(this::end);
   }
 
-  /** The process will not use the session any more. */
+  /** Records that the process will no longer use the session. */
   void abandon() {
     abandoned = true;
     silence();
   }
 
   /**
-   * After a cut, what was sent before may still arrive, up to some point of the stream and before
-   * the next connection.
+   * Delivers a request to the server. After the connection breaks, a prefix of the requests sent
+   * earlier may still arrive, but only before the next connection.
    */
   private void arrives(Runnable request) {
     int sentOn = connection;
@@ -193,9 +193,9 @@ final class MemorySession {
     }
   }
 
-  // what goes to the client
+  // Messages to the client.
 
-  /** There are commits that this session has not seen. */
+  /** Schedules the delivery of the commits that this session has not seen. */
   void fallBehind() {
     if (!behind && connected) {
       behind = true;
@@ -233,7 +233,7 @@ final class MemorySession {
         });
   }
 
-  // the connection
+  // The connection.
 
   void cutConnection() {
     if (connected) {
@@ -244,7 +244,9 @@ final class MemorySession {
     }
   }
 
-  /** A new connection of the session; anything not yet reported is dropped. */
+  /**
+   * Opens a new connection for the session. Changes that have not been reported yet are dropped.
+   */
   void reconnect(Runnable answer) {
     connection++;
     connected = true;
@@ -270,7 +272,7 @@ final class MemorySession {
     silence();
   }
 
-  /** Whether the servers hear of the session has perhaps changed. */
+  /** Re-evaluates whether the servers hear from the session, and starts or cancels its expiry. */
   void silence() {
     if (!alive || servers.isStopped()) {
       silences++;

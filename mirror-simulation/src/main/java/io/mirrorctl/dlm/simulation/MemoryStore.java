@@ -28,16 +28,15 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * A session with {@link MemoryServers}, as the process that owns it sees it. Its own threads stand
- * still while the node is paused; what they find out, they find out up to a quarter of a second
- * after it goes on.
+ * The client side of a session with {@link MemoryServers}. The client's own threads stall while the
+ * node is paused, and detect changes up to a quarter of a second after the node resumes.
  */
 public final class MemoryStore implements Store {
-  /** What becomes of a commit whose answer is lost with the connection. */
+  /** The outcome of a commit whose response is lost with the connection. */
   public enum Fate {
     DONE,
     NOT_DONE,
-    /** Done after the connection was seen lost, and before it is back. */
+    /** The commit is applied after the connection loss was detected, and before the reconnect. */
     DONE_LATE
   }
 
@@ -96,15 +95,15 @@ public final class MemoryStore implements Store {
   }
 
   /**
-   * The connection breaks at a commit to come, and is made again soon.
+   * Breaks the connection at a future commit. It is re-established soon afterwards.
    *
-   * @param nth 1 is the next commit
+   * @param nth the number of the commit, where 1 is the next commit
    */
   public void loseAnswer(int nth, Fate fate) {
     fates.put(counts.commits() + nth, fate);
   }
 
-  /** The connection breaks, and is made again soon. */
+  /** Breaks the connection. It is re-established soon afterwards. */
   public void dropConnection() {
     session.cutConnection();
   }
@@ -146,7 +145,7 @@ public final class MemoryStore implements Store {
     return asked.future;
   }
 
-  /** What has not been answered yet. */
+  /** A request that has not received its response yet. */
   private final class Asked<T> {
     private final CompletableFuture<T> future = new CompletableFuture<>();
 
@@ -185,7 +184,7 @@ public final class MemoryStore implements Store {
 
   private SessionLostException lost() {
     return new SessionLostException(
-        "session 0x%x of node %s is over".formatted(session.id(), node));
+        "session 0x%x of node %s has ended".formatted(session.id(), node));
   }
 
   private OutcomeUnknownException unknown() {
@@ -251,7 +250,7 @@ public final class MemoryStore implements Store {
     }
   }
 
-  // what the session's own threads do
+  // The work of the session's own threads.
 
   void receive(int on, Runnable delivery) {
     node.inProcess(() -> {
@@ -261,7 +260,10 @@ public final class MemoryStore implements Store {
     });
   }
 
-  /** The connection is gone; the process finds out at once, or when nothing came for too long. */
+  /**
+   * Handles the loss of the connection. The process notices it either immediately or after a read
+   * timeout.
+   */
   void disconnected(int which) {
     boolean silently = !node.isConnected() && simulation.random().nextBoolean();
     long patience = silently ? session.timeout().toNanos() * 2 / 3 : 1_000_000;

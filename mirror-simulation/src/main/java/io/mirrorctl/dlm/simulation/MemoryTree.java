@@ -14,24 +14,27 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 
-/** The entries of all times: as they were after each commit. Commits are numbered from 1. */
+/**
+ * A versioned tree that keeps the state of every entry after each commit. Commits are numbered from
+ * 1.
+ */
 final class MemoryTree {
   private record Version(int commit, Optional<Entry> entry) {}
 
   private final TreeMap<String, List<Version>> histories = new TreeMap<>();
   private final List<List<Change>> commits = new ArrayList<>();
 
-  /** Number of the last commit. */
+  /** Returns the number of the last commit. */
   int head() {
     return commits.size();
   }
 
-  /** What the commit changed. */
+  /** Returns the changes that a commit made. */
   List<Change> changes(int commit) {
     return commits.get(commit - 1);
   }
 
-  /** The entry after the commit. */
+  /** Returns an entry as it was after a commit. */
   Optional<Entry> entry(String path, int commit) {
     List<Version> history = histories.getOrDefault(path, List.of());
     for (int i = history.size() - 1; i >= 0; i--) {
@@ -42,7 +45,7 @@ final class MemoryTree {
     return Optional.empty();
   }
 
-  /** Names of the entries right below, after the commit. */
+  /** Returns the names of an entry's direct children after a commit. */
   List<String> children(String path, int commit) {
     String prefix = path.equals(StorePath.ROOT) ? path : path + "/";
     var names = new ArrayList<String>();
@@ -57,14 +60,14 @@ final class MemoryTree {
     return names;
   }
 
-  /** Paths of the entries that end with the session. */
+  /** Returns the paths of a session's ephemeral entries. */
   List<String> ephemerals(long session) {
     return histories.keySet().stream()
         .filter(path -> entry(path, head()).filter(e -> e.session() == session).isPresent())
         .toList();
   }
 
-  /** A commit in the making. */
+  /** A commit that is being prepared. */
   final class Draft {
     private final long session;
     private final Map<String, Optional<Entry>> entries = new HashMap<>();
@@ -74,7 +77,7 @@ final class MemoryTree {
       this.session = session;
     }
 
-    /** Why the part does not stand, if so; else it is in the draft. */
+    /** Adds an operation to the draft, or returns the reason why it is refused. */
     Optional<Reason> add(Op op) {
       return switch (op) {
         case Op.Check(var path, var version) -> mismatch(path, version);
@@ -148,7 +151,7 @@ final class MemoryTree {
       entries.put(path, entry);
     }
 
-    /** Makes it so. */
+    /** Applies the draft and returns the number of the commit. */
     int commit() {
       commits.add(List.copyOf(changes));
       entries.forEach((path, entry) ->

@@ -5,31 +5,34 @@ import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
 
-/** Faults that wait for their moment: for what nodes ask of the disks. */
+/**
+ * Holds pending faults and triggers each when a node reaches a certain moment, such as a particular
+ * kind of disk request.
+ */
 final class Moments {
-  /** Something that a node does. */
+  /** An action of a node that can trigger a fault. */
   enum Moment {
     /** Any request to a disk. */
     REQUEST,
-    /** It writes what a client wants, and no disk has it yet. */
+    /** The node writes client data that no disk has yet. */
     WRITE,
-    /** It copies between members. */
+    /** The node copies between members. */
     COPYING,
-    /** It copies to a member that is being filled. */
+    /** The node copies to a member that is being rebuilt. */
     FILLING,
-    /** It writes superblocks. */
+    /** The node writes superblocks. */
     CHANGE,
-    /** It writes the bitmap slot of another node, as in a takeover of that slot. */
+    /** The node writes the bitmap slot of another node, as in a takeover of that slot. */
     TAKEOVER,
-    /** Its lease is renewed, and it has not heard of that yet. */
+    /** The node's lease has been renewed, and the node has not been notified yet. */
     RENEWAL;
 
-    /** Whether every node comes to it all the time. */
+    /** Returns whether every node reaches this moment all the time. */
     boolean isDaily() {
       return this == REQUEST || this == WRITE || this == RENEWAL;
     }
 
-    /** Whether it is what somebody waits for. */
+    /** Returns whether this moment matches the awaited moment. */
     private boolean isOf(Moment awaited) {
       return this == awaited
           || (awaited == REQUEST && this != RENEWAL)
@@ -51,10 +54,10 @@ final class Moments {
     }
   }
 
-  /** A request and its answer are on their way for about so long, in nanoseconds. */
+  /** The approximate round-trip time of a request, in nanoseconds. */
   private static final long SOON = 3_000_000;
 
-  /** Too short for any request to be there. */
+  /** A delay that is too short for any request to reach its disk. */
   private static final long AT_ONCE = 50_000;
 
   private final Simulation simulation;
@@ -66,9 +69,10 @@ final class Moments {
   }
 
   /**
-   * This happens to a node soon after it has done something so many times.
+   * Schedules a fault that hits a node soon after it has reached a moment the given number of
+   * times.
    *
-   * @param host that node; any node if empty
+   * @param host the node; any node if empty
    */
   void await(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {
     if (!over) {
@@ -76,7 +80,7 @@ final class Moments {
     }
   }
 
-  /** A node submits a request. */
+  /** Called when a node submits a request. */
   void happens(Host host, Moment moment) {
     for (Awaited one : List.copyOf(awaited)) {
       if (moment.isOf(one.moment)
@@ -103,7 +107,7 @@ final class Moments {
     };
   }
 
-  /** Nothing that waits happens any more, nor does what somebody asks for from now on. */
+  /** Cancels all pending faults and ignores future ones. */
   void end() {
     over = true;
     awaited.clear();

@@ -5,7 +5,10 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/** Says that a node of a simulation starts things later by its loop. Has no thread. */
+/**
+ * A timer without a thread that rejects every task, because a simulated node must schedule delayed
+ * work on its loop.
+ */
 final class NoTimer extends ScheduledThreadPoolExecutor {
   private final String node;
 
@@ -16,7 +19,7 @@ final class NoTimer extends ScheduledThreadPoolExecutor {
 
   private UnsupportedOperationException refusal() {
     return new UnsupportedOperationException(
-        "node %s: in a simulation things are started later by Loop.after".formatted(node));
+        "node %s: a simulation must schedule delayed tasks with Loop.after".formatted(node));
   }
 
   @Override

@@ -12,18 +12,19 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * An outage of a disk's server, after which another disk answers at its address, and then the right
- * one again. What nodes have sent waits until they have admitted a disk.
+ * A fault in which a disk's server goes down, a different disk then responds at its address, and
+ * finally the correct disk returns. Requests of the nodes wait until the nodes have admitted a
+ * disk.
  *
- * <p>No node takes the other one for the member, nor the member for another disk.
+ * <p>No node may mistake the other disk for the member, or the member for another disk.
  */
 final class OtherDisk {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
-  /** All that was written before has left its traces by then. */
+  /** The time after which all earlier writes have advanced the traces. */
   private static final Duration OLD = Duration.ofSeconds(4);
 
-  /** A member that is about to be failed is out then. */
+  /** The time after which a member that is about to be failed has been excluded. */
   private static final Duration SETTLED = Duration.ofSeconds(2);
 
   private final World world;
@@ -44,7 +45,7 @@ final class OtherDisk {
     int kind = simulation.random().nextInt(4);
     this.isOlderState = kind == 3;
     switch (kind) {
-      case 0 -> {} // an empty one
+      case 0 -> {} // The other disk is blank.
       case 1 -> makeArray(other.storage(), new SimDisk("its other half", bytes));
       case 2 -> {
         List<SharedDisk> others =
@@ -87,7 +88,10 @@ final class OtherDisk {
     simulation.after(OLD, this::goAway);
   }
 
-  /** One disk at a time: the others prove what it lacks. */
+  /**
+   * Starts the outage. Only one disk is down at a time, because the other disks prove what it
+   * lacks.
+   */
   private void goAway() {
     if (world.isCalm()) {
       return;
@@ -99,13 +103,13 @@ final class OtherDisk {
       simulation.after(OUTAGE, this::goAway);
       return;
     }
-    world.trace().say("FAULT: the server of %s is away", member.name());
+    world.trace().say("FAULT: the server of %s is down", member.name());
     world.hosts().forEach(host -> host.ways().clog(member));
     simulation.after(
         OUTAGE,
         () -> {
           if (!isOlderState || !Arrays.equals(data(before), data(content(member)))) {
-            world.trace().say("the server of %s has another disk", member.name());
+            world.trace().say("the server of %s exports a different disk", member.name());
             half.ifPresent(disk -> other.storage().corrupt(0, content(disk)));
             world.hosts().forEach(host -> host.life().ifPresent(this::meetsOther));
           }
@@ -129,7 +133,10 @@ final class OtherDisk {
     }
   }
 
-  /** A disk that is out of the array may come back in any state: it is filled then. */
+  /**
+   * Checks that a wrong disk was admitted only for an excluded member. Such a disk may return in
+   * any state, because it is then rebuilt.
+   */
   private void checkOut(Host.Life life) {
     boolean isUsed =
         life.array().stream()
@@ -139,12 +146,12 @@ final class OtherDisk {
             .anyMatch(state -> state.receives());
     if (isUsed || !isOlderState) {
       simulation.fail(
-          new AssertionError("%s takes another disk for %s".formatted(life, member.name())));
+          new AssertionError("%s mistakes another disk for %s".formatted(life, member.name())));
     }
   }
 
   private void comesBack() {
-    world.trace().say("the server of %s has it again", member.name());
+    world.trace().say("the server of %s exports the original disk again", member.name());
     for (Host host : world.hosts()) {
       host.life().ifPresent(this::meetsAgain);
       host.ways().restore(member);
@@ -158,7 +165,7 @@ final class OtherDisk {
             if (!path.admits(member)) {
               simulation.fail(
                   new AssertionError(
-                      "%s takes %s for another disk".formatted(life, member.name())));
+                      "%s mistakes %s for another disk".formatted(life, member.name())));
             }
             return null;
           });

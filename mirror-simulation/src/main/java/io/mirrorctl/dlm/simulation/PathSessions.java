@@ -16,7 +16,7 @@ import java.util.UUID;
 
 /**
  * The sessions of a {@link DiskPath} with the disk's server. A request that was sent before the
- * node noticed the loss of its way arrives when the way is back, unless its session was cut.
+ * node noticed the loss of its path arrives when the path returns, unless its session was cut.
  */
 final class PathSessions implements RemoteSessions {
   private static final UUID STORAGE = new UUID(0, 0);
@@ -39,14 +39,16 @@ final class PathSessions implements RemoteSessions {
     disk.sessions().add(this);
   }
 
-  /** A request, which gets the first of its answers only. */
+  /** A request, which receives only the first of its responses. */
   final class Request implements SharedDisk.Answer {
     private final boolean wasSent = ways.isConnected(disk);
     private final SectorRange changes;
     private final SharedDisk.Answer answer;
 
     /**
-     * @param changes sectors that it may change
+     * Creates a request.
+     *
+     * @param changes the sectors that it may modify
      */
     Request(SectorRange changes, SharedDisk.Answer answer) {
       this.changes = changes;
@@ -54,10 +56,10 @@ final class PathSessions implements RemoteSessions {
       waiting.add(this);
     }
 
-    /** Asked when it is about to take effect. */
+    /** Returns whether the request is dropped. Called when it is about to take effect. */
     boolean isDropped() {
       if (abandoned.isEmpty()) {
-        return false; // if its session was cut, the next one has sent it again
+        return false; // If its session was cut, the next session has resent it.
       }
       if (wasSent && cutUpTo < abandoned.get().number() && !changes.isEmpty()) {
         simulation.fail(
@@ -109,7 +111,7 @@ final class PathSessions implements RemoteSessions {
     }
     abandoned = Optional.of(cut);
     disk.missedRequest();
-    var failure = new DeviceException(IoFailure.GONE, disk.name() + " is not reached");
+    var failure = new DeviceException(IoFailure.GONE, disk.name() + " is unreachable");
     simulation.afterNanos(0, () -> List.copyOf(waiting).forEach(request -> request.with(failure)));
     return true;
   }
@@ -118,7 +120,7 @@ final class PathSessions implements RemoteSessions {
     try {
       env.sleep(Duration.ofNanos(simulation.between(0, most.toNanos())));
     } catch (InterruptedException e) {
-      throw new IllegalStateException("nobody interrupts it", e);
+      throw new IllegalStateException("unexpected interrupt", e);
     }
   }
 }

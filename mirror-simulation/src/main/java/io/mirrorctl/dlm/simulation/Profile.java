@@ -15,15 +15,16 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * A kind of life. A seed has the same life in a profile whatever other profiles there are.
+ * A simulation scenario: the faults, workload and timing of a run. A seed produces the same run in
+ * a given profile, regardless of which other profiles exist.
  *
- * @param faults what goes wrong; what is there twice does so twice as often
- * @param moments when nodes are killed, paused or cut off
- * @param load what the clients do
- * @param pace how fast things go
- * @param isNew whether the members of the array are to be made equal first
- * @param startsRequests whether clients and nodes begin some requests together, without a thread
- *     for each
+ * @param faults the faults to inject; a fault that is listed twice occurs twice as often
+ * @param moments the moments at which nodes are killed, paused or disconnected
+ * @param load the client workload
+ * @param pace the latencies, rates and timeouts
+ * @param isNew whether the array is new and needs an initial resync
+ * @param startsRequests whether clients and nodes start some requests in batches, without a thread
+ *     per request
  */
 public record Profile(
     String name,
@@ -35,23 +36,26 @@ public record Profile(
     boolean startsRequests) {
 
   /**
-   * What clients do.
+   * The workload of the clients.
    *
-   * @param hotStripes most requests go to so many sectors of each client
-   * @param stayMillis so long, then they go elsewhere
-   * @param restMicros a client rests up to so long between two requests
-   * @param flushes of a hundred requests
+   * @param hotStripes the number of sectors per client that receive most requests
+   * @param stayMillis the time after which the requests move to another region
+   * @param restMicros the maximum pause of a client between two requests
+   * @param flushes the number of flushes per hundred requests
    */
   record Load(Where where, int hotStripes, int stayMillis, int restMicros, int flushes) {}
 
   /**
-   * How fast things go.
+   * The latencies, rates and timeouts of a run.
    *
-   * @param diskMicros a disk takes up to so long to get a request, and again to answer it
-   * @param serverMicros the servers do, too
-   * @param slowestCopying bytes per second that a node copies at least; up to 128 times as many
-   * @param lastMillis so long life goes on after the last fault, which may wait for its moment
-   * @param diskTimeoutMillis so long a disk may answer nothing
+   * @param diskMicros the maximum latency of a disk, applied once to the request and once to the
+   *     response
+   * @param serverMicros the corresponding latency of the ZooKeeper servers
+   * @param slowestCopying the minimum rate at which a node copies, in bytes per second; the actual
+   *     rate is up to 128 times as high
+   * @param lastMillis how long the run continues after the last fault, which may still be waiting
+   *     for its trigger
+   * @param diskTimeoutMillis how long a disk may be unresponsive
    */
   record Pace(
       int diskMicros,
@@ -60,27 +64,36 @@ public record Profile(
       int lastMillis,
       int diskTimeoutMillis) {}
 
-  /** How the names of those end in which requests begin together. */
+  /** The name suffix of the profiles in which requests are started in batches. */
   private static final String STARTS = "-together";
 
-  /** Where clients work. */
+  /** The access pattern of the clients. */
   enum Where {
-    /** All in one place. */
+    /** All clients use the same region. */
     TOGETHER,
-    /** The same, and each sends its writes twice, the second time before the first has ended. */
+    /**
+     * All clients use the same region, and each client resends its writes before the first attempt
+     * has completed.
+     */
     TWICE,
-    /** At each node in a place of its own, so that its bits are no other node's. */
+    /** The clients of each node use a separate region, so that nodes do not set the same bits. */
     APART,
-    /** Mostly where members are being copied. */
+    /** Clients mostly use the region that is being copied between members. */
     COPYING,
-    /** The same, each through a node of its own, as soon as that has the array. */
+    /**
+     * Like {@link #COPYING}, but each client uses a node of its own, as soon as that node has
+     * started the array.
+     */
     AT_HOME,
-    /** All in one place, and at a few sectors that all may write, as the array is coherent. */
+    /**
+     * All clients use the same region, plus a few sectors that any client may write because the
+     * array is coherent.
+     */
     DISPUTED,
-    /** The same, and all write those sectors together, atomically. */
+    /** Like {@link #DISPUTED}, but clients write the shared sectors as one atomic block. */
     ATOMIC;
 
-    /** Whether most go where members are being copied. */
+    /** Returns whether most requests go to the region that is being copied between members. */
     boolean isCopying() {
       return this == COPYING || this == AT_HOME;
     }
@@ -92,7 +105,7 @@ public record Profile(
   private static final List<Fault> OF_MEMBERS =
       List.of(HANGING_DISK, LOST_DISK, BAD_SECTORS, LOST_PATH, FAIL_MEMBER, FAIL_MEMBER, CHECK);
 
-  /** Nodes are killed, paused or cut off from ZooKeeper; the power fails. */
+  /** Nodes are killed, paused or disconnected from ZooKeeper, and the power fails. */
   private static final Profile NODES =
       new Profile(
           "nodes",
@@ -103,7 +116,10 @@ public record Profile(
           false,
           false);
 
-  /** The same, while disks fail, hang, lose sectors or lose their path to a node. */
+  /**
+   * In addition to the faults of {@link #NODES}, disks fail, hang, lose sectors or lose their path
+   * to a node.
+   */
   private static final Profile MEMBERS =
       NODES
           .named("members")
@@ -114,7 +130,7 @@ public record Profile(
                   .add(RE_ADD)
                   .build());
 
-  /** All disks disappear, fill up or have bad sectors at once. */
+  /** All disks disappear, run out of space or develop bad sectors simultaneously. */
   private static final Profile STORAGE =
       MEMBERS
           .named("storage")
@@ -130,7 +146,7 @@ public record Profile(
           .at(Moment.REQUEST, Moment.COPYING)
           .with(new Load(Where.TOGETHER, 10, 300, 8_000, 2));
 
-  /** An array with checksums: nodes die or leave, disks are replaced, the power fails. */
+  /** The array has checksums, and nodes die or leave, disks are replaced, and the power fails. */
   private static final Profile CHECKSUMS =
       MEMBERS
           .named("checksums")
@@ -153,30 +169,30 @@ public record Profile(
           .copyingAtLeast(1 << 20)
           .goingOn(2000);
 
-  /** In which each request has a thread. */
+  /** The profiles in which each request has its own thread. */
   private static final ImmutableList<Profile> BY_THREADS =
       ImmutableList.of(
           NODES,
           MEMBERS,
-          // nodes die while they write, copy, change the members or take over from another
+          // Nodes die during a write, a copy, a member change or a takeover.
           MEMBERS
               .named("takeovers")
               .with(ImmutableList.of(KILL, KILL, KILL, PAUSE, CUT, EXPIRE, FAIL_MEMBER))
               .at(Moment.WRITE, Moment.WRITE, Moment.COPYING, Moment.CHANGE, Moment.TAKEOVER)
               .with(new Load(Where.APART, 10, 700, 8_000, 2)),
-          // ZooKeeper sessions end, also just as a lease is renewed
+          // ZooKeeper sessions expire, sometimes during a lease renewal.
           NODES
               .named("sessions")
               .with(ImmutableList.of(EXPIRE, EXPIRE, CUT, PAUSE, PAUSE, NO_SERVERS))
               .at(Moment.REQUEST, Moment.RENEWAL)
               .with(new Load(Where.TOGETHER, 5, 2000, 6_000, 2)),
-          // ZooKeeper answers late
+          // ZooKeeper responds slowly.
           NODES
               .named("slow-servers")
               .with(ImmutableList.of(EXPIRE, CUT, CUT, CUT, PAUSE, KILL, NO_SERVERS))
               .with(new Load(Where.TOGETHER, 5, 2000, 6_000, 2))
               .latencies(2000, 40_000),
-          // clients write where members are being copied, and nodes die
+          // Clients write to the region that is being copied, and nodes die.
           MEMBERS
               .named("copying")
               .with(ImmutableList.of(KILL, KILL, STOP_ARRAY, FAIL_MEMBER, FAIL_MEMBER, FAIL_MEMBER))
@@ -184,20 +200,20 @@ public record Profile(
               .with(new Load(Where.COPYING, 3, 30, 4_000, 2))
               .latencies(10_000, 500)
               .copyingAtLeast(128 << 10),
-          // the power fails again and again
+          // The power fails repeatedly.
           NODES
               .named("power")
               .with(ImmutableList.of(POWER_CUT, SLOW_DISK))
               .with(new Load(Where.TOGETHER, 10, 300, 8_000, 0)),
           STORAGE,
-          // nodes leave and rejoin a new array while its members are made equal
+          // Nodes leave and rejoin a new array during its initial resync.
           MEMBERS
               .named("joining")
               .with(ImmutableList.of(STOP_ARRAY, STOP_ARRAY, FAIL_MEMBER, WEAK_DISK))
               .at(Moment.COPYING)
               .with(new Load(Where.AT_HOME, 2, 300, 4_000, 2))
               .onNewArray(),
-          // an operator adds, removes and replaces disks while nodes die
+          // An operator adds, removes and replaces disks while nodes die.
           MEMBERS
               .named("disks")
               .with(
@@ -206,51 +222,51 @@ public record Profile(
               .at(Moment.REQUEST, Moment.CHANGE, Moment.COPYING)
               .with(new Load(Where.COPYING, 5, 300, 6_000, 2))
               .copyingAtLeast(128 << 10),
-          // no disk can read or write some sectors, and nodes die
+          // Some sectors cannot be read or written on any disk, and nodes die.
           STORAGE
               .named("failures")
               .with(ImmutableList.of(BAD_EVERYWHERE, BAD_EVERYWHERE, KILL))
               .at(Moment.WRITE)
               .with(new Load(Where.TOGETHER, 16, 100, 8_000, 2)),
-          // clients of several nodes write the same sectors, and nodes die or leave
+          // Clients of several nodes write the same sectors, and nodes die or leave.
           MEMBERS
               .named("coherent")
               .with(ImmutableList.of(KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, LEAVE, FAIL_MEMBER))
               .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
               .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 2)),
-          // the array grows under load, and nodes die
+          // The array grows under load, and nodes die.
           MEMBERS
               .named("growing")
               .with(ImmutableList.of(GROW, GROW, GROW, KILL, KILL, PAUSE, STOP_ARRAY, FAIL_MEMBER))
               .at(Moment.WRITE, Moment.CHANGE, Moment.COPYING)
               .with(new Load(Where.TOGETHER, 10, 60_000, 8_000, 2)),
-          // disks have bad sectors while a node takes over
+          // Disks have bad sectors during a takeover.
           STORAGE
               .named("sectors")
               .with(ImmutableList.of(BAD_SECTORS, BAD_SECTORS, KILL))
               .at(Moment.REQUEST, Moment.TAKEOVER, Moment.TAKEOVER)
               .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
               .goingOn(2500),
-          // nodes die while a member is filled
+          // Nodes die while a member is being rebuilt.
           MEMBERS
               .named("filling")
               .with(ImmutableList.of(KILL))
               .at(Moment.FILLING)
               .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
               .goingOn(2500),
-          // nodes start or run without a path to some disks
+          // Nodes start or run without a path to some disks.
           MEMBERS
               .named("paths")
               .with(ImmutableList.of(POWER_CUT, LOST_PATH, LOST_PATH, LOST_PATH, FAIL_MEMBER))
               .with(new Load(Where.TOGETHER, 10, 300, 8_000, 2)),
-          // after an outage a disk's server has another disk for a while: an empty one, another
-          // array's, the other half, or an older state
+          // After an outage, a disk server temporarily exports the wrong disk: an empty disk, a
+          // disk of another array, the other member, or an older snapshot.
           MEMBERS
               .named("exchanged")
               .with(ImmutableList.of(OTHER_DISK, OTHER_DISK, OTHER_DISK, KILL, STOP_ARRAY))
               .with(new Load(Where.APART, 10, 2000, 8_000, 2))
               .goingOn(8000),
-          // requests reach a disk seconds later, while members are failed and taken back
+          // Requests reach a disk seconds late, while members are failed and re-added.
           MEMBERS
               .named("clogged")
               .with(
@@ -266,7 +282,7 @@ public record Profile(
               .at(Moment.REQUEST, Moment.COPYING, Moment.CHANGE)
               .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
               .withDiskTimeout(100),
-          // disks that answer late are failed and taken back while old requests are on their way
+          // Slow disks are failed and re-added while old requests are still in flight.
           MEMBERS
               .named("silence")
               .with(
@@ -283,16 +299,16 @@ public record Profile(
               .at(Moment.REQUEST, Moment.WRITE)
               .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
               .withDiskTimeout(100),
-          // disks answer nothing for up to two minutes, while nodes die, leave or lose sessions
+          // Disks are unresponsive for up to two minutes, while nodes die, leave or lose their
+          // sessions.
           MEMBERS
               .named("hanging")
               .with(ImmutableList.of(SILENT_DISK, SILENT_DISK, KILL, KILL, EXPIRE, CUT, LEAVE))
               .at(Moment.RENEWAL)
               .with(new Load(Where.TOGETHER, 5, 2000, 60_000, 2))
               .goingOn(45_000),
-          // clients of several nodes write the same sectors atomically, while nodes die or leave
-          // and
-          // the power fails
+          // Clients of several nodes write the same sectors atomically, while nodes die or leave
+          // and the power fails.
           MEMBERS
               .named("atomic")
               .with(
@@ -300,8 +316,8 @@ public record Profile(
                       KILL, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, FAIL_MEMBER, POWER_CUT))
               .at(Moment.WRITE, Moment.WRITE, Moment.TAKEOVER, Moment.COPYING)
               .with(new Load(Where.ATOMIC, 3, 2000, 6_000, 2)),
-          // disks take seconds for some writes, which clients send again meanwhile; members fail,
-          // nodes die, and the power fails
+          // Some writes take seconds, and clients resend them in the meantime. Members fail, nodes
+          // die, and the power fails.
           MEMBERS
               .named("slow-writes")
               .with(ImmutableList.of(SLOW_DATA, SLOW_DATA, SLOW_DATA, FAIL_MEMBER, KILL, POWER_CUT))
@@ -315,14 +331,15 @@ public record Profile(
               .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 2))
               .withDiskTimeout(100)
               .goingOn(3000),
-          // nodes lose their ways to disk servers for seconds, and others have their sessions cut
+          // Nodes lose their paths to disk servers for seconds, and other nodes have the servers
+          // terminate the sessions on those paths.
           MEMBERS
               .named("cut-way")
               .with(ImmutableList.of(CUT_WAY, CUT_WAY, CUT_WAY, CUT_WAY, KILL, PAUSE, FAIL_MEMBER))
               .at(Moment.REQUEST, Moment.WRITE)
               .with(new Load(Where.DISPUTED, 3, 2000, 20_000, 2))
               .goingOn(6000),
-          // members are filled while no disk can read some sectors, and nodes die
+          // Members are rebuilt while some sectors are unreadable on all disks, and nodes die.
           MEMBERS
               .named("rescue")
               .with(ImmutableList.of(LOST_SECTORS, LOST_SECTORS, LOST_SECTORS, KILL, POWER_CUT))
@@ -383,7 +400,8 @@ public record Profile(
                       EXPIRE,
                       KILL,
                       POWER_CUT)),
-          // no member fails: what was read after a power cut may be on that one alone
+          // No member fails, because data that was read after a power cut may exist only on that
+          // member.
           MEMBERS
               .named("coherent-power")
               .with(
@@ -391,7 +409,7 @@ public record Profile(
                       POWER_CUT, POWER_CUT, POWER_CUT, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE))
               .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
               .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 5)),
-          // disks fail and return, nodes die during the rebuilds, and no operator intervenes
+          // Disks fail and return, nodes die during the rebuilds, and no operator intervenes.
           MEMBERS
               .named("unattended")
               .with(
@@ -406,28 +424,35 @@ public record Profile(
               .with(new Load(Where.TOGETHER, 3, 60_000, 100_000, 10))
               .copyingAtLeast(64 << 10)
               .goingOn(8000),
-          // all hosts crash, one returns with a single disk, and ZooKeeper may have been restored
+          // All hosts crash, one host returns with a single disk, and ZooKeeper may have been
+          // restored from a backup.
           MEMBERS
               .named("stale")
               .with(ImmutableList.of(BLACKOUT))
               .with(new Load(Where.TOGETHER, 3, 60_000, 60_000, 10))
               .copyingAtLeast(1 << 20));
 
-  /** All there are: each kind of life also with requests that begin together. */
+  /**
+   * All profiles. Each scenario appears twice: with a thread per request, and with batched
+   * requests.
+   */
   public static final ImmutableList<Profile> ALL =
       Stream.concat(
               BY_THREADS.stream(),
               BY_THREADS.stream().map(profile -> profile.named(profile.name + STARTS).starting()))
           .collect(toImmutableList());
 
-  /** Whether the array must regain full redundancy without an operator once the faults end. */
+  /**
+   * Returns whether the array must regain full redundancy without an operator once the faults end.
+   */
   boolean isUnattended() {
     return faults.contains(Fault.OUTAGE);
   }
 
   /**
-   * Whether nodes re-add disks automatically. Elsewhere the simulated operator re-adds them within
-   * moments, which produces more races than the automatic re-add with its delay.
+   * Returns whether nodes re-add disks automatically. In the other profiles the simulated operator
+   * re-adds them almost immediately, which produces more races than the automatic re-add with its
+   * delay.
    */
   boolean reAddsAutomatically() {
     return isUnattended()
@@ -436,19 +461,19 @@ public record Profile(
         || faults.contains(OTHER_DISK);
   }
 
-  /** Which party orders requests of different nodes. */
+  /** Returns the mode that determines which party orders the requests of different nodes. */
   Coherence coherence() {
     return load.where() == Where.DISPUTED || load.where() == Where.ATOMIC
         ? Coherence.RANGE_LOCKS
         : Coherence.CLIENTS;
   }
 
-  /** That in which a seed lives if nobody says otherwise. */
+  /** Returns the default profile for a seed. */
   public static Profile of(long seed) {
     return ALL.get((int) Math.floorMod(seed, (long) ALL.size()));
   }
 
-  /** That of a name. */
+  /** Returns the profile with the given name, if there is one. */
   public static Optional<Profile> find(String name) {
     return ALL.stream().filter(profile -> profile.name.equals(name)).findFirst();
   }

@@ -15,14 +15,14 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * Where a node takes clients' requests that it begins together, as the reader of a connection does:
- * it adds what lies ready to a batch, and submits all of it at once, at times a while later. One
- * other thread reports the completions.
+ * Starts the client requests of a simulated node in batches, as the reader thread of a connection
+ * does. It adds the available requests to a batch and submits them together, sometimes after a
+ * delay. A second thread reports the completions.
  */
 final class RequestLine {
   private static final long SHORT = 50_000;
 
-  /** As long as other processes could keep a reader. */
+  /** A long delay in nanoseconds, such as other processes could impose on a reader thread. */
   private static final long LONG = 5_000_000;
 
   private final Env env;
@@ -33,11 +33,13 @@ final class RequestLine {
   private final Batch batch = Batch.withoutFiles();
   private boolean filled;
 
-  /** Whether the request that is being reported ended without a lease. */
+  /** Whether the request that is being reported completed while the node had no lease. */
   private boolean unleased;
 
   /**
-   * @param isLeased whether the node has a lease
+   * Creates a batcher for one node.
+   *
+   * @param isLeased reports whether the node has a lease
    */
   RequestLine(Env env, Simulation simulation, BooleanSupplier isLeased) {
     this.env = env;
@@ -48,9 +50,9 @@ final class RequestLine {
   }
 
   /**
-   * Has a read or write begun with the next ones, or by a thread if it would have to wait.
+   * Starts a read or write as part of the next batch, or on a separate thread if it would block.
    *
-   * @param buffer its position stays
+   * @param buffer the data buffer, whose position is not changed
    */
   void add(
       BlockDevice device,
@@ -108,7 +110,9 @@ final class RequestLine {
     } else if (outcome instanceof Transfer.Failed(DeviceException cause)) {
       answer.completeExceptionally(cause);
     } else {
-      simulation.fail(new AssertionError("an array ends a request as " + outcome));
+      simulation.fail(
+          new AssertionError(
+              "an array completed a request with the unexpected outcome " + outcome));
     }
   }
 
@@ -120,14 +124,17 @@ final class RequestLine {
     });
   }
 
-  /** What has ended without a lease may be used when there is one again, and not before. */
+  /**
+   * Checks that a result that arrived without a lease is not used until the node has a lease again.
+   */
   private void checkUsable(Transfer.Outcome outcome) {
     if (outcome.equals(Transfer.Outcome.DONE)
         && ends.isCurrent()
         && unleased
         && !isLeased.getAsBoolean()) {
       simulation.fail(
-          new AssertionError("I4: a client is answered by what has ended without a lease"));
+          new AssertionError(
+              "I4: a client received the result of a request that completed without a lease"));
     }
   }
 }

@@ -4,7 +4,10 @@ import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import java.util.function.Consumer;
 
-/** What happens in a run: always as a number that tells runs apart, in words if somebody reads. */
+/**
+ * The event trace of a simulation run. It always maintains a hash that distinguishes runs, and also
+ * produces text if it has a reader.
+ */
 final class RunTrace {
   private final Simulation simulation;
   private final Consumer<String> reader;
@@ -26,9 +29,9 @@ final class RunTrace {
   }
 
   /**
-   * Something happened.
+   * Records an event.
    *
-   * @param args what has the same text in every run of a seed
+   * @param args the format arguments, whose string form must be the same in every run of a seed
    */
   @FormatMethod
   void say(@FormatString String what, Object... args) {

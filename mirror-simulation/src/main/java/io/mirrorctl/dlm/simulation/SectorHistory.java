@@ -7,26 +7,29 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * What clients have seen of a sector that all of them write at the same time, and whether their
- * requests could have taken effect one after the other, each between its begin and its answer.
+ * A linearizability checker for a sector that all clients write concurrently. It records the
+ * versions that clients observe, and checks that their requests could have taken effect in
+ * sequence, each between its start and its response.
  *
- * <p>As no two writes are the same, this follows from when each was first and last seen: P. B.
- * Gibbons and E. Korach, Testing Shared Memories, SIAM Journal on Computing 26 (1997), section 4.
+ * <p>Because every write is unique, the times at which each write was first and last observed are
+ * enough to decide this. See P. B. Gibbons and E. Korach, Testing Shared Memories, SIAM Journal on
+ * Computing 26 (1997), section 4.
  *
- * <p>A power cut may undo writes, but none that was durable, and none that such a one has replaced
- * comes back. What is left then is as if it had been written durably at that moment.
+ * <p>A power cut may undo writes, but it never undoes a durable write or restores a version that a
+ * durable write has replaced. The surviving version is treated as if it had been written durably at
+ * the time of the power cut.
  */
 final class SectorHistory {
   private static final long NEVER = Long.MAX_VALUE;
 
-  /** A write, and when it was seen since the last power cut. */
+  /** A write, with the times at which it was observed since the last power cut. */
   private static final class Version {
     private final long begin;
     private long firstEnd = NEVER;
     private long lastBegin;
     private boolean durable;
 
-    /** Whether no power cut can have left it. */
+    /** Whether this version cannot have survived a power cut. */
     private boolean gone;
 
     private Version(long begin) {
@@ -34,7 +37,7 @@ final class SectorHistory {
       lastBegin = begin;
     }
 
-    /** Whether it was there for some time without doubt. */
+    /** Returns whether this version was certainly current for an interval of time. */
     private boolean stayed() {
       return firstEnd < lastBegin;
     }
@@ -44,7 +47,7 @@ final class SectorHistory {
       lastBegin = Math.max(lastBegin, begin);
     }
 
-    /** Whether the other one came after it without doubt. */
+    /** Returns whether the other version certainly came after this one. */
     private boolean isBefore(Version other) {
       return firstEnd < other.lastBegin;
     }
@@ -53,14 +56,16 @@ final class SectorHistory {
   private final int sector;
   private List<Version> versions = new ArrayList<>();
 
-  /** The versions of which updates were made since the last power cut. */
+  /** The versions on which updates have been based since the last power cut. */
   private final Set<Integer> replaced = new HashSet<>();
 
   private long now;
   private long lastCut;
 
   /**
-   * @param sector for what is said of it; it holds version 0
+   * Creates the history of a sector that initially holds version 0.
+   *
+   * @param sector the sector number, for use in messages
    */
   SectorHistory(int sector) {
     this.sector = sector;
@@ -71,21 +76,22 @@ final class SectorHistory {
     return sector;
   }
 
-  /** A request begins now. */
+  /** Records the start of a request and returns its logical time. */
   long begin() {
     return ++now;
   }
 
-  /** A write begins now; returns its version, the next one. */
+  /** Records the start of a write and returns its version, which is the next unused number. */
   int write() {
     versions.add(new Version(begin()));
     return versions.size() - 1;
   }
 
   /**
-   * The write has been answered. One that never is may have taken effect, or may yet.
+   * Records that a write was acknowledged. A write that is never acknowledged may have taken
+   * effect, or may still do so.
    *
-   * @param durable whether it was to be
+   * @param durable whether the write was requested to be durable
    */
   void written(int version, boolean durable) {
     Version written = versions.get(version);
@@ -93,33 +99,37 @@ final class SectorHistory {
     written.durable |= durable && written.begin > lastCut;
   }
 
-  /** A write has been answered that was made of what it found, an earlier version. */
+  /**
+   * Records that a read-modify-write update, which was based on the version {@code before}, was
+   * acknowledged.
+   */
   void updated(int before, int version, boolean durable) {
     long begin = versions.get(version).begin;
     read(begin, before);
     written(version, durable);
     Invariant.check(
         begin < lastCut || replaced.add(before),
-        "sector %d: two updates were made of version %d, and one of them is lost",
+        "sector %d: two updates were based on version %d, and one of them is lost",
         sector,
         before);
   }
 
-  /** A read that began then has been answered with this version. */
+  /** Records that a read that started at {@code begin} returned the given version. */
   void read(long begin, int version) {
     if (begin < lastCut) {
-      return; // nobody knows whether the answer came before the power went
+      return; // It is unknown whether the response came before the power cut.
     }
     Version found = versions.get(version);
     Invariant.check(
         !found.gone,
-        "sector %d: version %d is there after a power cut, and one that replaced it was durable",
+        "sector %d: version %d is there after a power cut, although a durable write had"
+            + " replaced it",
         sector,
         version);
     found.seen(begin, ++now);
   }
 
-  /** A flush that began then has been answered. */
+  /** Records that a flush that started at {@code begin} was acknowledged. */
   void flushed(long begin) {
     if (begin > lastCut) {
       versions.stream()
@@ -128,7 +138,7 @@ final class SectorHistory {
     }
   }
 
-  /** The power goes. Nothing that is under way takes effect any more. */
+  /** Records a power cut. Requests that are in flight can no longer take effect. */
   void powerCut() {
     check();
     List<Version> durable = versions.stream().filter(version -> version.durable).toList();
@@ -146,14 +156,17 @@ final class SectorHistory {
     return left;
   }
 
-  /** Whether the other one came after it, or after one that did. */
+  /**
+   * Returns whether {@code later} came after {@code version}, directly or through an intermediate
+   * version.
+   */
   private boolean isReplaced(Version version, Version later) {
     return version != later
         && (version.isBefore(later)
             || versions.stream().anyMatch(one -> version.isBefore(one) && one.isBefore(later)));
   }
 
-  /** Looks for an order of all requests since the last power cut. */
+  /** Checks that all requests since the last power cut can be put in a sequential order. */
   void check() {
     for (int a = 0; a < versions.size(); a++) {
       Version one = versions.get(a);
@@ -162,7 +175,7 @@ final class SectorHistory {
         boolean isWithin = other.lastBegin > one.firstEnd && other.firstEnd < one.lastBegin;
         Invariant.check(
             a == b || !isWithin,
-            "sector %d: version %d was there when version %d came, and again afterwards",
+            "sector %d: version %d was observed both before and after version %d",
             sector,
             a,
             b);

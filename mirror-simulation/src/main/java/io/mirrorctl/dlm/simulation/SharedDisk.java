@@ -15,26 +15,30 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A disk that several nodes reach. What has been submitted takes effect by the disk's own time,
- * whatever becomes of the node that submitted it. But nothing takes effect any more from a node
- * that is out of the cluster: the storage fences it, as a disk server does.
+ * A simulated disk that several nodes access. A submitted request takes effect on the disk's own
+ * schedule, regardless of what happens to the node that submitted it. However, requests from a node
+ * that is no longer in the cluster have no effect: the storage fences that node, as a disk server
+ * does.
  */
 final class SharedDisk {
   private static final long LEAST = 50_000;
 
-  /** Of so many answers one takes as many times as long, so that requests pass each other. */
+  /** One in this many delays is multiplied by this factor, so that requests overtake each other. */
   private static final int ODD = 12;
 
-  /** A disk takes so many times as long before it gives up a sector. */
+  /** The factor by which a response is slower when the disk reports a bad sector. */
   private static final int TRIES = 10;
 
-  /** However slow or weak a disk is, it takes no longer. */
+  /** The maximum delay in nanoseconds, however slow or weak the disk is. */
   private static final long LONGEST = 6_000_000_000L;
 
-  /** A node that is to fail a disk gives it up when it has answered nothing for so long. */
+  /**
+   * The time after which a node that is asked to fail a disk abandons that disk if it is
+   * unresponsive.
+   */
   private static final Duration LEAST_PATIENCE = Duration.ofMillis(500);
 
-  /** A request that has no answer yet. */
+  /** A request that has not received a response yet. */
   private static final class Awaited {
     private final long since;
 
@@ -43,7 +47,7 @@ final class SharedDisk {
     }
   }
 
-  /** What a request does on the disk. */
+  /** The effect of a request on the disk. */
   interface Effect {
     void run(SimDisk disk) throws IOException;
   }
@@ -63,7 +67,7 @@ final class SharedDisk {
   private boolean failed;
   private boolean everFailed;
 
-  /** From this sector on it takes very long for some writes. */
+  /** The first sector of the region in which some writes are very slow. */
   private long weakFrom = Long.MAX_VALUE;
 
   private long most = LEAST;
@@ -71,21 +75,21 @@ final class SharedDisk {
   private int powerCuts;
 
   /**
-   * @param timeout nodes give the disk up when it has answered nothing for so long
-   * @param onFailure called when a request ends in an error
+   * Creates a disk.
+   *
+   * @param timeout the time after which nodes fail an unresponsive disk
+   * @param onFailure called when a request fails
    */
   SharedDisk(String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
     long least = Math.min(timeout.toNanos(), LEAST_PATIENCE.toNanos());
-    this.patience = least - least / 100; // clocks are wrong by less
+    this.patience = least - least / 100; // Clock drift is smaller than this margin.
     this.name = name;
     this.simulation = simulation;
     this.onFailure = onFailure;
     this.storage = new SimDisk(name, bytes);
   }
 
-  /**
-   * After every request that writes, the listener is called with the sectors that may have changed.
-   */
+  /** Sets the listener that is called after every write with the sectors that may have changed. */
   void onChange(Consumer<SectorRange> next) {
     listener = next;
   }
@@ -94,12 +98,15 @@ final class SharedDisk {
     return name;
   }
 
-  /** The disk itself, past all latency. */
+  /** Returns the underlying storage, which bypasses all simulated latency. */
   SimDisk storage() {
     return storage;
   }
 
-  /** Those of each path that there ever was, if its server knows sessions. */
+  /**
+   * Returns the sessions of every path that was ever opened, if the disk's server supports
+   * sessions.
+   */
   List<PathSessions> sessions() {
     return sessions;
   }
@@ -108,7 +115,10 @@ final class SharedDisk {
     paths.add(path);
   }
 
-  /** By which this node has it open, and has said what it expects there. */
+  /**
+   * Returns the paths through which the given node has opened this disk and declared which disk it
+   * expects.
+   */
   List<DiskPath> pathsOf(DiskPath.Life life) {
     return paths.stream().filter(path -> path.life().equals(life) && path.isExpecting()).toList();
   }
@@ -118,13 +128,13 @@ final class SharedDisk {
   }
 
   /**
-   * Takes a request.
+   * Submits a request.
    *
-   * @param since when its node began to wait for an answer
-   * @param changes sectors that it may change
-   * @param isFenced asked when it is about to take effect
-   * @param way by which it comes to the disk
-   * @param answer on the disk's side; null if all went well
+   * @param since the time at which the node began to wait for a response
+   * @param changes the sectors that the request may change
+   * @param isFenced evaluated just before the request takes effect
+   * @param way the path that delivers the request to the disk
+   * @param answer called on the disk's side with the failure, or with null on success
    */
   void submit(
       long since,
@@ -146,10 +156,11 @@ final class SharedDisk {
                 () -> {
                   IOException failure = null;
                   if (power != powerCuts) {
-                    failure = new DeviceException(IoFailure.GONE, name + " lost its power");
+                    failure = new DeviceException(IoFailure.GONE, name + " lost power");
                   } else if (isFenced.getAsBoolean()) {
                     failure =
-                        new DeviceException(IoFailure.CLOSED, name + " refuses a node that is out");
+                        new DeviceException(
+                            IoFailure.CLOSED, name + " rejected a request from a fenced node");
                   } else {
                     try {
                       effect.run(storage);
@@ -172,7 +183,7 @@ final class SharedDisk {
                 }));
   }
 
-  /** Hears how a request went. */
+  /** A callback that receives the result of a request. */
   interface Answer {
     void with(IOException failure);
   }
@@ -197,7 +208,7 @@ final class SharedDisk {
     });
   }
 
-  /** Somebody did not get from it what he asked for. */
+  /** Records that a request to this disk has failed. */
   void missedRequest() {
     failed = true;
     everFailed = true;
@@ -208,30 +219,36 @@ final class SharedDisk {
     return isLate(request.since);
   }
 
-  /** Whether a node that has waited for an answer since then may have given up the disk instead. */
+  /**
+   * Returns whether a node that has been waiting for a response since the given time may have
+   * failed the disk because of a timeout.
+   */
   boolean isLate(long since) {
     return simulation.nanos() - since >= patience;
   }
 
   /**
-   * Whether a request has failed there, or had no answer for long: the disk's loss may be about to
-   * be recorded on the others.
+   * Returns whether a request to this disk has failed or is overdue. If so, the disk's failure may
+   * be about to be recorded on the other members.
    */
   boolean hasFailed() {
     return failed || awaited.stream().anyMatch(this::isLate);
   }
 
-  /** Whether a request ever has: a node that doubts a flush clears no bits any more. */
+  /**
+   * Returns whether any request to this disk has ever failed. A node that is unsure whether a flush
+   * succeeded stops clearing bits.
+   */
   boolean hasEverFailed() {
     return everFailed;
   }
 
-  /** It is in sync again. */
+  /** Records that the disk is in sync again. */
   void recovered() {
     failed = false;
   }
 
-  /** Answers nothing until {@link #heal}. */
+  /** Makes the disk unresponsive until {@link #heal} is called. */
   void hang() {
     hangs = true;
   }
@@ -240,12 +257,12 @@ final class SharedDisk {
     return hangs;
   }
 
-  /** Whether it has answered nothing at some moment of the last so many nanoseconds. */
+  /** Returns whether the disk was hung at any time during the last {@code nanos} nanoseconds. */
   boolean hasHung(long nanos) {
     return hangs || awakeSince > simulation.nanos() - nanos;
   }
 
-  /** It takes up to so long to get a request, and again to answer it. */
+  /** Sets the maximum latency, which applies once to the request and once to the response. */
   void latency(int mostMicros) {
     most = 1000L * mostMicros;
   }
@@ -254,7 +271,7 @@ final class SharedDisk {
     slowness = times;
   }
 
-  /** Takes very long for some writes from this sector on, until {@link #heal}. */
+  /** Makes some writes at or after the given sector very slow, until {@link #heal} is called. */
   void weaken(long sector) {
     weakFrom = sector;
   }
@@ -263,7 +280,7 @@ final class SharedDisk {
     storage.inject(fault);
   }
 
-  /** All errors are over. */
+  /** Clears all injected faults. */
   void heal() {
     if (hangs) {
       awakeSince = simulation.nanos();
@@ -277,7 +294,7 @@ final class SharedDisk {
     waiting.forEach(Runnable::run);
   }
 
-  /** What was not flushed may be gone, and what was under way is. */
+  /** Simulates a power cut. Unflushed data may be lost, and requests in flight are always lost. */
   void powerCut() {
     powerCuts++;
     storage.powerCut(simulation.random());

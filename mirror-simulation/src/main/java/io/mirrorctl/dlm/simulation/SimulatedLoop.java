@@ -5,7 +5,10 @@ import java.time.Duration;
 import java.util.ArrayDeque;
 import java.util.Deque;
 
-/** A node's loop; every task takes a little virtual time, so that nodes interleave. */
+/**
+ * The event loop of a simulated node. Every task takes a small amount of virtual time, so that the
+ * tasks of different nodes interleave.
+ */
 final class SimulatedLoop implements Loop {
   private static final long LONGEST_TASK = 20_000;
 
@@ -80,7 +83,7 @@ final class SimulatedLoop implements Loop {
     return current;
   }
 
-  /** What came in before still runs, unless the node was killed. */
+  /** Closes the loop. Tasks that are already queued still run, unless the node was killed. */
   @Override
   public void close() {
     closed = true;

@@ -10,9 +10,11 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A process of the simulation: its loop, its clock and its connection, and what may happen to them.
+ * A simulated process, with its event loop, its clock, its connection, and the faults that can be
+ * injected into them.
  *
- * <p>Its clock starts anywhere and may run fast or slow ({@link #drift}); timers go by it.
+ * <p>The clock starts at an arbitrary value and may run fast or slow ({@link #drift}). The node's
+ * timers use this clock.
  */
 public final class SimulatedNode {
   private static final Instant START = Instant.parse("2026-01-01T00:00:00Z");
@@ -60,18 +62,22 @@ public final class SimulatedNode {
     return name;
   }
 
-  /** Where everything of this node runs. */
+  /** Returns the event loop on which all of this node's tasks run. */
   public Loop loop() {
     return loop;
   }
 
-  /** The node's clocks and chance. Its {@code io} is the loop; its {@code timer} refuses. */
+  /**
+   * Returns the node's clocks and source of randomness. The environment's {@code io} executor is
+   * the event loop, and its {@code timer} rejects all tasks.
+   */
   public Env env() {
     return env;
   }
 
   /**
-   * The same clocks and chance for code that blocks: its threads, timers and loops are this node's.
+   * Returns an environment for blocking code. It has the same clocks and source of randomness as
+   * {@link #env()}, and its threads, timers and loops belong to this node.
    */
   public Env threadedEnv() {
     var threads = new SimulatedThreads(this, simulation);
@@ -88,14 +94,15 @@ public final class SimulatedNode {
                 timer,
                 (thread, e) -> {
                   simulation.fail(
-                      new AssertionError("node %s, on its loop: %s".formatted(this, e), e));
+                      new AssertionError("node %s, in its event loop: %s".formatted(this, e), e));
                   broken.uncaughtException(thread, e);
                 }));
   }
 
   /**
-   * Stops the process (SIGSTOP): nothing of it runs while time goes on, and the servers hear
-   * nothing of it. What comes in meanwhile is found at {@link #resume}.
+   * Pauses the process, as SIGSTOP does. Time continues to pass, but the node runs no code and the
+   * servers receive nothing from it. Anything that arrives in the meantime is delivered on {@link
+   * #resume}.
    */
   public void pause() {
     if (life == Life.RUNNING) {
@@ -104,7 +111,7 @@ public final class SimulatedNode {
     }
   }
 
-  /** Lets a paused process go on. */
+  /** Resumes a paused process. */
   public void resume() {
     if (life == Life.PAUSED) {
       life = Life.RUNNING;
@@ -116,18 +123,21 @@ public final class SimulatedNode {
     }
   }
 
-  /** The loop alone stands still, as in a task that hangs: the node's sessions live on. */
+  /** Stalls only the event loop, as a hung task would. The node's sessions stay alive. */
   public void stall() {
     stalled = true;
   }
 
-  /** Ends {@link #stall}. */
+  /** Resumes the event loop after {@link #stall}. */
   public void unstall() {
     stalled = false;
     loop.wake();
   }
 
-  /** Nothing of this node runs from here on. What it has sent may still arrive. */
+  /**
+   * Kills the process, so that it runs no more code. Messages that it has already sent may still
+   * arrive.
+   */
   public void kill() {
     if (life != Life.KILLED) {
       life = Life.KILLED;
@@ -136,7 +146,7 @@ public final class SimulatedNode {
     }
   }
 
-  /** Cuts the node off from the servers, without notifying it. */
+  /** Disconnects the node from the servers without notifying it. */
   public void cut() {
     if (connected) {
       connected = false;
@@ -144,7 +154,7 @@ public final class SimulatedNode {
     }
   }
 
-  /** Ends {@link #cut}. */
+  /** Restores the connection after {@link #cut}. */
   public void restore() {
     if (!connected) {
       connected = true;
@@ -152,14 +162,17 @@ public final class SimulatedNode {
     }
   }
 
-  /** From here on the node's clock gains so many microseconds in each true second. */
+  /**
+   * Makes the node's clock gain the given number of microseconds per second of true time, from now
+   * on.
+   */
   public void drift(int partsPerMillion) {
     clockReads = ticks();
     clockAt = simulation.nanos();
     this.partsPerMillion = partsPerMillion;
   }
 
-  /** Sets the wall clock forward, or back if negative. */
+  /** Moves the wall clock forward, or backward if the duration is negative. */
   public void jumpWallClock(Duration by) {
     wallAhead = wallAhead.plus(by);
   }
@@ -168,7 +181,7 @@ public final class SimulatedNode {
     return life == Life.KILLED;
   }
 
-  /** Neither paused nor killed. */
+  /** Returns whether the process is neither paused nor killed. */
   public boolean isRunning() {
     return life == Life.RUNNING;
   }
@@ -181,12 +194,15 @@ public final class SimulatedNode {
     return life == Life.RUNNING && !stalled;
   }
 
-  /** The listener is called when the process or its connection changes. */
+  /** Adds a listener that is called when the state of the process or its connection changes. */
   void onFate(Runnable listener) {
     onFate.add(listener);
   }
 
-  /** What a thread of the process other than the loop does: now, or on waking up, or never. */
+  /**
+   * Runs a task on behalf of a thread other than the event loop. The task runs immediately if the
+   * process is running, on resumption if it is paused, and never if it was killed.
+   */
   void inProcess(Runnable task) {
     switch (life) {
       case RUNNING -> task.run();
@@ -195,7 +211,9 @@ public final class SimulatedNode {
     }
   }
 
-  /** True nanoseconds until this node's clock has gone on by so much. */
+  /**
+   * Returns the true time, in nanoseconds, in which this node's clock advances by the given delay.
+   */
   long trueNanos(Duration delay) {
     return trueNanos(delay.toNanos());
   }

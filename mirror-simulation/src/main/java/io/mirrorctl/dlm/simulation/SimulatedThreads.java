@@ -6,25 +6,31 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The threads of a node, for code that blocks: each is a virtual thread that the simulation
- * continues, one at a time on its own thread, in an order that comes from the seed. So locks,
- * conditions and futures work as they are.
+ * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a
+ * virtual thread. The simulation resumes these threads one at a time on its own thread, in an order
+ * that the seed determines, so locks, conditions and futures work unchanged.
  *
- * <p>Two things are left to the code that runs here: it gets its time from {@link
- * io.mirrorctl.core.env.Env}, as a time-out of the JDK goes by the true clock, and it never waits
- * while it holds a monitor.
+ * <p>Code that runs here must follow two rules. It must take its time from {@link
+ * io.mirrorctl.core.env.Env}, because JDK timeouts use the real clock, and it must never wait while
+ * it holds a monitor.
  */
 final class SimulatedThreads implements Executor {
-  /** The most that a thread waits for a processor, in nanoseconds. */
+  /** The maximum time that a thread waits for a processor, in nanoseconds. */
   private static final long LONGEST_WAIT = 20_000;
 
-  /** True seconds for which nobody holds a monitor. */
+  /**
+   * The maximum time to wait for a monitor, in real seconds. No thread should hold a monitor this
+   * long.
+   */
   private static final int LONGEST_MONITOR = 60;
 
   private final SimulatedNode node;
   private final Simulation simulation;
 
-  /** Where a thread goes on that has been given the monitor that it waited for. */
+  /**
+   * Receives the continuation of a thread that has been granted the monitor that it was waiting
+   * for.
+   */
   private final BlockingQueue<Runnable> unblocked = new ArrayBlockingQueue<>(1);
 
   SimulatedThreads(SimulatedNode node, Simulation simulation) {
@@ -53,7 +59,7 @@ final class SimulatedThreads implements Executor {
       thread = VirtualThreads.unstarted(this, task);
     }
 
-    /** The thread can go on; called by the code that unblocked it. */
+    /** Schedules the thread to resume. The code that unblocked the thread calls this method. */
     @Override
     public void execute(Runnable continuation) {
       if (VirtualThreads.isAtMonitor(thread)) {
@@ -66,9 +72,10 @@ final class SimulatedThreads implements Executor {
     }
 
     /**
-     * Monitors are shared with other simulations and with the JDK's own threads, as that of the
-     * pool of buffers, and held for a moment: the thread gets them here and now, as if they had
-     * been free, so that nothing of a life depends on what else goes on.
+     * Resumes the thread. Monitors, such as the buffer pool's, are shared with other simulations
+     * and with the JDK's own threads, and are held only briefly. The thread therefore acquires them
+     * within this step, as if they had been free, so that a run does not depend on other activity
+     * in the process.
      */
     private void goOn(Runnable continuation) {
       continuation.run();
@@ -77,7 +84,7 @@ final class SimulatedThreads implements Executor {
         if (next == null) {
           simulation.fail(
               new AssertionError(
-                  "node %s: something waits with a monitor held that %s wants"
+                  "node %s: a thread is waiting while it holds a monitor that %s needs"
                       .formatted(node, thread)));
           return;
         }
@@ -89,7 +96,7 @@ final class SimulatedThreads implements Executor {
       try {
         return unblocked.poll(LONGEST_MONITOR, TimeUnit.SECONDS);
       } catch (InterruptedException e) {
-        throw new IllegalStateException("nobody interrupts a simulation", e);
+        throw new IllegalStateException("a simulation must not be interrupted", e);
       }
     }
   }

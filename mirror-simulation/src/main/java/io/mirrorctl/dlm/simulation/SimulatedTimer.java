@@ -8,7 +8,7 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
-/** Starts things later, by a node's clock. Has no thread of its own. */
+/** A scheduled executor that uses the clock of a simulated node. It has no thread of its own. */
 final class SimulatedTimer extends ScheduledThreadPoolExecutor {
   private final SimulatedNode node;
   private final Simulation simulation;
@@ -71,7 +71,8 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
   @Override
   public ScheduledFuture<?> scheduleAtFixedRate(
       Runnable task, long initialDelay, long period, TimeUnit unit) {
-    throw new UnsupportedOperationException("nothing simulated starts at a fixed rate");
+    throw new UnsupportedOperationException(
+        "the simulation does not support fixed-rate scheduling");
   }
 
   private static final class Due<V> extends CompletableFuture<V> implements ScheduledFuture<V> {
@@ -85,12 +86,12 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
 
     @Override
     public long getDelay(TimeUnit unit) {
-      throw new UnsupportedOperationException("nobody asks a simulation for that");
+      throw new UnsupportedOperationException("simulated tasks do not support getDelay");
     }
 
     @Override
     public int compareTo(Delayed other) {
-      throw new UnsupportedOperationException("nobody asks a simulation for that");
+      throw new UnsupportedOperationException("simulated tasks do not support compareTo");
     }
   }
 }

@@ -6,13 +6,14 @@ import java.util.SplittableRandom;
 import java.util.function.BooleanSupplier;
 
 /**
- * Everything that happens to a few nodes, in virtual time, in the caller's thread. The same seed
- * and the same calls give the same run, event by event.
+ * A discrete-event simulation of several nodes, which runs in virtual time on the caller's thread.
+ * The same seed and the same calls produce the same sequence of events.
  *
- * <p>What a node's task throws stops the run: the error names the seed, the moment and the node.
+ * <p>An exception from a node's task stops the run with an error that names the seed, the virtual
+ * time and the node.
  */
 public final class Simulation {
-  /** More events than any honest run of a test has. */
+  /** The event limit, which no correct test run reaches. */
   private static final long MANY = 20_000_000;
 
   private record Event(long time, long number, Runnable task) implements Comparable<Event> {
@@ -41,27 +42,30 @@ public final class Simulation {
     return seed;
   }
 
-  /** The chance of this run; everything that is drawn from it belongs to the seed. */
+  /** Returns the random number generator of this run. The seed determines all of its values. */
   public SplittableRandom random() {
     return random;
   }
 
-  /** A new node that runs and is connected. */
+  /** Creates a node that is running and connected. */
   public SimulatedNode node(String name) {
     return new SimulatedNode(this, name);
   }
 
-  /** Virtual nanoseconds since the start of the run: the true time, which no node knows. */
+  /**
+   * Returns the virtual nanoseconds since the start of the run. This is the true time, which no
+   * node knows.
+   */
   public long nanos() {
     return now;
   }
 
-  /** Virtual time since the start of the run. */
+  /** Returns the virtual time since the start of the run. */
   public Duration time() {
     return Duration.ofNanos(now);
   }
 
-  /** Something in the world, outside of all nodes, that happens after so much time. */
+  /** Schedules an external event, which belongs to no node, to occur after the given delay. */
   public void after(Duration delay, Runnable event) {
     afterNanos(delay.toNanos(), event);
   }
@@ -74,34 +78,42 @@ public final class Simulation {
     afterNanos(time - now, event);
   }
 
-  /** Evenly from {@code least} to below {@code limit}. */
+  /**
+   * Returns a uniformly distributed value from {@code least} (inclusive) to {@code limit}
+   * (exclusive).
+   */
   long between(long least, long limit) {
     return limit <= least ? least : random.nextLong(least, limit);
   }
 
-  /** Ends the run after the event that is going on. */
+  /** Fails the run after the current event has finished. */
   void fail(Throwable cause) {
     if (failure == null) {
       failure = cause;
     }
   }
 
-  /** Everything of a run happens on its own thread. */
+  /**
+   * Fails the run unless the given carrier is the simulation's own thread, on which all events must
+   * run.
+   */
   void checkOwn(Thread carrier) {
     if (!carrier.equals(own)) {
       fail(
           new AssertionError(
-              "%s: thread \"%s\" continues one of the simulation: something waited by the true clock, or for what all lives share, as the lock of a log"
+              ("%s: thread \"%s\" resumed a simulated thread: some code waited on the"
+                      + " real clock, or for a resource that all runs share, such as the lock of"
+                      + " a logger")
                   .formatted(this, carrier.getName())));
     }
   }
 
-  /** Events so far. */
+  /** Returns the number of events executed so far. */
   public long events() {
     return done;
   }
 
-  /** The next event, if there is one. */
+  /** Executes the next event, and returns whether there was one. */
   public boolean step() {
     Event next = events.poll();
     if (next == null) {
@@ -109,7 +121,7 @@ public final class Simulation {
     }
     now = next.time;
     if (++done > MANY) {
-      throw new AssertionError("%s: no end after %d events".formatted(this, MANY));
+      throw new AssertionError("%s: the run did not finish within %d events".formatted(this, MANY));
     }
     try {
       next.task.run();
@@ -122,7 +134,7 @@ public final class Simulation {
     return true;
   }
 
-  /** Goes on for so much virtual time. */
+  /** Runs the simulation for the given amount of virtual time. */
   public void run(Duration time) {
     long end = now + time.toNanos();
     while (!events.isEmpty() && events.peek().time <= end) {
@@ -131,17 +143,21 @@ public final class Simulation {
     now = end;
   }
 
-  /** Goes on until nothing is left to happen. Nodes that renew something for ever never rest. */
+  /**
+   * Runs the simulation until no events remain. Nodes that keep renewing something, such as a
+   * lease, never become idle.
+   */
   public void runUntilIdle() {
     while (step()) {
-      // the next one
+      // Continue with the next event.
     }
   }
 
   /**
-   * Goes on until the condition holds, which is asked after each event.
+   * Runs the simulation until the condition holds. The condition is evaluated after each event.
    *
-   * @return false if it did not hold within so much virtual time, or nothing is left to happen
+   * @return false if the condition did not hold within the given virtual time, or if no events
+   *     remain
    */
   public boolean runUntil(BooleanSupplier condition, Duration limit) {
     long end = now + limit.toNanos();
@@ -159,7 +175,7 @@ public final class Simulation {
     return "seed %d at %d.%06d s".formatted(seed, now / 1_000_000_000, now / 1000 % 1_000_000);
   }
 
-  /** A bug that a run has found. */
+  /** An error that reports a bug found by a simulation run. */
   public static final class Broken extends AssertionError {
     private static final long serialVersionUID = 1;
 

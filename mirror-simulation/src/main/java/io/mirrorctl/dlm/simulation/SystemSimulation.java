@@ -6,26 +6,27 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * Lives of whole clusters, each from a seed: nodes with the product's own code, disks, servers and
- * clients in one thread and in virtual time, and faults at bad moments. Lives may run beside each
- * other, if the nodes log nothing: a log has a lock that all wait for.
+ * Runs simulations of whole clusters, each determined by a seed. Nodes with the production code,
+ * disks, servers and clients all run in one thread and in virtual time, and faults are injected at
+ * critical moments. Several runs may execute concurrently if the nodes do not log, because a logger
+ * has a lock that all runs would share.
  *
- * <p>A seed gives the same life in every process. So the product's code must not depend on the
- * order in which {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys have no {@code
- * hashCode} of their own, are iterated. Its waits take their time from {@link
- * io.mirrorctl.core.env.Env}, and no thread waits while it holds a monitor.
+ * <p>A seed produces the same run in every process. The production code must therefore not depend
+ * on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do
+ * not override {@code hashCode}. Its waits must take their time from {@link
+ * io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
  */
 public final class SystemSimulation {
   private SystemSimulation() {}
 
   /**
-   * One life.
+   * The result of one simulation run.
    *
-   * @param profile what kind of life it is
-   * @param steps things that happened one after the other
-   * @param time virtual time that it took
-   * @param hash the same for the same life
-   * @param finding what did not hold
+   * @param profile the scenario of the run
+   * @param steps the number of events that were executed
+   * @param time the virtual time that the run took
+   * @param hash a hash of the trace, which is equal for identical runs
+   * @param finding the violation that the run found, if any
    */
   public record Life(
       Profile profile,
@@ -36,13 +37,13 @@ public final class SystemSimulation {
       long hash,
       Optional<Throwable> finding) {}
 
-  /** Runs a life. */
+  /** Runs one simulation. */
   public static Life run(Profile profile, long seed) {
     var simulation = new Simulation(seed);
     return run(profile, simulation, RunTrace.unread(simulation));
   }
 
-  /** Runs a life and reports everything that happens, a line each. */
+  /** Runs one simulation and passes a line of text for each traced event to the reader. */
   public static Life run(Profile profile, long seed, Consumer<String> reader) {
     var simulation = new Simulation(seed);
     return run(profile, simulation, RunTrace.readBy(simulation, reader));

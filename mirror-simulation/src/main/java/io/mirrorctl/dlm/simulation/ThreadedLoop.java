@@ -8,7 +8,10 @@ import java.util.concurrent.Future;
 import java.util.concurrent.ScheduledExecutorService;
 import java.util.concurrent.TimeUnit;
 
-/** A loop on the threads of a node, whose tasks may so wait for a lock. */
+/**
+ * An event loop that runs on the simulated threads of a node, so that its tasks may wait for a
+ * lock.
+ */
 final class ThreadedLoop implements Loop {
   private final Executor sequence;
   private final ScheduledExecutorService timer;
@@ -30,9 +33,9 @@ final class ThreadedLoop implements Loop {
     }
   }
 
-  @SuppressWarnings("ThreadPriorityCheck") // it is the simulation that schedules
+  @SuppressWarnings("ThreadPriorityCheck") // The simulation schedules the threads.
   private void run(Runnable task) {
-    Thread.yield(); // others come in between
+    Thread.yield(); // Allow other threads to run first.
     current = Thread.currentThread();
     try {
       task.run();

@@ -6,16 +6,19 @@ import java.lang.invoke.MethodType;
 import java.lang.invoke.VarHandle;
 import java.util.concurrent.Executor;
 
-/** What the JDK does not show yet of its virtual threads, and what continues them by oneself. */
+/**
+ * Provides access to virtual thread internals that the JDK does not expose yet, so that the
+ * simulation can schedule virtual threads itself.
+ */
 final class VirtualThreads {
   private static final MethodHandle BUILDER;
   private static final MethodHandle CARRIER;
   private static final VarHandle STATE;
 
-  /** It has stopped for a monitor that another thread has. */
+  /** The state of a thread that is waiting for a monitor that another thread holds. */
   private static final int BLOCKED;
 
-  /** It has been given that monitor and can go on. */
+  /** The state of a thread that has been granted the monitor and can resume. */
   private static final int UNBLOCKED;
 
   static {
@@ -37,15 +40,15 @@ final class VirtualThreads {
       UNBLOCKED = (int) inThread.findStaticVarHandle(thread, "UNBLOCKED", int.class).get();
     } catch (ReflectiveOperationException | RuntimeException e) {
       throw new IllegalStateException(
-          "this Java does not let a simulation continue threads; it needs JDK 25, run with"
-              + " --add-opens=java.base/java.lang=ALL-UNNAMED",
+          "this Java runtime does not allow the simulation to schedule virtual threads;"
+              + " it needs JDK 25, run with --add-opens=java.base/java.lang=ALL-UNNAMED",
           e);
     }
   }
 
   private VirtualThreads() {}
 
-  /** A thread that runs wherever this executor sends its continuations. */
+  /** Creates an unstarted virtual thread whose continuations run on the given executor. */
   static Thread unstarted(Executor scheduler, Runnable task) {
     try {
       return ((Thread.Builder.OfVirtual) BUILDER.invokeExact(scheduler)).unstarted(task);
@@ -54,7 +57,9 @@ final class VirtualThreads {
     }
   }
 
-  /** The platform thread on which the caller runs, itself if it is one. */
+  /**
+   * Returns the caller's carrier thread, or the calling thread itself if it is a platform thread.
+   */
   static Thread carrier() {
     try {
       return (Thread) CARRIER.invokeExact();
@@ -63,7 +68,7 @@ final class VirtualThreads {
     }
   }
 
-  /** Whether the thread waits for a monitor, or has just been given it. */
+  /** Returns whether the thread is waiting for a monitor or has just been granted one. */
   static boolean isAtMonitor(Thread thread) {
     int state = (int) STATE.getVolatile(thread);
     return state == BLOCKED || state == UNBLOCKED;

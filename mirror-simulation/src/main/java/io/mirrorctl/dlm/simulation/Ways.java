@@ -9,28 +9,29 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
-/** How a host reaches the disks. */
+/** The state of the paths from one simulated host to the disks. */
 final class Ways {
   private final Set<String> cut = new HashSet<>();
   private final Set<String> unconnected = new HashSet<>();
   private final Set<String> inDisk = new HashSet<>();
   private final Multiset<String> reconnects = HashMultiset.create();
 
-  /** What waits on the way to each disk from which nothing comes through. */
+  /** The requests that are queued on each blocked path, by disk name. */
   private final Map<String, List<Runnable>> stuck = new HashMap<>();
 
-  /** Requests to the disk end in errors until {@link #restore}. */
+  /** Makes requests to the disk fail until {@link #restore} is called. */
   void cut(SharedDisk disk) {
     cut.add(disk.name());
   }
 
-  /** Requests to the disk come there only after {@link #restore}. */
+  /** Blocks the path, so that requests reach the disk only after {@link #restore} is called. */
   void clog(SharedDisk disk) {
     stuck.putIfAbsent(disk.name(), new ArrayList<>());
   }
 
   /**
-   * If nothing comes through, callers that ask about the disk learn that there is no connection.
+   * Marks the disk as disconnected if its path is blocked, so that callers of {@link #isConnected}
+   * detect the outage.
    */
   void notice(SharedDisk disk) {
     if (isClogged(disk)) {
@@ -42,12 +43,12 @@ final class Ways {
     return !unconnected.contains(disk.name());
   }
 
-  /** How often the host has had a new connection to the disk's server. */
+  /** Returns the number of times that the host has reconnected to the disk's server. */
   int reconnects(SharedDisk disk) {
     return reconnects.count(disk.name());
   }
 
-  /** Whether the disk itself is still working on requests that this host has sent. */
+  /** Sets whether the disk itself is still processing requests that this host has sent. */
   void inDisk(SharedDisk disk, boolean still) {
     boolean _ = still ? inDisk.add(disk.name()) : inDisk.remove(disk.name());
   }
@@ -76,7 +77,9 @@ final class Ways {
     return stuck.containsKey(disk.name());
   }
 
-  /** Runs it when it comes through. */
+  /**
+   * Runs the request immediately, or queues it until the path is restored if the path is blocked.
+   */
   void pass(SharedDisk disk, Runnable request) {
     List<Runnable> before = stuck.get(disk.name());
     if (before == null) {

@@ -26,46 +26,56 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 
-/** A whole cluster: hosts, disks, servers, clients, and what is to hold of them. */
+/**
+ * A complete simulated cluster: its hosts, disks, servers and clients, and the invariants that they
+ * must satisfy.
+ */
 final class World {
   static final int CLIENTS = 6;
 
-  /** Sectors that the clients reach from one place; they go on to another one now and then. */
+  /**
+   * The size, in sectors, of the region that the clients access. The region moves from time to
+   * time.
+   */
   static final int REACH = 96;
 
-  /** Where they begin: around a border between read units. */
+  /** The first sector of the initial region, which spans a boundary between read units. */
   private static final int FIRST = 2048 / CLIENTS * CLIENTS - REACH / 2;
 
   private static final long DISK_BYTES = (2 << 20) + (64 << 10);
   static final int ARRAY_SECTORS = (int) ((DISK_BYTES - (1 << 20)) / 512);
 
-  /** Of an array that is to grow; some of what clients write lies past its end. */
+  /** The initial size of an array that will grow. Some client writes lie beyond its end. */
   private static final int SMALL_SECTORS = 2048;
 
-  /** The last ones; no client writes them as its own. */
+  /**
+   * The number of shared sectors at the end of the array. No client uses them as private sectors.
+   */
   private static final int DISPUTED_SECTORS = 2;
 
   static final int SLOTS = 4;
   static final int CHUNK = 4096;
 
-  /** Where things are on a disk: superblock, the slots of the bitmap, data. */
+  /** The byte offset of the superblock on a disk. The bitmap slots and the data follow it. */
   static final long SUPERBLOCK = 4096;
 
   static final long SLOT_0 = 8192;
   static final long SLOT_BYTES = 4096;
   static final long DATA = 1 << 20;
 
-  /** Where other versions of the metadata have their superblock: the array has data there. */
+  /**
+   * The offset at which other metadata versions store their superblock. This array has data there.
+   */
   static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
 
-  /** Latencies when all that is left to happen is that members become equal. */
+  /** The latency in the final phase, when the members only have to be synchronized. */
   private static final int CALM_MICROS = 500;
 
   private static final Duration LONGEST_START = Duration.ofSeconds(10);
   private static final long RECENTLY = 300_000_000;
   private static final Duration PATIENCE = Duration.ofMinutes(10);
 
-  /** Where a bitmap's header records the seconds between two sweeps for bits to clear. */
+  /** The offset of the bitmap header field that holds the seconds between two sweeps. */
   private static final int DAEMON_SLEEP = 56;
 
   private final Profile profile;
@@ -74,7 +84,7 @@ final class World {
   private final MemoryServers servers;
   private final Leases leases;
 
-  /** Of the array, as clients see it. */
+  /** The size of the array as clients see it. */
   private final int sectors;
 
   private final SectorOracle oracle;
@@ -83,10 +93,10 @@ final class World {
   private final List<Host> hosts = new ArrayList<>();
   private final List<Client> clients = new ArrayList<>();
 
-  /** Of the sectors that all clients write, if the array is coherent. */
+  /** The histories of the sectors that all clients write, if the array is coherent. */
   private final List<SectorHistory> disputed = new ArrayList<>();
 
-  /** What all clients write atomically, if they do. */
+  /** The block that all clients write atomically, if the profile has one. */
   private Optional<AtomicBlock> atomic = Optional.empty();
 
   private Optional<ChecksumCheck> checksums = Optional.empty();
@@ -100,7 +110,7 @@ final class World {
   private long copiedAt = Long.MIN_VALUE;
   private int powerCuts;
 
-  /** What a client asks a node for. */
+  /** An operation that a client requests from a node. */
   interface Request<T> {
     T run() throws IOException;
   }
@@ -153,22 +163,25 @@ final class World {
     return profile;
   }
 
-  /** No more faults come, and the clients end. */
+  /** Returns whether fault injection has ended and the clients are stopping. */
   boolean isEnding() {
     return ending;
   }
 
-  /** A node has died in the middle of what an operator wanted. */
+  /** Records that a node died while it was executing an operator's command. */
   void commandDied() {
     commandDied = true;
   }
 
-  /** Whether the array may need an operator to be started (docs/evidence.md). */
+  /** Returns whether an operator may be needed to start the array (docs/evidence.md). */
   boolean needsOperator() {
     return calm && commandDied;
   }
 
-  /** What is left to happen needs neither many clients nor slow copying. */
+  /**
+   * Returns whether the run is in its final phase, which needs neither many clients nor slow
+   * copying.
+   */
   boolean isCalm() {
     return calm;
   }
@@ -181,7 +194,7 @@ final class World {
     return moments;
   }
 
-  /** The first of the sectors that clients use at the moment at this node. */
+  /** Returns the first sector of the region that clients currently use on the given host. */
   int place(Host host) {
     Profile.Load load = profile.load();
     long stay = simulation.nanos() / 1_000_000 / load.stayMillis();
@@ -200,20 +213,23 @@ final class World {
         .forEach(host -> moments.happens(host, Moment.RENEWAL));
   }
 
-  /** A node copies from this sector on. */
+  /** Records that a node is copying, starting at the given sector. */
   void copies(int sector) {
     copied = sector;
     copiedAt = simulation.nanos();
   }
 
-  /** A place at which, or just before which, a node copies between members; empty if none does. */
+  /**
+   * Returns a sector at or just before which a node is copying between members, or empty if no node
+   * is copying.
+   */
   OptionalInt copied() {
     return copiedAt + RECENTLY < simulation.nanos()
         ? OptionalInt.empty()
         : OptionalInt.of(Math.min(copied, sectors - REACH) / CLIENTS * CLIENTS);
   }
 
-  /** What clients see of the sectors that all may write. */
+  /** Returns the histories of the sectors that any client may write. */
   List<SectorHistory> disputed() {
     return disputed;
   }
@@ -222,7 +238,7 @@ final class World {
     return atomic;
   }
 
-  /** Empty unless the array has checksums. */
+  /** Returns the checker for checksums, or empty if the array has no checksums. */
   Optional<ChecksumCheck> checksums() {
     return checksums;
   }
@@ -231,9 +247,9 @@ final class World {
     return bitmaps;
   }
 
-  /** The power goes everywhere. */
+  /** Cuts the power to all hosts and disks. */
   void powerCut() {
-    trace.say("FAULT: the power goes, everywhere");
+    trace.say("FAULT: all hosts and disks lose power");
     powerCuts++;
     hosts.forEach(Host::kill);
     Map<SharedDisk, List<Long>> doubtful = new LinkedHashMap<>();
@@ -252,8 +268,9 @@ final class World {
   }
 
   /**
-   * A flush failed for one node, and those of others did not. The node could not notify them before
-   * the power failed, so it is as if the disk had said that it had flushed and had not.
+   * Accounts for sectors whose flush failed on one node but succeeded on others. That node could
+   * not notify the others before the power failed, so the effect is the same as if the disk had
+   * acknowledged a flush without performing it.
    */
   private void lostAllTheSame(SharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {
@@ -268,7 +285,7 @@ final class World {
     return powerCuts;
   }
 
-  /** Makes the array and starts everybody. */
+  /** Creates the array and starts all hosts and clients. */
   void begin() throws IOException {
     int members = 2 + simulation.random().nextInt(2);
     int all = profile.faults().contains(Fault.ADD) ? members + 1 : members;
@@ -344,7 +361,7 @@ final class World {
     }
   }
 
-  /** Faults come, one after the other. */
+  /** Injects faults one after another. */
   void live() {
     boolean _ =
         simulation.runUntil(
@@ -366,23 +383,23 @@ final class World {
     return faults.count();
   }
 
-  /** All faults are over: everything comes to rest, and nothing is lost. */
+  /** Ends all faults, waits for the cluster to recover, and checks that no data was lost. */
   void end() {
-    trace.say("the faults are over");
+    trace.say("fault injection has ended");
     faults.heal();
     calm = true;
     if (hosts.stream().anyMatch(host -> !host.process().isKilled())) {
       await(
-          "the living serve without the dead",
+          "the surviving nodes serve requests without the dead nodes",
           () -> hosts.stream().allMatch(host -> host.process().isKilled() || host.hasServed()));
     }
     hosts.forEach(Host::restart);
     latencies(CALM_MICROS, CALM_MICROS);
-    await("all members are equal again beside writes", this::areWhole);
+    await("all members are in sync again while clients write", this::areWhole);
     checksums.ifPresent(ChecksumCheck::beforeClientsEnd);
     ending = true;
-    await("the clients have their answers", () -> clients.stream().allMatch(Client::isIdle));
-    await("all members are equal again", this::areWhole);
+    await("all client requests have completed", () -> clients.stream().allMatch(Client::isIdle));
+    await("all members are in sync again", this::areWhole);
     checkMembers();
     if (disks.stream().noneMatch(SharedDisk::hasEverFailed)) {
       await("all bits are clear", bitmaps::areClear);
@@ -397,14 +414,15 @@ final class World {
   void await(String what, BooleanSupplier condition) {
     long limit = simulation.nanos() + PATIENCE.toNanos();
     while (!condition.getAsBoolean()) {
-      Invariant.check(simulation.nanos() < limit, "I9: no end of waiting until %s", what);
+      Invariant.check(simulation.nanos() < limit, "I9: timed out waiting until %s", what);
       simulation.run(Duration.ofMillis(200));
       faults.repair();
     }
   }
 
   /**
-   * Asked on the nodes' own threads: a lock that one of them holds would stop this one for good.
+   * Returns whether the array is fully in sync on all nodes. The check runs on the nodes' own
+   * threads, because a lock held by one of those threads would block the calling thread forever.
    */
   boolean areWhole() {
     List<CompletableFuture<Boolean>> answers =
@@ -453,7 +471,8 @@ final class World {
       history.check();
     });
     int[] least = oracle.beforeRead(0, sectors);
-    Arrays.setAll(least, sector -> held.get(sector) ? least[sector] : 0); // else reads fail
+    // Reads fail for sectors that no member holds.
+    Arrays.setAll(least, sector -> held.get(sector) ? least[sector] : 0);
     oracle.check(first, least);
   }
 

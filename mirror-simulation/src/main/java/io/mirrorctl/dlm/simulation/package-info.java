@@ -1,5 +1,6 @@
 /**
- * Many nodes, their time, their chance and the store they share, all in one thread from one seed.
+ * Deterministic simulation of multiple nodes, including their clocks, their randomness and their
+ * shared store. Everything runs in one thread and is determined by one seed.
  *
  * <p>Not API: may change in any release.
  */
