@@ -21,10 +21,10 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Has the other head carry out commands that come to this one (proxy mode), and carries out those
- * that come to the other one, over an interlink whose listener this is.
+ * The SCSI command forwarder for proxy mode. It listens on the interlink, forwards commands that
+ * arrive at this head to the other head, and executes the commands that the other head forwards.
  *
- * <p>Threading: safe from any thread. A command of the other head that has to wait takes a thread
+ * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
  * of {@link Env#io}.
  */
 public final class CommandProxy implements LinkListener, MasterPath {
@@ -33,18 +33,20 @@ public final class CommandProxy implements LinkListener, MasterPath {
   private final Function<String, Optional<ScsiTarget>> targets;
   private final Env env;
 
-  /** Sessions of this head that have sent commands to the other one. */
+  /** The sessions of this head that have forwarded commands to the other head. */
   private final Set<NexusSession> known = ConcurrentHashMap.newKeySet();
 
   private volatile @Nullable Connection connection;
   private volatile long downSince;
 
-  /** What goes each way over one connection. */
+  /** The commands in both directions over one connection. */
   private record Connection(
       LinkSession link, ForwardedCommands forwarded, ReceivedCommands guests) {}
 
   /**
-   * @param targets of this head, by name
+   * Creates a proxy that is not connected yet.
+   *
+   * @param targets looks up the targets of this head by name
    */
   public CommandProxy(Function<String, Optional<ScsiTarget>> targets, Env env) {
     this.targets = targets;
@@ -52,14 +54,14 @@ public final class CommandProxy implements LinkListener, MasterPath {
     this.downSince = env.ticker().read();
   }
 
-  /** Whether the other head can be asked. */
+  /** Returns whether the interlink to the other head is up. */
   public boolean isUp() {
     return connection != null;
   }
 
   /**
-   * Whether initiators are to use this way: also while it is down for a moment, as they get BUSY
-   * then and retry.
+   * Returns whether initiators should use this path. The result remains true during a brief outage,
+   * in which initiators receive BUSY and retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < PATIENCE;
@@ -80,7 +82,7 @@ public final class CommandProxy implements LinkListener, MasterPath {
     return now != null && now.forwarded.start(batch, forwarded);
   }
 
-  /** A session of this head is over, and its commands have ended. */
+  /** Reports that a session of this head has ended and that its commands have completed. */
   @Override
   public void ended(NexusSession session) {
     if (known.remove(session)) {

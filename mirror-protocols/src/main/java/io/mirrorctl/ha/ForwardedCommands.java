@@ -37,34 +37,42 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Commands that the other head carries out for this one, over one connection.
+ * The commands that this head forwards to the other head over one connection.
  *
- * <p>The master begins a change only as long as the initiator surely counts on it. So when the link
- * goes down, it is enough to wait for that long: what has not begun by then never does.
+ * <p>The master starts a modification only while the initiator is certain to be still waiting for
+ * the command. When the link goes down, it is therefore sufficient to wait out that validity
+ * period: a command that has not started by then never will.
  *
- * <p>Commands leave as soon as their batch is submitted. Holding them back for larger writes saves
- * system calls, but costs as many changes of threads, and latency.
+ * <p>Commands are sent as soon as their batch is submitted. Delaying them to form larger writes
+ * would save system calls, but would cost as many thread switches and add latency.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class ForwardedCommands {
-  /** More wait here for their turn; each lends the other head up to one buffer. */
+  /**
+   * The maximum number of commands in flight; further commands wait on this head. Each command
+   * lends the other head at most one buffer.
+   */
   private static final int MOST = 128;
 
-  /** Room for what commands return that do not say how much. */
+  /** The size of the response buffer for commands that do not specify how much data they return. */
   private static final int LITTLE = 64 << 10;
 
   private static final Duration LOOK = Duration.ofMillis(500);
 
   /**
-   * How far ahead, at most, this head reports to the other that an initiator counts on a command.
+   * The longest validity period that this head reports for a command, which is the time for which
+   * the initiator is certain to keep waiting.
    */
   private static final long LONGEST = TimeUnit.SECONDS.toNanos(5);
 
-  /** A visit that takes longer shows that a disk holds the other head up. */
+  /**
+   * The time after which a visit (a command forwarded to the head that holds its range) indicates
+   * that a disk is stalling the other head.
+   */
   private static final long OVERDUE = TimeUnit.SECONDS.toNanos(1);
 
-  /** By so much the clocks of two heads may differ in speed: 1/100. */
+  /** The divisor for the maximum difference in speed between the clocks of two heads: 1/100. */
   private static final int DRIFT = 100;
 
   private final LinkSession link;
@@ -74,24 +82,35 @@ final class ForwardedCommands {
   private final Map<Long, Waiting> waiting = new ConcurrentHashMap<>();
   private final AtomicLong last = new AtomicLong();
 
-  /** Sessions announced to the other head, each with its number there. */
+  /**
+   * The sessions that have been announced to the other head, each with the number that identifies
+   * it there.
+   */
   private final Map<NexusSession, Long> told = new ConcurrentHashMap<>();
 
-  /** Whether the other head may know what a visit is; one of an earlier release takes the range. */
+  /**
+   * Whether the other head may support visits. A head of an earlier release acquires the range
+   * instead.
+   */
   private volatile boolean knowsVisits = true;
 
-  /** Whether a visit was overdue at the last look: this head takes ranges itself meanwhile. */
+  /**
+   * Whether a visit was overdue at the last poll. While this is set, this head acquires ranges
+   * itself.
+   */
   private volatile boolean isHeldUp;
 
-  /** Those that are to be sent with the next submit of a batch. */
+  /** The commands to send when the next batch is submitted. */
   private final Queue<Waiting> started = new ConcurrentLinkedQueue<>();
 
   private final Runnable asking = this::askStarted;
   private final Future<?> looks;
 
   /**
-   * @param known sessions that have sent commands over an earlier connection; gets those of this
-   *     one
+   * Creates the state for one connection.
+   *
+   * @param known the sessions that have sent commands over an earlier connection; the sessions of
+   *     this connection are added to it
    */
   ForwardedCommands(LinkSession link, Set<NexusSession> known, Env env) {
     this.link = link;
@@ -106,7 +125,9 @@ final class ForwardedCommands {
     waiting.values().forEach(Waiting::look);
   }
 
-  /** See {@link io.mirrorctl.scsi.MasterPath#execute}. */
+  /**
+   * Forwards a command and waits for its result; see {@link io.mirrorctl.scsi.MasterPath#execute}.
+   */
   @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException {
     places.acquireUninterruptibly();
     try {
@@ -120,7 +141,7 @@ final class ForwardedCommands {
     }
   }
 
-  /** See {@link io.mirrorctl.scsi.MasterPath#start}. */
+  /** Forwards a command without blocking; see {@link io.mirrorctl.scsi.MasterPath#start}. */
   boolean start(Batch batch, ForwardedCommand forwarded) {
     boolean takesVisits = knowsVisits && !isHeldUp;
     if ((forwarded.isVisit() && !takesVisits)
@@ -147,13 +168,13 @@ final class ForwardedCommands {
           one.ask();
         } catch (DeviceException | OutOfMemoryError e) {
           places.release();
-          one.forwarded.ended(null); // a thread retries and reports the outcome
+          one.forwarded.ended(null); // A thread retries the command and reports the outcome.
         }
       }
     });
   }
 
-  /** A command that was started has ended. */
+  /** Reports the outcome of a command that was started without blocking. */
   private void tell(Waiting one) {
     if (one.mustWait()) {
       env.ioWhenPossible(() -> tellOutcome(one));
@@ -178,9 +199,12 @@ final class ForwardedCommands {
         IoFailure.BUSY, "cannot forward the request to the master now: " + why);
   }
 
-  // ---- sessions
+  // ---- Sessions
 
-  /** The number of a session, which the other head gets to know before its first command. */
+  /**
+   * Returns the number of a session, announcing the session to the other head before its first
+   * command.
+   */
   private long introduced(NexusSession session) throws DeviceException {
     Long number = told.get(session);
     return number != null ? number : introduce(session);
@@ -200,7 +224,7 @@ final class ForwardedCommands {
     return number;
   }
 
-  /** A session is over; its commands have ended. */
+  /** Notifies the other head that a session has ended and that its commands have completed. */
   void ended(NexusSession session) {
     Long number = told.remove(session);
     if (number != null) {
@@ -215,9 +239,9 @@ final class ForwardedCommands {
     }
   }
 
-  // ---- what comes
+  // ---- Incoming messages
 
-  /** The other head reports how a command has ended. */
+  /** Handles the other head's report that a command has completed. */
   void ended(long id, ByteBuffer message) throws ProtocolViolation {
     Waiting one = waiting.get(id);
     if (one == null) {
@@ -227,13 +251,13 @@ final class ForwardedCommands {
     one.end();
   }
 
-  /** The link is down. */
+  /** Ends all pending commands because the link is down. */
   void lost() {
     looks.cancel(false);
     waiting.values().forEach(Waiting::end);
   }
 
-  /** A command that the other head has, or is about to get. */
+  /** A command that has been sent to the other head or is about to be sent. */
   private final class Waiting {
     private final long id = last.incrementAndGet();
     private final long since = env.ticker().read();
@@ -242,18 +266,23 @@ final class ForwardedCommands {
     private final Consumer<Waiting> whenOver;
     private volatile @Nullable GuestResult result;
 
-    /** For what the command returns; null if it has data for the other head. */
+    /**
+     * The buffer for the data that the command returns, or null if the command sends data to the
+     * other head.
+     */
     private @Nullable ByteBuffer room;
 
     private @Nullable Loan loan;
 
-    /** Until when the other head may begin it, by this one's ticker. */
+    /** The time, on this head's ticker, until which the other head may start the command. */
     private volatile long until;
 
     /**
-     * @param session its number
-     * @param whenOver called once when the command has ended or the link is down, unless the
-     *     command was not sent; {@link #outcome} follows
+     * Creates a command that has not been sent yet.
+     *
+     * @param session the number of the session
+     * @param whenOver called once when the command has completed or the link is down, unless the
+     *     command was not sent; {@link #outcome} must be called afterwards
      */
     Waiting(ForwardedCommand forwarded, long session, Consumer<Waiting> whenOver) {
       this.forwarded = forwarded;
@@ -261,7 +290,7 @@ final class ForwardedCommands {
       this.whenOver = whenOver;
     }
 
-    /** Sends it; if that fails, nothing has happened. Does not wait. */
+    /** Sends the command without blocking. If sending fails, the command has had no effect. */
     void ask() throws DeviceException {
       ByteBuffer data = forwarded.data();
       if (data == null) {
@@ -289,7 +318,8 @@ final class ForwardedCommands {
           throw notAsked(sent);
         }
       } catch (DeviceException | RuntimeException | Error e) {
-        boolean hasEnded = begun && waiting.remove(id) == null; // with the link
+        // The command may already have ended with the link.
+        boolean hasEnded = begun && waiting.remove(id) == null;
         if (!hasEnded) {
           giveBack(false);
           throw e;
@@ -318,11 +348,13 @@ final class ForwardedCommands {
     }
 
     /**
-     * Says for how long the initiator counts on it, and for how long it may wait, from a ping on
-     * that both heads know.
+     * Writes how long the initiator is certain to keep waiting for the command, and how long the
+     * command may wait before it starts. Both periods are measured from a ping that both heads
+     * know.
      */
     private void putCounts(ByteBuffer message) {
-      long ping = link.heard(); // before the rest: it is to be the older one
+      // Read the ping first, because it must be older than the periods that follow.
+      long ping = link.heard();
       long counts = Math.min(forwarded.countsFor(), LONGEST);
       message.putLong(ping).putLong(counts).putLong(forwarded.mayWaitFor());
       until = env.ticker().read() + counts + counts / DRIFT;
@@ -332,7 +364,7 @@ final class ForwardedCommands {
       return forwarded.isVisit() && now - since > OVERDUE;
     }
 
-    /** Reports to the other head what has become of the command's initiator. */
+    /** Reports the state of the command's initiator to the other head. */
     void look() {
       if (forwarded.isAborted()) {
         LinkAnswer _ = link.send(id, ProxyWord.ABORT::begin);
@@ -342,34 +374,40 @@ final class ForwardedCommands {
     }
 
     /**
-     * It has ended.
+     * Records the result of the command.
      *
-     * @param returned what came with that
+     * @param returned the data that arrived with the result
      */
     void take(GuestResult end, ByteBuffer returned) throws ProtocolViolation {
       if (returned.hasRemaining()) {
         if (room == null || returned.remaining() != end.length() || end.length() > room.limit()) {
           throw new ProtocolViolation(
-              "%d bytes that a command returns".formatted(returned.remaining()));
+              "a command returned an unexpected payload of %d bytes"
+                  .formatted(returned.remaining()));
         }
         room.put(0, returned, returned.position(), returned.remaining());
       }
       result = end;
     }
 
-    /** The other head has reported the command's end, or no longer can. */
+    /**
+     * Ends the command, because the other head has reported its completion or can no longer do so.
+     */
     void end() {
       if (waiting.remove(id) != null) {
         whenOver.accept(this);
       }
     }
 
-    /** Whether {@link #outcome} has to wait. */
+    /** Returns whether {@link #outcome} would block. */
     boolean mustWait() {
       return result == null && forwarded.modifies();
     }
 
-    /** What came of it; null if its initiator has to show anew that it counts on it. */
+    /**
+     * Returns the result of the command, or null if the initiator must confirm again that it is
+     * still waiting for the command.
+     */
     @Nullable ScsiResult outcome() throws DeviceException {
       GuestResult end = result;
       boolean isFailedVisit = end != null && forwarded.isVisit() && hasFailed(end);
@@ -383,7 +421,10 @@ final class ForwardedCommands {
       return of;
     }
 
-    /** Goes by what has become of a visit; whether this head has to do it. */
+    /**
+     * Processes the outcome of a visit, and returns whether this head must execute the command
+     * itself.
+     */
     private boolean hasFailed(GuestResult end) {
       if (end.visit() == null) {
         knowsVisits = false;
@@ -393,7 +434,10 @@ final class ForwardedCommands {
       return end.status() != ScsiStatus.GOOD;
     }
 
-    /** Returns when the other head cannot begin it any more. */
+    /**
+     * Waits until the other head can no longer start the command, and returns the exception to
+     * report.
+     */
     private DeviceException lostAtLast() {
       if (!forwarded.modifies()) {
         return notAsked(LinkAnswer.DISCONNECTED);

@@ -27,14 +27,16 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The gate of one LUN: a lock that each head holds in PR while it lets commands in, and in EX while
- * it changes the record. The value block holds the record's version.
+ * The gate of one LUN: a cluster lock that each head holds in PR mode while it admits commands, and
+ * in EX mode while it changes the LUN record. The value block holds the version of the record.
  *
- * <p>A head that wants EX first takes the LUN's turn, a separate lock. So one head at a time asks
- * for EX, in order of arrival, and a head in NL waits only for PR: it misses no version of the
- * record. With two heads, a change of the record costs five commits, one of them the other head's.
+ * <p>A head that wants EX first acquires the LUN's turn, which is a separate lock. As a result,
+ * only one head at a time requests EX, in order of arrival, and a head in NL mode waits only for
+ * PR, so it misses no version of the record. With two heads, a change to the record costs five
+ * commits, one of which is made by the other head.
  *
- * <p>Threading: one thread at a time. An {@link IOException} says that this head's part is over.
+ * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head's
+ * participation has ended.
  */
 final class GateLock {
   private static final long LOOK = TimeUnit.SECONDS.toNanos(1);
@@ -47,8 +49,10 @@ final class GateLock {
   private boolean closed;
 
   /**
-   * @param wanted runs on the loop when another head waits for EX; again, if it still does, when PR
-   *     is granted anew
+   * Creates the gate lock of an array.
+   *
+   * @param wanted runs on the event loop when another head is waiting for EX, and again when PR is
+   *     granted anew while that head is still waiting
    */
   GateLock(HeadGates gates, UUID array, Runnable wanted) {
     this.lockspace = gates.lockspace();
@@ -66,23 +70,24 @@ final class GateLock {
   }
 
   /**
-   * Holds nothing that is in another head's way. Called before anything else: from here on requests
-   * are conversions, which pass those that are new.
+   * Converts both locks to NL, so that this head blocks no other head. Must be called first: all
+   * later requests are then conversions, which take precedence over new requests.
    */
   void rest() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
   /**
-   * Lets no commands in any more, so that other heads do not take this one for the record's keeper.
+   * Converts the gate to NL and so stops admitting commands, so that other heads do not assume that
+   * this head has the record.
    */
   void letGo() throws IOException {
     var _ = all(List.of(Step.to(gate, LockMode.NL)));
   }
 
-  /** Whether other heads let commands in, or wait for that. */
+  /** Returns whether other heads are admitting commands or are waiting to do so. */
   boolean isShared() throws IOException {
-    LockTable table = Await.done(lockspace.table(), "who serves " + gate.resource());
+    LockTable table = Await.done(lockspace.table(), "reading the holders of " + gate.resource());
     return table.resources().stream()
         .filter(one -> one.name().equals(gate.resource()))
         .flatMap(one ->
@@ -95,9 +100,9 @@ final class GateLock {
   }
 
   /**
-   * Waits for PR, for the first time.
+   * Waits for the initial grant of PR.
    *
-   * @return false if that is not so by the deadline
+   * @return false if the lock was not granted by the deadline
    */
   boolean enter(long deadline) throws IOException {
     CompletableFuture<LockOutcome> asked = gate.convert(LockMode.PR);
@@ -105,14 +110,17 @@ final class GateLock {
   }
 
   /**
-   * Lets another head have EX, and waits for PR again.
+   * Lets another head acquire EX, and then waits for PR again.
    *
-   * @param left whether nobody wants that any more: a dead head may have EX until its death is sure
+   * @param left returns whether the lock is no longer needed; a dead head may hold EX until its
+   *     death is confirmed
    */
   ValueBlock giveWay(BooleanSupplier left) throws IOException {
-    // queued after EX: else one of several heads could always regain PR before the last releases it
+    // Queue behind the EX request. Otherwise, one of several heads could always regain PR before
+    // the last head releases it.
     LockRequest again = LockRequest.to(LockMode.PR).behindOthers();
-    // in one commit: in between two changes could pass, and one would not be seen
+    // Use one commit. Otherwise two changes could happen in between, and this head would miss one
+    // of them.
     CompletableFuture<RunOutcome> asked =
         lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, again)));
     while (!isDoneInTime(asked, LockMode.PR, env.ticker().read() + LOOK)) {
@@ -121,20 +129,25 @@ final class GateLock {
         break;
       }
     }
-    return granted(Await.done(asked, "giving way at " + gate.resource()).last()).value();
+    return granted(Await.done(asked, "yielding the lock " + gate.resource()).last()).value();
   }
 
   /**
-   * Waits until no other head can ask for EX.
+   * Acquires the turn, after which no other head can request EX.
    *
-   * @return false if that is not so by the deadline, or the thread was interrupted
+   * @return false if the turn was not granted by the deadline or the thread was interrupted
    */
   boolean takeTurn(long deadline) throws IOException {
     CompletableFuture<LockOutcome> asked = turn.convert(LockMode.EX);
     return isGranted(turn, asked, isDone(asked, deadline));
   }
 
-  /** With the turn: waits until no other head has a command inside. The same. */
+  /**
+   * Acquires the gate in EX mode, which waits until no other head has a command in progress. The
+   * caller must hold the turn.
+   *
+   * @return false if the lock was not granted by the deadline or the thread was interrupted
+   */
   boolean takeExclusive(long deadline) throws IOException {
     CompletableFuture<LockOutcome> asked = gate.convert(LockMode.EX);
     return isGranted(gate, asked, isDoneInTime(asked, LockMode.EX, deadline));
@@ -153,7 +166,7 @@ final class GateLock {
     return true;
   }
 
-  /** Waits for the gate; ejects heads that block it for too long. */
+  /** Waits for the gate, and ejects heads that block it for too long. */
   private boolean isDoneInTime(CompletableFuture<?> asked, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
@@ -169,7 +182,7 @@ final class GateLock {
     }
   }
 
-  /** The cluster's view has changed. */
+  /** Records that the cluster's view has changed. */
   void viewChanged() {
     overdue.viewChanged();
   }
@@ -193,17 +206,20 @@ final class GateLock {
     return asked.isDone();
   }
 
-  /** With EX: lets commands in everywhere, by the record of this version; keeps the turn. */
+  /**
+   * Converts the gate from EX to PR, so that all heads admit commands under the given version of
+   * the record. This head keeps the turn.
+   */
   void giveBack(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version))));
   }
 
-  /** The same, and lets other heads have their turn. */
+  /** Converts the gate from EX to PR like {@link #giveBack}, and also releases the turn. */
   void endExclusive(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version)), Step.to(turn, LockMode.NL)));
   }
 
-  /** Lets other heads have their turn, with PR or nothing in hand. */
+  /** Releases the turn while this head holds the gate in PR mode or not at all. */
   void endTurn() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL)));
   }
@@ -216,7 +232,7 @@ final class GateLock {
     return Bytes.of(ByteBuffer.allocate(ValueBlock.BYTES).putLong(version).rewind());
   }
 
-  /** Whether the record certainly has that version. */
+  /** Returns whether the value block proves that the record has the given version. */
   static boolean tells(ValueBlock value, long version) {
     return value.valid() && value.content().equals(block(version));
   }
@@ -240,8 +256,8 @@ final class GateLock {
   }
 
   /**
-   * Gives it up for good. The last head zeroes the value block, so that nothing of it stays in the
-   * store.
+   * Releases the locks permanently. The last head zeroes the value block, so that nothing of the
+   * lock remains in the store.
    */
   void close() throws IOException {
     if (closed) {

@@ -13,14 +13,15 @@ import java.util.Map;
 import org.jspecify.annotations.Nullable;
 
 /**
- * How a command has ended at the master.
+ * The result of a forwarded command, as reported by the master.
  *
- * @param status null if its initiator has to show anew that it counts on it
- * @param sense in the format that the initiator gets; null for none
- * @param length of the data that were sent before
- * @param blocks of the unit; 0 if the master does not say
- * @param visit what became of a {@linkplain io.mirrorctl.scsi.MasterPath.ForwardedCommand#isVisit
- *     visit}; null if the other head does not know of them, or it was none
+ * @param status the SCSI status, or null if the initiator must confirm again that it is still
+ *     waiting for the command
+ * @param sense the sense data in the format that the initiator receives, or null if there is none
+ * @param length the length of the data that was sent before this result
+ * @param blocks the size of the logical unit in blocks, or 0 if the master does not report it
+ * @param visit the outcome of a {@linkplain io.mirrorctl.scsi.MasterPath.ForwardedCommand#isVisit
+ *     visit}, or null if the command was not a visit or the other head does not support visits
  */
 record GuestResult(
     @Nullable ScsiStatus status,
@@ -30,7 +31,7 @@ record GuestResult(
     @Nullable Visit visit) {
   static final GuestResult AGAIN = new GuestResult(null, null, 0, 0, null);
 
-  /** On the wire from 1 on. */
+  /** The outcomes of a visit in the order of their wire codes, which start at 1. */
   private static final ImmutableList<Visit> VISITS =
       ImmutableList.of(Visit.REFUSED, Visit.SERVED, Visit.LAST);
 
@@ -51,7 +52,7 @@ record GuestResult(
     return new GuestResult(status, sense, length, blocks, now);
   }
 
-  /** Reads one by relative gets. */
+  /** Reads a result from the buffer's current position. */
   static GuestResult read(ByteBuffer from) throws ProtocolViolation {
     int code = from.getInt();
     int length = from.getInt();
@@ -68,7 +69,8 @@ record GuestResult(
         || senseBytes > LONGEST_SENSE
         || hasSense != senseBytes > 0) {
       throw new ProtocolViolation(
-          "the end of a command with status %d and %d bytes of sense".formatted(code, senseBytes));
+          "invalid command result with status %d and %d bytes of sense"
+              .formatted(code, senseBytes));
     }
     byte[] sense = new byte[senseBytes];
     int at = from.position();
@@ -81,12 +83,12 @@ record GuestResult(
   private static @Nullable Visit visit(ByteBuffer from) throws ProtocolViolation {
     int number = from.getInt();
     if (number < 0 || number > VISITS.size()) {
-      throw new ProtocolViolation("a visit that ends with " + number);
+      throw new ProtocolViolation("invalid visit outcome " + number);
     }
     return number == 0 ? null : VISITS.get(number - 1);
   }
 
-  /** Writes it by relative puts. */
+  /** Writes this result at the buffer's current position. */
   void write(ByteBuffer into) {
     into.putInt(status == null ? AGAIN_CODE : status.code()).putInt(length);
     into.putInt(sense == null ? 0 : sense.remaining());
@@ -98,9 +100,10 @@ record GuestResult(
   }
 
   /**
-   * As if the command had run here.
+   * Converts this result into the result of a locally executed command.
    *
-   * @param room from the shared pool, with the data; null if there was none
+   * @param room a buffer from the shared pool that holds the returned data, or null if there is
+   *     none
    */
   ScsiResult toScsi(@Nullable ByteBuffer room) {
     boolean hasData = room != null && length > 0;

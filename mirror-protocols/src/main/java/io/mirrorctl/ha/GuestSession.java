@@ -14,16 +14,19 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A session of the other head, as it is introduced: a text in parts, as names do not fit into one
- * message.
+ * The announcement of a session of the other head. It is sent as text in several parts, because the
+ * names do not fit into one message.
  *
- * @param known whether it has sent commands over an earlier connection
+ * @param known whether the session has sent commands over an earlier connection
  */
 record GuestSession(NexusSession session, boolean known) {
   private static final int PART = 200;
   private static final int LONGEST = 1 << 10;
 
-  /** The parts in their order, each with the length of the whole, where it begins, and its own. */
+  /**
+   * Encodes the announcement as an ordered list of parts. Each part contains the total length, its
+   * offset and its own length.
+   */
   static List<ByteBuffer> encode(NexusSession session, boolean known) {
     Registrant who = session.registrant();
     String text =
@@ -52,12 +55,12 @@ record GuestSession(NexusSession session, boolean known) {
     return parts;
   }
 
-  /** Puts the parts together. */
+  /** Reassembles an announcement from its parts. */
   static final class Reader {
     private byte[] text = new byte[0];
     private int read;
 
-    /** Takes the next part; whether it was the last one. */
+    /** Adds the next part, and returns whether it was the last one. */
     boolean add(ByteBuffer part) throws ProtocolViolation {
       int all = part.getInt();
       int at = part.getInt();
@@ -71,14 +74,14 @@ record GuestSession(NexusSession session, boolean known) {
           || length <= 0
           || length > part.remaining()
           || length > all - at) {
-        throw new ProtocolViolation("a session that is introduced in wrong parts");
+        throw new ProtocolViolation("a session announcement has invalid parts");
       }
       part.get(text, at, length);
       read += length;
       return read == all;
     }
 
-    /** What all parts say together. */
+    /** Decodes the reassembled announcement. */
     GuestSession session() throws ProtocolViolation {
       List<String> lines = Splitter.on('\n').splitToList(new String(text, UTF_8));
       try {
@@ -91,7 +94,7 @@ record GuestSession(NexusSession session, boolean known) {
                 Long.parseLong(lines.get(5))),
             Boolean.parseBoolean(lines.get(6)));
       } catch (IllegalArgumentException | IndexOutOfBoundsException e) {
-        throw new ProtocolViolation("a session that cannot be: " + e.getMessage());
+        throw new ProtocolViolation("invalid session announcement: " + e.getMessage());
       }
     }
   }

@@ -24,10 +24,11 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The part that one incarnation of a node has among the heads of its cluster: what the {@linkplain
- * SharedGate gates} of all its LUNs need.
+ * The membership of one node incarnation in the group of its cluster's heads. It provides the state
+ * that the {@linkplain SharedGate gates} of all its LUNs share.
  *
- * <p>Threading: any thread but the node's loop, as methods wait for it.
+ * <p>Threading: may be called from any thread except the node's event loop, because the methods
+ * wait for that loop.
  */
 public final class HeadGates implements Closeable {
   private static final System.Logger LOG = System.getLogger(HeadGates.class.getName());
@@ -44,10 +45,10 @@ public final class HeadGates implements Closeable {
   private final SharedRecords luns;
   private final Set<Runnable> onViewChange = new CopyOnWriteArraySet<>();
 
-  /** By array: what to do if its record is not there. */
+  /** The action to run for each array if its LUN record is missing. */
   private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
 
-  /** By the ticker; 0 for never. */
+  /** The ticker time at which a wait for a gate last timed out, or 0 if none has. */
   private volatile long lastInVain;
 
   private HeadGates(Lockspace.Node node, Membership membership, Lockspace lockspace) {
@@ -58,12 +59,12 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * Meets the other heads.
+   * Joins the group of heads.
    *
-   * @param node of this incarnation
-   * @param parameters settings that all heads have to share, by name
-   * @throws IOException if a setting is another one there, naming both, or this node is out of the
-   *     cluster
+   * @param node the current incarnation of this node
+   * @param parameters the settings that must be the same on all heads, by name
+   * @throws IOException if a setting differs from that of the other heads, in which case the
+   *     message names both values, or if this node is out of the cluster
    */
   public static HeadGates join(
       Lockspace.Node node, Membership membership, Map<String, String> parameters)
@@ -114,27 +115,31 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * Whether no other head can go on without this one at this moment, by its own clocks. Asked
-   * before each answer to an initiator: without it, the answer may be of an old record.
+   * Returns whether, according to this head's clocks, no other head can proceed without it at this
+   * moment. This is checked before each response to an initiator, because without the lease the
+   * response may be based on an outdated record.
    */
   public boolean hasLease() {
     return node.standing().hasLease();
   }
 
   /**
-   * The incarnation by which {@link io.mirrorctl.scsi.state.NexusSession sessions} at this head
-   * name it.
+   * Returns the incarnation by which the {@link io.mirrorctl.scsi.state.NexusSession sessions} at
+   * this head identify it.
    */
   public long incarnation() {
     return node.standing().incarnation();
   }
 
-  /** For other locks among heads. A node joins it once in an incarnation. */
+  /**
+   * Returns the lockspace of the heads, for additional locks among them. A node joins it once per
+   * incarnation.
+   */
   public Lockspace lockspace() {
     return lockspace;
   }
 
-  /** Whether a node is among the heads, also if it does not serve yet. */
+  /** Returns whether a node is one of the heads, even if it is not serving yet. */
   public boolean isMember(int number) {
     return lockspace.view().slots().stream()
         .anyMatch(slot ->
@@ -143,7 +148,7 @@ public final class HeadGates implements Closeable {
                 && !node.standing().isGone(incarnation));
   }
 
-  /** Leaves the heads. All gates are closed before. */
+  /** Leaves the group of heads. All gates must have been closed. */
   @Override
   public void close() throws IOException {
     if (node.standing().end().isEmpty()) {
@@ -153,7 +158,7 @@ public final class HeadGates implements Closeable {
     }
   }
 
-  // for the gates
+  // Methods for the gates
 
   Env env() {
     return node.env();
@@ -163,7 +168,7 @@ public final class HeadGates implements Closeable {
     return membership;
   }
 
-  /** The records of all LUNs. */
+  /** Returns the records of all LUNs. */
   SharedRecords luns() {
     return luns;
   }
@@ -173,20 +178,24 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * For how long, in nanoseconds, a head waits for the gate of a LUN before it goes on without it.
-   * If one dead head holds several gates, the head waits that long only once.
+   * Returns how long, in nanoseconds, a head waits for the gate of a LUN before it continues
+   * without it. If one dead head holds several gates, the head waits for the full timeout only
+   * once.
    */
   long patience() {
     long vain = lastInVain;
     return vain != 0 && env().ticker().read() - vain < RECENT ? PATIENCE / 50 : PATIENCE;
   }
 
-  /** Somebody has waited for as long, and goes on. */
+  /** Records that a wait for a gate has timed out. */
   void waitedInVain() {
     lastInVain = env().ticker().read();
   }
 
-  /** Runs a task on the loop whenever nodes have come or gone, until {@link #forget}. */
+  /**
+   * Runs a task on the event loop whenever nodes have joined or left, until {@link #forget} is
+   * called.
+   */
   void onViewChange(Runnable task) {
     onViewChange.add(task);
   }
@@ -195,19 +204,22 @@ public final class HeadGates implements Closeable {
     onViewChange.remove(task);
   }
 
-  /** Writes the record of a LUN again if the cluster has lost it. */
+  /** An action that rewrites the record of a LUN if the cluster has lost it. */
   @FunctionalInterface
   public interface Restorer {
-    /** Returns whether it did. */
+    /** Rewrites the record if it is missing, and returns whether it did so. */
     boolean restore() throws IOException;
   }
 
-  /** Calls a restorer whenever the record of a LUN may be lost, until it is forgotten. */
+  /**
+   * Registers a restorer, which is called whenever the record of a LUN may have been lost, until it
+   * is unregistered.
+   */
   public void onLoss(UUID array, Restorer restorer) {
     onLoss.put(array, restorer);
   }
 
-  /** Forgets only this restorer: one that serves the LUN anew by now is still called. */
+  /** Unregisters only the given restorer. A newer restorer for the same LUN remains registered. */
   public void forget(UUID array, Restorer restorer) {
     boolean _ = onLoss.remove(array, restorer);
   }
@@ -219,13 +231,14 @@ public final class HeadGates implements Closeable {
             Level.WARNING, "the LUN record of array {0} was deleted and has been restored", array);
       }
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // this node is out
+      // This node is out of the cluster.
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
     }
   }
 
   /**
-   * Whether nothing that dead nodes have sent can reach the array any more: the slots that they had
-   * are taken over.
+   * Returns whether no I/O sent by dead nodes can still reach the array, which is the case once
+   * their slots have been taken over.
    */
   boolean isSettled(UUID array) throws IOException {
     return Await.done(Tenures.slots(node.store(), "md-" + array), "reading who uses array " + array)
@@ -242,7 +255,10 @@ public final class HeadGates implements Closeable {
     };
   }
 
-  /** The heads' view may be newer than the cluster's as this node knows it. */
+  /**
+   * Returns whether the incarnation is a dead head. The heads' view may be newer than this node's
+   * view of the cluster.
+   */
   private boolean isDeadHead(long incarnation) {
     return lockspace.view().slots().stream()
         .anyMatch(slot ->

@@ -13,7 +13,10 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.UUID;
 
-/** The record of a LUN as the cluster keeps it. Threading: one thread at a time. */
+/**
+ * The store for a LUN record that is kept in the cluster. Threading: may be used by one thread at a
+ * time.
+ */
 final class KeptRecord implements LunStore {
   private static final Duration LOOK = Duration.ofMillis(100);
   private static final int MOST_LOOKS = 50;
@@ -21,7 +24,7 @@ final class KeptRecord implements LunStore {
   private final HeadGates gates;
   private final UUID array;
 
-  /** The cluster has no record, and no head has written it again. */
+  /** Signals that the cluster has no record and that no head has rewritten it. */
   static final class LostException extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -30,7 +33,7 @@ final class KeptRecord implements LunStore {
     }
   }
 
-  /** What the store calls the version of the record. */
+  /** The version of the record in the store. */
   private OptionalInt stored = OptionalInt.empty();
 
   KeptRecord(HeadGates gates, UUID array) {
@@ -64,9 +67,10 @@ final class KeptRecord implements LunStore {
   }
 
   /**
-   * The record where one has to be; a head that knows it may be about to write it again.
+   * Loads a record that must exist. If it is missing, this method waits briefly, because a head
+   * that has a copy may be about to rewrite it.
    *
-   * @throws LostException if none does
+   * @throws LostException if no head rewrites the record
    */
   LunRecord known() throws IOException {
     Optional<LunRecord> found = load();
@@ -77,7 +81,7 @@ final class KeptRecord implements LunStore {
     return found.orElseThrow(() -> new LostException(this));
   }
 
-  /** Until it is looked for again. */
+  /** Sleeps until the next poll for the record. */
   void pause() {
     try {
       gates.env().sleep(LOOK);
@@ -87,9 +91,9 @@ final class KeptRecord implements LunStore {
   }
 
   /**
-   * Replaces the record that all heads go by; durable when it returns.
+   * Replaces the record that all heads use. The change is durable when this method returns.
    *
-   * @param old stays with them when the cluster has lost it
+   * @param old the previous record, which the heads retain if the cluster has lost it
    */
   @Override
   public void replace(LunRecord old, LunRecord next) throws IOException {
@@ -97,7 +101,7 @@ final class KeptRecord implements LunStore {
       if (!load().orElse(old).equals(old)) {
         throw changedByStranger();
       }
-      save(next); // a head may have written it again
+      save(next); // A head may have rewritten the record.
     }
   }
 
@@ -108,13 +112,16 @@ final class KeptRecord implements LunStore {
     }
   }
 
-  /** Another head may write it at the same time. */
+  /** Writes the record if the cluster has none. Another head may write it concurrently. */
   @Override
   public boolean restore(LunRecord record) throws IOException {
     return load().isEmpty() && isPut(record);
   }
 
-  /** False if the cluster has another version than the one that was read or written last. */
+  /**
+   * Writes the record. Returns false if the version in the cluster differs from the version that
+   * was last read or written.
+   */
   private boolean isPut(LunRecord next) throws IOException {
     String text = LunRecordCodec.encode(next);
     return switch (Await.done(
@@ -124,7 +131,7 @@ final class KeptRecord implements LunStore {
         yield true;
       }
       case PutOutcome.Outdated _ -> false;
-      case PutOutcome.Over _ -> throw new IOException("this node is out of its cluster");
+      case PutOutcome.Over _ -> throw new IOException("this node is no longer in its cluster");
     };
   }
 

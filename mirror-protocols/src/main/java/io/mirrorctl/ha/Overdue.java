@@ -18,18 +18,20 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Puts heads out of the cluster that keep a LUN's gate from this one for too long. The time counts
- * on from one change to the next, as initiators ask again. It begins anew when a node comes or
- * goes, since I/O is held then, and may wait for what the dead had.
+ * A watchdog that ejects heads from the cluster if they block this head's request for a LUN's gate
+ * for too long. The waiting time accumulates across changes, because initiators retry. It is reset
+ * when a node joins or leaves, because I/O is then suspended and may be waiting for resources of
+ * the dead node.
  *
- * <p>Threading: one thread waits at a time; {@link #viewChanged} from anywhere.
+ * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
+ * thread.
  */
 final class Overdue {
   private static final System.Logger LOG = System.getLogger(Overdue.class.getName());
 
   private static final long LIMIT = TimeUnit.SECONDS.toNanos(35);
 
-  /** A head that has not asked for this long no longer counts as waiting. */
+  /** The idle time after which this head no longer counts as waiting for the gate. */
   private static final long PAUSE = TimeUnit.SECONDS.toNanos(10);
 
   private final HeadGates gates;
@@ -49,7 +51,7 @@ final class Overdue {
     changed = true;
   }
 
-  /** The gate is waited for from now on; returns when {@link #eject} is due, by the ticker. */
+  /** Starts a wait for the gate, and returns the ticker time at which {@link #eject} is due. */
   long begin() {
     begun = env.ticker().read();
     if (changed || begun - ended > PAUSE) {
@@ -59,20 +61,23 @@ final class Overdue {
     return begun + LIMIT - waited;
   }
 
-  /** Not any more. */
+  /** Ends the wait for the gate. */
   void end(boolean granted) {
     ended = env.ticker().read();
     waited = granted ? 0 : waited + ended - begun;
   }
 
-  /** Ejects those whose modes are in the way of this one, unless the cluster is not at rest. */
+  /**
+   * Ejects the heads that hold the lock in a mode that conflicts with the requested mode, unless
+   * the cluster is not stable.
+   */
   void eject(String resource, LockMode wanted) throws IOException {
     if (changed || !isAtRest()) {
       changed = true;
       return;
     }
     Lockspace heads = gates.lockspace();
-    LockTable table = Await.done(heads.table(), "who keeps " + resource);
+    LockTable table = Await.done(heads.table(), "reading the holders of " + resource);
     List<Owner> inTheWay =
         table.resources().stream()
             .filter(one -> one.name().equals(resource))
@@ -87,20 +92,21 @@ final class Overdue {
         eject(new Incarnation(node, life), resource);
       }
     }
-    changed = true; // the next one gets as long
+    changed = true; // The next holder gets the full timeout.
   }
 
   private void eject(Incarnation victim, String resource) throws IOException {
-    String reason = "it has kept %s from other heads for too long".formatted(resource);
+    String reason = "it has blocked other heads from locking %s for too long".formatted(resource);
     ServiceResult result =
         Await.done(
             gates.membership().eject(victim, Membership.Vouch.NO, reason), "ejecting " + victim);
-    LOG.log(Level.WARNING, "{0} is ejected, as {1}: {2}", victim, reason, result.text());
+    LOG.log(Level.WARNING, "ejecting {0} because {1}: {2}", victim, reason, result.text());
   }
 
-  /** Whether no death is being waited for, and no I/O held. */
+  /** Returns whether no node's death is awaiting confirmation and no I/O is suspended. */
   private boolean isAtRest() throws IOException {
-    Diagnostics now = Await.done(gates.membership().diagnostics(), "who is there");
+    Diagnostics now =
+        Await.done(gates.membership().diagnostics(), "reading the cluster membership");
     return now.cluster().stage() == Stage.STABLE
         && now.peers().stream().allMatch(peer -> peer.waiting().isEmpty());
   }

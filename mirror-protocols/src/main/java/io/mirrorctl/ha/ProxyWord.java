@@ -8,21 +8,21 @@ import java.util.Arrays;
 import java.util.Map;
 import java.util.UUID;
 
-/** What a message about commands says: its first four bytes. */
+/** The type of a message about forwarded commands, which is encoded in its first four bytes. */
 enum ProxyWord {
   /**
-   * Part of the text that describes a session that sends commands, see {@link ReceivedCommands}.
+   * Part of the text that announces a session that forwards commands; see {@link ReceivedCommands}.
    */
   SESSION(0),
-  /** That session is over. */
+  /** A session has ended. */
   SESSION_OVER(1),
-  /** A command. */
+  /** A command to execute. */
   EXECUTE(2),
-  /** For how long the initiator still counts on a command. */
+  /** An update of how long the initiator is certain to keep waiting for a command. */
   COUNTS(3),
-  /** A command is to end as soon as it can. */
+  /** A request to abort a command as soon as possible. */
   ABORT(4),
-  /** How a command has ended. */
+  /** The result of a command. */
   RESULT(5);
 
   private static final Map<Integer, ProxyWord> BY_NUMBER =
@@ -35,20 +35,20 @@ enum ProxyWord {
   }
 
   /**
-   * Reads one by a relative get.
+   * Reads a message type from the buffer's current position.
    *
-   * @throws ProtocolViolation if there is no such word
+   * @throws ProtocolViolation if the type is unknown
    */
   static ProxyWord read(ByteBuffer from) throws ProtocolViolation {
     int number = from.getInt();
     ProxyWord word = BY_NUMBER.get(number);
     if (word == null) {
-      throw new ProtocolViolation("a message about commands that says " + number);
+      throw new ProtocolViolation("a command message has the unknown type " + number);
     }
     return word;
   }
 
-  /** Begins a message. */
+  /** Writes this type at the start of a message. */
   ByteBuffer begin(ByteBuffer message) {
     return message.putInt(number);
   }

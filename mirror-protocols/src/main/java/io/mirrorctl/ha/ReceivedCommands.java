@@ -28,32 +28,33 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Commands that this head carries out for the other one, over one connection.
+ * The commands that this head executes on behalf of the other head, over one connection.
  *
- * <p>A change begins only while its initiator surely counts on it: for as long as the other head
- * has said, counted from the sending of the last ping that the other head had heard then. It also
- * has to begin before it has waited too long; that limit is reported in the same way.
+ * <p>A modification starts only while its initiator is certain to be still waiting for it. The
+ * other head reports that period, which is measured from the sending of the last ping that the
+ * other head had received at the time. A command must also start before it has waited too long;
+ * that limit is reported in the same way.
  *
- * <p>Threading: {@link #received} is for the thread that reads. Commands that come together begin
- * together; those that have to wait get a thread of their own.
+ * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
+ * start together, and a command that has to block gets its own thread.
  */
 final class ReceivedCommands {
   private static final System.Logger LOG = System.getLogger(ReceivedCommands.class.getName());
 
   static final int LONGEST_CDB = 16;
 
-  /** The other head has data for the command. */
+  /** The direction of a command for which the other head supplies data. */
   static final int SENDS = 0;
 
-  /** It has room for what the command returns. */
+  /** The direction of a command for which the other head has a buffer for the returned data. */
   static final int RECEIVES = 1;
 
   private static final int MOST_COMMANDS = 128;
 
-  /** No head has memory for so many. */
+  /** The maximum number of sessions. No head has enough memory for this many. */
   private static final int MOST_SESSIONS = 64 << 10;
 
-  /** Of memory, for their data: 64 MiB. */
+  /** The maximum number of memory pages for command data, which amounts to 64 MiB. */
   private static final int MOST_PAGES = 16 << 10;
 
   private final LinkSession link;
@@ -66,7 +67,9 @@ final class ReceivedCommands {
   private volatile boolean lost;
 
   /**
-   * @param targets of this head, by name
+   * Creates the state for one connection.
+   *
+   * @param targets looks up the targets of this head by name
    */
   ReceivedCommands(LinkSession link, Function<String, Optional<ScsiTarget>> targets, Env env) {
     this.link = link;
@@ -74,7 +77,7 @@ final class ReceivedCommands {
     this.env = env;
   }
 
-  /** The other head says something. */
+  /** Handles a message from the other head. */
   void received(ProxyWord word, long id, ByteBuffer message) throws ProtocolViolation {
     switch (word) {
       case SESSION -> {
@@ -91,7 +94,7 @@ final class ReceivedCommands {
       case EXECUTE -> begin(id, message);
       case COUNTS -> {
         Running one = running.get(id);
-        if (one != null) { // it may have ended meanwhile
+        if (one != null) { // The command may have completed in the meantime.
           one.counts(message);
         }
       }
@@ -101,7 +104,7 @@ final class ReceivedCommands {
           env.ioWhenPossible(one::abort);
         }
       }
-      case RESULT -> throw new ProtocolViolation("a result for nobody");
+      case RESULT -> throw new ProtocolViolation("received an unexpected command result");
     }
   }
 
@@ -110,7 +113,7 @@ final class ReceivedCommands {
       throw new ProtocolViolation("the other head exceeded the session limit");
     }
     Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
-    if (target.isPresent()) { // else its commands are refused
+    if (target.isPresent()) { // Otherwise the session's commands are refused.
       Guest guest = target.get().welcome(who.session(), who.known());
       if (guests.putIfAbsent(id, guest) != null) {
         throw new ProtocolViolation("the other head announced a session twice");
@@ -121,7 +124,7 @@ final class ReceivedCommands {
   private void begin(long id, ByteBuffer message) throws ProtocolViolation {
     var one = new Running(id, message);
     if (running.putIfAbsent(id, one) != null || running.size() > MOST_COMMANDS) {
-      throw new ProtocolViolation("more commands than it may send");
+      throw new ProtocolViolation("the other head sent more commands than it may send");
     }
     ByteBuffer came = LinkSession.dataBehind(message);
     if (came.hasRemaining()) {
@@ -136,13 +139,13 @@ final class ReceivedCommands {
     }
   }
 
-  /** The link is down: no command begins to change anything any more. */
+  /** Handles the loss of the link. No further command starts to modify anything. */
   void lost() {
     lost = true;
     guests.values().forEach(Guest::close);
   }
 
-  /** A command of the other head. */
+  /** A command that the other head has forwarded. */
   private final class Running implements ScsiCommand.Caller {
     private final long id;
     private final @Nullable Guest guest;
@@ -156,24 +159,27 @@ final class ReceivedCommands {
     private volatile @Nullable ScsiCommand command;
     private volatile boolean aborted;
 
-    /** Whether it has changed something, or is about to: it has not waited for too long then. */
+    /**
+     * Whether the command has modified something or is about to, which implies that it has not
+     * waited too long.
+     */
     private volatile boolean begun;
 
-    /** What has become of it as a visit; null if it is none. */
+    /** The outcome of the command as a visit, or null if the command is not a visit. */
     private volatile @Nullable Visit visit;
 
-    /** What the other head has sent for it. */
+    /** The data that the other head has sent for the command. */
     private @Nullable ByteBuffer data;
 
-    /** Whether its memory is given back. */
+    /** Whether the command's memory has been released. */
     private final AtomicBoolean free = new AtomicBoolean();
 
     /**
-     * What the other head has said of an initiator.
+     * The time limits that the other head has reported for a command.
      *
-     * @param ping from which on the rest counts
-     * @param nanos for how long the initiator counts on the command
-     * @param waits for how long the command may wait before it begins
+     * @param ping the ping from which both periods are measured
+     * @param nanos how long the initiator is certain to keep waiting for the command
+     * @param waits how long the command may wait before it starts
      */
     private record Counts(long ping, long nanos, long waits) {
       static Counts read(ByteBuffer message) {
@@ -232,14 +238,17 @@ final class ReceivedCommands {
       return lost || since >= nanos ? 0 : nanos - since;
     }
 
-    /** Few bytes need no leave, as they come and go with messages, and so few commands run. */
+    /**
+     * Returns the number of pages to reserve for the command. Small transfers need no reservation,
+     * because their data travels inline with the messages and only a few commands run at a time.
+     */
     int pages() {
       return link.takesLoaded(there.length())
           ? 0
           : Math.ceilDiv(there.length(), AlignedBuffers.ALIGNMENT);
     }
 
-    /** Gets the data of the command, if the other head has some. Does not wait. */
+    /** Fetches the data of the command, if the other head has any. Does not block. */
     void fetch() {
       if (!sends) {
         link.begin(this::start);
@@ -251,7 +260,7 @@ final class ReceivedCommands {
       }
     }
 
-    /** They have come with the command. */
+    /** Accepts data that arrived inline with the command. */
     void take(ByteBuffer came) throws ProtocolViolation {
       if (!sends || came.remaining() != there.length()) {
         throw new ProtocolViolation("%d bytes for a command".formatted(came.remaining()));
@@ -262,7 +271,10 @@ final class ReceivedCommands {
       }
     }
 
-    /** Gets memory for the data; without it the command ends. */
+    /**
+     * Allocates a buffer for the data. If there is no memory, this method ends the command and
+     * returns false.
+     */
     private boolean hasRoom() {
       try {
         data = AlignedBuffers.shared().acquire(there.length());
@@ -278,15 +290,15 @@ final class ReceivedCommands {
       if (how == LinkAnswer.SUCCESS) {
         link.begin(this::start);
       } else {
-        end(GuestResult.of(ScsiStatus.BUSY)); // the other head has given it up
+        end(GuestResult.of(ScsiStatus.BUSY)); // The other head has abandoned the command.
       }
     }
 
-    /** Begins it with the next submit, or on a thread of its own if it has to wait. */
+    /** Starts the command with the next submit, or on its own thread if it has to block. */
     void start(Batch batch) {
       run(() -> {
         if (guest == null) {
-          end(GuestResult.of(ScsiStatus.BUSY)); // this head does not serve the target now
+          end(GuestResult.of(ScsiStatus.BUSY)); // This head does not currently serve the target.
           return;
         }
         ScsiCommand taken = guest.take(unit, cdb, version);
@@ -300,7 +312,7 @@ final class ReceivedCommands {
           end(GuestResult.AGAIN);
           return;
         }
-        if (data != null) { // no more than the CDB says
+        if (data != null) { // Use no more data than the CDB specifies.
           data.limit((int) Math.min(data.limit(), taken.takes()));
         }
         if (!isStarted(taken, batch)) {
@@ -312,7 +324,7 @@ final class ReceivedCommands {
     private boolean isStarted(ScsiCommand taken, Batch batch) {
       try {
         return taken.start(batch, data, this);
-      } catch (OutOfMemoryError e) { // of buffers, which execute reports properly
+      } catch (OutOfMemoryError e) { // The buffers are exhausted, which execute reports properly.
         return false;
       }
     }
@@ -338,7 +350,7 @@ final class ReceivedCommands {
       }
     }
 
-    /** Runs a step; the other head hears of the end also if that fails. */
+    /** Runs a step. If the step fails, the other head is notified that the command has ended. */
     private void run(Runnable step) {
       try {
         step.run();
@@ -353,7 +365,7 @@ final class ReceivedCommands {
           ScsiStatus.CHECK_CONDITION, Sense.INTERNAL_FAILURE.encode(false), 0, 0, null);
     }
 
-    /** Sends what the command returns, and then how it has ended. */
+    /** Sends the data that the command returns, followed by its result. */
     private void answer(ScsiResult result) {
       ByteBuffer returned = result.data();
       int length = returned == null ? 0 : returned.remaining();
@@ -389,14 +401,15 @@ final class ReceivedCommands {
       return guest == null ? ofVisit : ofVisit.withBlocks(guest.blocks(unit));
     }
 
-    /** The command does nothing any more; reports that to the other head. */
+    /** Reports to the other head that the command has ended and will have no further effect. */
     private void end(GuestResult result) {
       GuestResult said = complete(result);
       running.remove(id);
       free();
       LinkAnswer sent = link.send(id, message -> said.write(ProxyWord.RESULT.begin(message)));
       if (sent == LinkAnswer.BUSY) {
-        link.end("an answer has no room"); // else the other head would wait for ever
+        link.end(
+            "there is no room to send a response"); // Otherwise the other head would wait forever.
       }
     }
 

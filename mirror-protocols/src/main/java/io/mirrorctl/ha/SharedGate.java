@@ -20,20 +20,23 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate of a unit that several heads serve at once. It keeps this head's copy of the record the
- * newest while commands are let in: docs/protocols/heads.md.
+ * The gate of a logical unit that several heads serve concurrently. It ensures that this head's
+ * copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
- * <p>A head that is gone holds a change up until its death is sure and the slot that it had of the
- * array is taken over: a write that it had begun cannot take effect after the change. Commands go
- * on meanwhile. What its sessions held is given up then.
+ * <p>A head that is gone delays a change until its death is confirmed and its slot in the array has
+ * been taken over, so that a write that it had started cannot take effect after the change.
+ * Commands continue in the meantime. Whatever the sessions of the dead head held is then released.
  *
- * <p>No command is let in without the node's lease. But a command may end after the lease has: code
- * that answers an initiator checks {@link HeadGates#hasLease} last.
+ * <p>No command is admitted without the node's lease. However, a command may complete after the
+ * lease has expired, so code that responds to an initiator checks {@link HeadGates#hasLease} last.
  */
 public final class SharedGate implements LunGate {
   private static final System.Logger LOG = System.getLogger(SharedGate.class.getName());
 
-  /** How often a thread that waits for the gate at the start checks whether it is still wanted. */
+  /**
+   * How often a thread that is waiting for the gate at startup checks whether the gate is still
+   * needed.
+   */
   private static final long ATTEMPT = TimeUnit.SECONDS.toNanos(1);
 
   private static final Duration AFTER_FAILURE = Duration.ofMillis(100);
@@ -45,10 +48,12 @@ public final class SharedGate implements LunGate {
   private final RecordCopy copy;
   private final GateLock lock;
 
-  /** Of the lock, and of draining and opening the copy. */
+  /** Serializes the use of the lock and the draining and opening of the copy. */
   private final Turns use;
 
-  /** Whether another head waits for the gate, and nobody here knows. */
+  /**
+   * Whether another head is waiting for the gate and no local thread has handled that request yet.
+   */
   private final AtomicBoolean wanted = new AtomicBoolean();
 
   private final Runnable viewChanged = this::viewChanged;
@@ -67,21 +72,22 @@ public final class SharedGate implements LunGate {
   }
 
   /**
-   * Takes part in serving an array as a LUN.
+   * Starts participating in serving an array as a LUN.
    *
-   * <p>Another head may keep the gate for long: one that died in a change does until its death is
-   * sure. Then this returns all the same, and the unit lets commands in once it can. The same if
-   * its record {@linkplain LunState#isLost is lost}.
+   * <p>Another head may hold the gate for a long time; for example, a head that died during a
+   * change holds it until its death is confirmed. In that case this method returns anyway, and the
+   * unit admits commands as soon as it can. The same applies if its record {@linkplain
+   * LunState#isLost is lost}.
    *
-   * @param identity of the unit, for as long as its record is not known
-   * @throws IOException if its record cannot be used, or this node is out of the cluster
+   * @param identity the identity of the unit, which is used until its record is known
+   * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
   public static LunState open(HeadGates gates, UUID array, long identity) throws IOException {
     var gate = new SharedGate(gates, array, identity);
     return LunState.open(gate.copy, gate);
   }
 
-  // getting the record
+  // Obtaining the record
 
   @Override
   public void begin(Consumer<LongPredicate> onDeaths) throws IOException {
@@ -89,7 +95,7 @@ public final class SharedGate implements LunGate {
     gates.onLoss(array, restorer);
     use.take();
     try {
-      copy.drain(); // until the record is known
+      copy.drain(); // Admit no commands until the record is known.
       lock.rest();
       long deadline = env.ticker().read() + gates.patience();
       while (!copy.isKnown() && !copy.isLost()) {
@@ -106,7 +112,9 @@ public final class SharedGate implements LunGate {
       watchNodes();
     } else {
       String why =
-          copy.isLost() ? LunState.LOST + "; see mirrorctl ha status" : "another node keeps it";
+          copy.isLost()
+              ? LunState.LOST + "; see mirrorctl ha status"
+              : "another node holds the lock of the LUN";
       LOG.log(
           Level.WARNING, "array {0} is not available as a LUN on this node yet: {1}", array, why);
       env.ioWhenPossible(this::beginLate);
@@ -119,18 +127,21 @@ public final class SharedGate implements LunGate {
         if (!tryToBegin()) {
           env.sleep(AFTER_FAILURE);
         } else if (copy.isLost()) {
-          env.sleep(Duration.ofSeconds(1)); // for an operator
+          env.sleep(Duration.ofSeconds(1)); // Wait for an operator to intervene.
         }
       }
     } catch (InterruptedException e) {
-      return; // the process ends
+      return; // The process is exiting.
     }
     watchNodes();
   }
 
-  /** Holds {@link #use} only briefly, as a thread that closes this waits; false on failure. */
+  /**
+   * Makes one attempt to start serving, and returns false on failure. This method holds {@link
+   * #use} only briefly, because a thread that closes the gate waits for it.
+   */
   private boolean tryToBegin() {
-    copy.changes().take(); // one that began before the record was lost may have the turn
+    copy.changes().take(); // A change that began before the record was lost may hold the turn.
     use.take();
     try {
       if (!copy.isKnown() && !copy.isOver()) {
@@ -149,16 +160,21 @@ public final class SharedGate implements LunGate {
 
   private void rest() {
     try {
-      lock.rest(); // else heads that find no record would each take the other one for its keeper
+      lock.rest(); // Otherwise, heads that find no record would each assume that the other has it.
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // this node is out
+      // This node is out of the cluster.
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
     }
   }
 
-  /** Tries once to get the gate in PR and the record, and serves by that. */
+  /**
+   * Tries once to acquire the gate in PR mode and to load the record, and then serves with that
+   * record.
+   */
   private void attempt() throws IOException {
     if (kept.load().isEmpty()) {
-      if (!copy.isLost() && !lock.isShared()) { // else a head that knows the record rewrites it
+      if (!copy.isLost()
+          && !lock.isShared()) { // Otherwise a head that has a copy of the record rewrites it.
         copy.lose();
       }
       kept.pause();
@@ -175,12 +191,15 @@ public final class SharedGate implements LunGate {
       } else if (lock.enter(soon)) {
         copy.serve(kept.known());
       }
-    } catch (KeptRecord.LostException e) { // meanwhile
+    } catch (KeptRecord.LostException e) { // The record was lost in the meantime.
       lock.rest();
     }
   }
 
-  /** Makes the first version of a new time; empty if there is another head. */
+  /**
+   * Writes the first version of the record after a period in which no head served the LUN. Returns
+   * an empty result if there is another head.
+   */
   private Optional<LunRecord> start(long deadline) throws IOException {
     if (!lock.takeTurn(deadline)) {
       return Optional.empty();
@@ -212,7 +231,7 @@ public final class SharedGate implements LunGate {
     tryToBegin();
   }
 
-  // this head's changes
+  // Changes made by this head
 
   @Override
   public boolean isAlone() {
@@ -231,7 +250,8 @@ public final class SharedGate implements LunGate {
     }
     boolean mine = false;
     try {
-      // a thread that gives way here has PR again soon, as no other head can want the gate
+      // A local thread that is yielding the gate regains PR soon, because no other head can request
+      // the gate now.
       mine = use.take(deadline);
       return mine;
     } finally {
@@ -264,7 +284,7 @@ public final class SharedGate implements LunGate {
       } else {
         lock.endTurn();
       }
-    } finally { // this node may be out of the cluster
+    } finally { // This node may be out of the cluster.
       use.end();
     }
   }
@@ -272,12 +292,13 @@ public final class SharedGate implements LunGate {
   @Override
   public Refusal failed(IOException why) {
     end(why);
-    return new Refusal(ScsiStatus.UNANSWERED); // nobody here knows whether it has changed
+    // This head does not know whether the record has changed.
+    return new Refusal(ScsiStatus.UNANSWERED);
   }
 
-  // other heads' changes
+  // Changes made by other heads
 
-  /** On the loop: another head wants to change the record. */
+  /** Handles another head's request to change the record. Called on the event loop. */
   private void giveWaySoon() {
     if (!wanted.getAndSet(true)) {
       env.ioWhenPossible(this::giveWay);
@@ -288,14 +309,18 @@ public final class SharedGate implements LunGate {
     use.take();
     try {
       wanted.set(false);
-      if (copy.isKnown() && !copy.isOver()) { // else it has no part in the gate
+      if (copy.isKnown()
+          && !copy.isOver()) { // Otherwise this head does not participate in the gate.
         copy.drain();
-        gates.restore(array, restorer); // a head that has not read the record yet may need that
+        // A head that has not read the record yet may need it to be restored.
+        gates.restore(array, restorer);
         copy.outdate();
         learn(lock.giveWay(copy::isOver));
-        reportDeaths(); // the head that made the last change may have died during it
+        reportDeaths(); // The head that made the last change may have died during it.
       }
-    } catch (KeptRecord.LostException e) { // and the head that made the last change has died
+    } catch (
+        KeptRecord.LostException
+            e) { // The record is lost, and the head that made the last change has died.
       beginAnew();
     } catch (IOException e) {
       end(e);
@@ -304,7 +329,10 @@ public final class SharedGate implements LunGate {
     }
   }
 
-  /** PR was granted, and nobody is inside: goes on with what others have made of the record. */
+  /**
+   * Adopts the changes that other heads have made to the record, and resumes serving. Called when
+   * PR has been granted and no command is in progress.
+   */
   private void learn(ValueBlock value) throws IOException {
     long version = copy.record().version();
     if (!GateLock.tells(value, version)) {
@@ -316,7 +344,10 @@ public final class SharedGate implements LunGate {
     copy.serve(copy.record());
   }
 
-  /** This head does not know the newest record, and nobody is inside: it is as one that starts. */
+  /**
+   * Starts over as at startup, because this head does not know the latest record. No command may be
+   * in progress.
+   */
   private void beginAnew() {
     copy.forget();
     LOG.log(
@@ -332,11 +363,11 @@ public final class SharedGate implements LunGate {
     }
   }
 
-  // deaths
+  // Node deaths
 
   private void watchNodes() {
     gates.onViewChange(viewChanged);
-    if (copy.isOver()) { // it may have been closed just before
+    if (copy.isOver()) { // The gate may have been closed just before.
       unwatch();
     }
     viewChanged();
@@ -347,7 +378,7 @@ public final class SharedGate implements LunGate {
     gates.forget(array, restorer);
   }
 
-  /** On the loop. */
+  /** Handles a view change. Called on the event loop. */
   private void viewChanged() {
     lock.viewChanged();
     reportDeaths();
@@ -357,9 +388,9 @@ public final class SharedGate implements LunGate {
     onDeaths.accept(gates.standing()::isGone);
   }
 
-  // the end
+  // Shutdown
 
-  /** This head can serve the unit no more, but others may. */
+  /** Stops serving the unit on this head. Other heads may continue to serve it. */
   private void end(IOException why) {
     if (!copy.isOver()) {
       copy.end();
@@ -386,7 +417,8 @@ public final class SharedGate implements LunGate {
       copy.outdate();
       lock.close();
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage()); // it ends with the node's part
+      // The lock is released when the node's membership ends.
+      LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
     } finally {
       copy.open();
       use.end();

@@ -4,19 +4,23 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.util.Optional;
 
 /**
- * What a login has agreed on.
+ * The parameters that an iSCSI login has negotiated.
  *
- * @param initiator the port that has logged in, authenticated if the target requires that
- * @param target that of a normal session; empty for discovery
- * @param group tag of the portal group by which it came; 0 for discovery
- * @param headerDigest whether CRC32C follows each header, from the first request after the login
- * @param dataDigest whether CRC32C follows all data
- * @param segmentToInitiator bytes of data that the initiator takes in one PDU
- * @param segmentToTarget bytes of data that we take in one PDU
- * @param maxBurst bytes that one R2T may ask for, and one sequence of Data-In has
- * @param firstBurst bytes that come unasked, immediate ones included
- * @param initialR2t whether only immediate data comes unasked
- * @param time2Wait seconds before an initiator comes back after its connection broke
+ * @param initiator the initiator port that has logged in, authenticated if the target requires it
+ * @param target the target of a normal session; empty for a discovery session
+ * @param group the tag of the portal group through which the initiator connected; 0 for a discovery
+ *     session
+ * @param headerDigest whether a CRC32C follows each header, starting with the first request after
+ *     the login
+ * @param dataDigest whether a CRC32C follows each data segment
+ * @param segmentToInitiator the maximum number of data bytes that the initiator accepts in one PDU
+ * @param segmentToTarget the maximum number of data bytes that the target accepts in one PDU
+ * @param maxBurst the maximum number of bytes that one R2T may request and that one Data-In
+ *     sequence contains
+ * @param firstBurst the maximum number of unsolicited bytes, including immediate data
+ * @param initialR2t whether immediate data is the only unsolicited data
+ * @param time2Wait the number of seconds that an initiator waits before it reconnects after a
+ *     broken connection
  */
 record Agreed(
     InitiatorPort initiator,

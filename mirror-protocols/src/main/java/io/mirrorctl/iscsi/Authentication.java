@@ -19,10 +19,10 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The security stage of one login: an initiator proves its identity by CHAP, and we prove ours if
- * it asks.
+ * The security stage of one iSCSI login. The initiator authenticates with CHAP, and the target
+ * authenticates itself if the initiator requests it.
  *
- * <p>An initiator that fails gets no reason.
+ * <p>An initiator that fails to authenticate is not given the reason.
  */
 final class Authentication {
   private static final int CHALLENGE_BYTES = 32;
@@ -45,10 +45,11 @@ final class Authentication {
   }
 
   /**
-   * Begins it.
+   * Starts the security stage.
    *
-   * @param known names and secrets of which one has to be proved
-   * @param required whether an initiator that can do without a proof may not
+   * @param known the credentials, one of which the initiator must prove
+   * @param required whether the initiator must authenticate even if it offers to log in without
+   *     authentication
    */
   Authentication(List<Chap> known, boolean required, RandomGenerator random) {
     this.known = known;
@@ -57,18 +58,19 @@ final class Authentication {
   }
 
   /**
-   * Whether the initiator may continue past this stage.
+   * Returns whether the initiator may continue past this stage.
    *
-   * @throws LoginRefusal if it wants to without having begun what is required
+   * @throws LoginRefusal if the initiator tries to continue without having started a required
+   *     authentication
    */
   boolean suffices() throws LoginRefusal {
     if (state == State.OPEN && required) {
-      throw failed("the target wants CHAP, the initiator skips it");
+      throw failed("the target requires CHAP, but the initiator skipped authentication");
     }
     return state == State.DONE || state == State.OPEN;
   }
 
-  /** Takes its keys out of those that came, and answers them. */
+  /** Removes the authentication keys from the received keys, and writes the responses to them. */
   void take(Map<String, String> keys, TextOutput out) throws LoginRefusal {
     String methods = keys.remove("AuthMethod");
     if (methods != null) {
@@ -104,7 +106,7 @@ final class Authentication {
     } else {
       throw failed(
           required
-              ? "the target wants CHAP, the initiator does not offer it"
+              ? "the target requires CHAP, but the initiator does not offer it"
               : "the initiator insists on authentication, and there is no secret for it");
     }
   }
@@ -124,14 +126,16 @@ final class Authentication {
     state = State.CHALLENGED;
   }
 
-  /** Whose secret has been proved. */
+  /** Verifies the initiator's response, and returns the credentials that it proves. */
   private Chap check(@Nullable String name, @Nullable String response) throws LoginRefusal {
     expect(State.CHALLENGED);
     byte[] user = (name == null ? "" : name).getBytes(UTF_8);
     byte[] answer =
         Optional.ofNullable(response).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
     Chap proved = null;
-    for (Chap one : known) { // all of them, and both parts: timing must not reveal which was wrong
+    for (Chap one :
+        known) { // Compare all entries and both fields, so that timing does not reveal which one
+                 // was wrong.
       Credentials expected = one.initiator();
       boolean sameUser = MessageDigest.isEqual(expected.user().getBytes(UTF_8), user);
       boolean sameSecret =
@@ -156,16 +160,17 @@ final class Authentication {
     Credentials ours =
         proved
             .target()
-            .orElseThrow(() -> failed("the initiator wants a proof, and we have no secret for it"));
+            .orElseThrow(() ->
+                failed("the initiator requests mutual CHAP, but the target has no secret for it"));
     OptionalInt number =
         theirIdentifier == null ? OptionalInt.empty() : TextValues.number(theirIdentifier, 0, 255);
     byte[] question =
         Optional.ofNullable(theirChallenge).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
     if (number.isEmpty() || question.length == 0 || question.length > MOST_CHALLENGE_BYTES) {
-      throw failed("a challenge that is none");
+      throw failed("the initiator sent an invalid CHAP challenge");
     }
     if (MessageDigest.isEqual(question, challenge)) {
-      throw failed("our own challenge came back");
+      throw failed("the initiator sent back the target's own challenge");
     }
     if (ours.secret().equals(proved.initiator().secret())) {
       throw failed("one secret for both directions: give the target one of its own");
@@ -185,7 +190,7 @@ final class Authentication {
     return new LoginRefusal(AUTHENTICATION_FAILED, reason);
   }
 
-  /** Hash functions of CHAP, weakest first. */
+  /** The hash functions of CHAP, weakest first. */
   enum ChapAlgorithm {
     MD5(5, "MD5"),
     SHA_1(6, "SHA-1"),
@@ -200,19 +205,19 @@ final class Authentication {
       this.name = name;
     }
 
-    /** As in CHAP_A. */
+    /** Returns the number of this algorithm in CHAP_A. */
     String number() {
       return Integer.toString(number);
     }
 
-    /** The strongest of those that an initiator knows. */
+    /** Returns the strongest of the algorithms that an initiator offers. */
     static Optional<ChapAlgorithm> strongest(Collection<String> numbers) {
       return Arrays.stream(values())
           .filter(one -> numbers.contains(one.number()))
           .reduce((_, stronger) -> stronger);
     }
 
-    /** What proves that somebody knows the secret. */
+    /** Computes the CHAP response, which proves knowledge of the secret. */
     byte[] response(int identifier, String secret, byte[] challenge) {
       try {
         MessageDigest digest = MessageDigest.getInstance(name);

@@ -6,20 +6,27 @@ import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * The numbers of commands: an initiator may have {@link #SIZE} under way. Numbers wrap around.
+ * The window of iSCSI command sequence numbers, which allows an initiator to have {@link #SIZE}
+ * commands in flight. The numbers wrap around.
  *
- * <p>Threading: one thread at a time takes, any may end commands and ask.
+ * <p>Threading: only one thread at a time may accept commands; any thread may end commands and
+ * query the window.
  */
 final class CommandWindow {
   static final int SIZE = 128;
 
-  /** Numbers ahead of the next one whose commands will never come; used by the one that takes. */
+  /**
+   * The numbers beyond the next expected number whose commands will never arrive. Used by the
+   * thread that accepts commands.
+   */
   private final Set<Integer> skipped = new HashSet<>();
 
   private volatile int expected;
   private final AtomicInteger highest;
 
   /**
+   * Creates a window.
+   *
    * @param first the number of the next command
    */
   CommandWindow(int first) {
@@ -28,9 +35,11 @@ final class CommandWindow {
   }
 
   /**
-   * Takes the next command, which is under way until {@link #ended}; false if it has to be ignored.
+   * Accepts the next command, which is in flight until {@link #ended} is called. Returns false if
+   * the command must be ignored.
    *
-   * @throws ProtocolViolation if commands before it are missing, which nobody will send any more
+   * @throws ProtocolViolation if earlier commands are missing, which the initiator will no longer
+   *     send
    */
   boolean take(int number) throws ProtocolViolation {
     int next = expected;
@@ -45,7 +54,10 @@ final class CommandWindow {
     return true;
   }
 
-  /** A command in the window has not come, and never will: its initiator has given it up. */
+  /**
+   * Skips a command in the window that has not arrived and never will, because its initiator has
+   * abandoned it.
+   */
   void skip(int number) {
     skipped.add(number);
     goOn(expected);
@@ -60,7 +72,9 @@ final class CommandWindow {
     expected = next;
   }
 
-  /** One that was taken is answered, or never will be: there is room for another. */
+  /**
+   * Makes room for another command, because an accepted command has been answered or never will be.
+   */
   void ended() {
     highest.incrementAndGet();
   }

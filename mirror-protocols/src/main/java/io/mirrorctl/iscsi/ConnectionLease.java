@@ -7,29 +7,33 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Whether an initiator surely still counts on what it has sent by a connection. If its network was
- * cut for a while it may have given the connection up, sent a write again through another, and
- * newer writes after it; the old write, in a queue or a buffer on the way, must not take effect
- * then.
+ * A lease that tracks whether an initiator is certain to be still waiting for the commands that it
+ * sent over a connection. After a temporary network outage, the initiator may have abandoned the
+ * connection, resent a write over another connection, and sent newer writes after it. The old
+ * write, which may still be in a queue or buffer, must then not take effect.
  *
- * <p>So the lease ends {@link #LENGTH} after the sending of the last ping, or of the last request
- * for data, that the initiator has answered. Pings go out each second while commands come, and when
- * something waits for the lease; an idle connection is left alone. A ping waits while data is on
- * its way: libiscsi before 1.20 drops a connection on which it has to answer one between data.
+ * <p>The lease therefore expires {@link #LENGTH} after the sending of the last ping or data request
+ * that the initiator has answered. Pings are sent every second while commands arrive, and whenever
+ * an operation is waiting for the lease. An idle connection is not pinged. A ping is deferred while
+ * data is in flight, because libiscsi before 1.20 drops a connection on which it has to answer a
+ * ping in the middle of a data transfer.
  *
- * <p>Threading: safe from any thread; {@link #isValid} takes no lock.
+ * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
 final class ConnectionLease {
   static final Duration LENGTH = Duration.ofSeconds(4);
 
-  /** After so long without an answer that something waits for, the connection is of no use. */
+  /**
+   * The time after which the connection is considered unusable if an operation is waiting and the
+   * initiator has not responded.
+   */
   static final Duration SILENCE = Duration.ofSeconds(10);
 
   private static final Duration PERIOD = Duration.ofSeconds(1);
 
   private final Env env;
 
-  /** When the last message was sent that the initiator has surely seen. */
+  /** The send time of the last message that the initiator has certainly seen. */
   private volatile Moment seen;
 
   private volatile boolean busy;
@@ -37,7 +41,7 @@ final class ConnectionLease {
   @GuardedBy("this")
   private int tag;
 
-  /** When the last ping went out; the answer to one before it proves nothing any more. */
+  /** The send time of the last ping. A response to an earlier ping no longer proves anything. */
   @GuardedBy("this")
   private Moment sent;
 
@@ -47,27 +51,30 @@ final class ConnectionLease {
   @GuardedBy("this")
   private boolean unanswered;
 
-  /** Since when something waits for the lease; null if nothing does. */
+  /**
+   * The time since which an operation has been waiting for the lease, or null if none is waiting.
+   */
   @GuardedBy("this")
   private @Nullable Moment wanted;
 
   @GuardedBy("this")
   private boolean ended;
 
-  /** Begins with the answer that ends the login, which is about to be sent. */
+  /** Creates a lease that starts with the final login response, which is about to be sent. */
   ConnectionLease(Env env) {
     this.env = env;
     this.seen = now();
     this.sent = seen;
   }
 
-  /** Whether a write may reach the device at this moment. */
+  /** Returns whether a write may reach the device at this moment. */
   boolean isValid() {
     return left() > 0;
   }
 
   /**
-   * For how many nanoseconds it is valid yet, if no ping is answered; not positive if it is not.
+   * Returns the number of nanoseconds for which the lease remains valid if no further ping is
+   * answered. The result is zero or negative if the lease has expired.
    */
   long left() {
     return LENGTH.toNanos() - seen.nanosUntil(now());
@@ -77,14 +84,17 @@ final class ConnectionLease {
     return moment.nanosUntil(now()) < age.toNanos();
   }
 
-  /** A command has come. */
+  /** Records that a command has arrived. */
   void used() {
     if (!busy) {
       busy = true;
     }
   }
 
-  /** Whether a ping is to be sent now; {@link #sending} or {@link #putOff} follows if so. */
+  /**
+   * Returns whether a ping should be sent now. If so, the caller must call {@link #sending} or
+   * {@link #putOff}.
+   */
   synchronized boolean wantsPing() {
     boolean due = wanted != null || (busy && !isYoung(sent, PERIOD));
     boolean underWay = unsent || (unanswered && isYoung(sent, LENGTH));
@@ -96,7 +106,7 @@ final class ConnectionLease {
     return true;
   }
 
-  /** The ping is about to leave, after all that was sent before; returns its tag. */
+  /** Records that the ping is about to be sent, after all earlier output, and returns its tag. */
   synchronized int sending() {
     sent = now();
     unsent = false;
@@ -105,13 +115,16 @@ final class ConnectionLease {
     return tag;
   }
 
-  /** The ping does not leave, and stays due. */
+  /** Records that the ping was not sent and remains due. */
   synchronized void putOff() {
     unsent = false;
     busy = true;
   }
 
-  /** The initiator has answered a ping; whether that has made it valid. */
+  /**
+   * Records the initiator's response to a ping, and returns whether the response has made the lease
+   * valid.
+   */
   synchronized boolean answered(int answeredTag) {
     if (!unanswered || answeredTag != tag) {
       return false;
@@ -120,17 +133,20 @@ final class ConnectionLease {
     return seenSince(sent);
   }
 
-  /** What {@link #seenSince} takes for something that is about to be sent. */
+  /**
+   * Returns the current time, to be passed to {@link #seenSince} for a request that is about to be
+   * sent.
+   */
   Moment now() {
     return Moment.now(env.ticker(), env.wallClock());
   }
 
   /**
-   * The initiator has sent data that it was asked for, which proves as much as an answered ping:
-   * some firmware answers none.
+   * Renews the lease because the initiator has sent requested data. This proves as much as an
+   * answered ping, which matters because some firmware answers no pings.
    *
-   * @param asked before the question was sent
-   * @return whether the lease is valid now
+   * @param asked a time before the request was sent
+   * @return whether the lease is now valid
    */
   synchronized boolean seenSince(Moment asked) {
     if (seen.nanosUntil(asked) > 0) {
@@ -144,19 +160,19 @@ final class ConnectionLease {
     return valid;
   }
 
-  /** Something waits until the lease is valid. */
+  /** Records that an operation is waiting for the lease to become valid. */
   synchronized void want() {
     if (wanted == null) {
       wanted = now();
     }
   }
 
-  /** Whether the initiator has left something waiting for too long. */
+  /** Returns whether the initiator has kept an operation waiting for too long. */
   synchronized boolean isGivenUp() {
     return wanted != null && !isYoung(wanted, SILENCE);
   }
 
-  /** Waits until it is valid; false if it never will be. */
+  /** Waits until the lease is valid. Returns false if it never will be. */
   synchronized boolean await() throws InterruptedException {
     while (!ended && !isValid()) {
       want();
@@ -165,7 +181,7 @@ final class ConnectionLease {
     return !ended;
   }
 
-  /** The connection is gone. */
+  /** Ends the lease because the connection is closed. */
   synchronized void end() {
     ended = true;
     notifyAll();

@@ -7,16 +7,19 @@ import io.mirrorctl.net.ByteBudget;
 import java.util.ArrayDeque;
 
 /**
- * The memory that the data of one session has. Commands get it in their order, and the thread that
- * reads never waits for it: a command without memory may be followed by the data of others that
- * have some. What comes unasked must have a place at once, and so has a budget of its own. Commands
- * with little data never wait: reservations are among them, and others may hold all the memory
- * until these have taken effect.
+ * The memory budget for the data buffers of one iSCSI session. Commands receive memory in order.
+ * The reader thread never waits for memory, because a command without memory may be followed by the
+ * data of commands that already have some. Unsolicited data needs a buffer immediately, and
+ * therefore has its own budget. Commands with little data never wait: they include reservation
+ * commands, and other commands may hold all the memory until the reservations have taken effect.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class DataMemory {
-  /** Bytes that always have room; all commands of a session together need 2.5 MiB for them. */
+  /**
+   * The buffer size up to which memory is always granted. All commands of a session together need
+   * at most 2.5 MiB for such buffers.
+   */
   static final int LITTLE = 16 << 10;
 
   private final Env env;
@@ -27,7 +30,7 @@ final class DataMemory {
   @GuardedBy("this")
   private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
 
-  /** Whether the first of them has its turn in the budget. */
+  /** Whether the first waiting task has a request queued in the budget. */
   @GuardedBy("this")
   private boolean inTurn;
 
@@ -37,9 +40,11 @@ final class DataMemory {
   private record Waiting(IscsiTask task, int bytes, Runnable then) {}
 
   /**
-   * @param little without a limit
-   * @param asked for what is read, or sent when we ask for it
-   * @param unasked for what initiators send with their commands
+   * Creates the budget of a session.
+   *
+   * @param little the unlimited share for small buffers
+   * @param asked the share for read data and solicited write data
+   * @param unasked the share for unsolicited data that initiators send with their commands
    */
   DataMemory(Env env, ByteBudget.Share little, ByteBudget.Share asked, ByteBudget.Share unasked) {
     this.env = env;
@@ -48,7 +53,9 @@ final class DataMemory {
     this.unasked = unasked;
   }
 
-  /** Counts a buffer of so many bytes for a task; false if there is no room now. */
+  /**
+   * Reserves a buffer of the given size for a task. Returns false if no memory is available now.
+   */
   boolean tryTake(IscsiTask task, int bytes) {
     int size = AlignedBuffers.sizeFor(bytes);
     if (size <= LITTLE) {
@@ -63,7 +70,10 @@ final class DataMemory {
     return true;
   }
 
-  /** The same for data that is here already, or on its way. */
+  /**
+   * Reserves a buffer for unsolicited data that has already arrived or is in flight. Returns false
+   * if no memory is available now.
+   */
   boolean tryTakeUnasked(IscsiTask task, int bytes) {
     int size = AlignedBuffers.sizeFor(bytes);
     return take(task, size <= LITTLE ? little : unasked, size);
@@ -78,10 +88,10 @@ final class DataMemory {
   }
 
   /**
-   * Counts a buffer for a task as soon as there is room.
+   * Reserves a buffer for a task as soon as memory is available.
    *
-   * @param then runs after that, unless {@link #forget} came first, which waits for it; also runs
-   *     once no task gets memory any more
+   * @param then runs after the reservation, unless {@link #forget} was called first; that method
+   *     waits for a running callback. It also runs once the budget has been closed.
    */
   synchronized void takeLater(IscsiTask task, int bytes, Runnable then) {
     if (closed) {
@@ -104,7 +114,8 @@ final class DataMemory {
   private synchronized void taken(int bytes) {
     inTurn = false;
     Waiting first = waiting.peekFirst();
-    if (first == null || first.bytes() != bytes) { // it was for one that is forgotten
+    if (first == null
+        || first.bytes() != bytes) { // The memory was granted for a task that is no longer waiting.
       asked.give(bytes);
     } else {
       waiting.removeFirst();
@@ -114,12 +125,12 @@ final class DataMemory {
     takeTurn();
   }
 
-  /** The task needs none any more; false if it did not wait. */
+  /** Cancels the task's request for memory. Returns false if the task was not waiting. */
   synchronized boolean forget(IscsiTask task) {
     return waiting.removeIf(one -> one.task() == task);
   }
 
-  /** Nobody gets any from now on. */
+  /** Closes the budget, so that no further waiting task receives memory. */
   synchronized void close() {
     closed = true;
     waiting.forEach(one -> one.then().run());

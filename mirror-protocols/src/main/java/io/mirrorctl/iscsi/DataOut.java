@@ -3,10 +3,10 @@ package io.mirrorctl.iscsi;
 import io.mirrorctl.net.ProtocolViolation;
 
 /**
- * The sequences in which the data of a command comes: one that is not asked for, perhaps, and then
- * one for each R2T.
+ * The state of the Data-Out sequences in which the data of a command arrives: an optional
+ * unsolicited sequence, followed by one sequence for each R2T.
  *
- * <p>Threading: used by the thread that reads, but for {@link #ask}.
+ * <p>Threading: used by the reader thread, except for {@link #ask}.
  */
 final class DataOut {
   private int tag = Pdu.NO_TAG;
@@ -15,20 +15,20 @@ final class DataOut {
   private long at;
   private boolean broken;
 
-  /** Where the present sequence ends at the latest. */
+  /** The offset at which the current sequence must end at the latest. */
   private long end;
 
   /**
-   * Whether the last message of the present sequence has come; written last and read first, as what
-   * comes too early must not be taken for the next one.
+   * Whether the last PDU of the current sequence has arrived. This field is written last and read
+   * first, so that a PDU that arrives too early is not mistaken for part of the next sequence.
    */
   private volatile boolean over;
 
   /**
-   * A sequence that comes unasked.
+   * Returns the state for a command that starts with an unsolicited sequence.
    *
-   * @param at the first byte, after the immediate data
-   * @param end all that may come unasked
+   * @param at the offset of the first byte after the immediate data
+   * @param end the limit for unsolicited data
    */
   static DataOut unasked(int at, int end) {
     var data = new DataOut();
@@ -37,12 +37,12 @@ final class DataOut {
     return data;
   }
 
-  /** Nothing comes unless asked for. */
+  /** Returns the state for a command whose data arrives only on request. */
   static DataOut whenAsked() {
     return new DataOut();
   }
 
-  /** Asks for a sequence; returns its number, which is its tag as well. */
+  /** Starts a solicited sequence, and returns its number, which is also its tag. */
   int ask(long from, int length) {
     tag = asked++;
     number = 0;
@@ -53,13 +53,14 @@ final class DataOut {
   }
 
   /**
-   * Checks a message of the present sequence.
+   * Validates a PDU of the current sequence.
    *
-   * @return whether its data may be used; false if some before it is missing, from then on
+   * @return whether the PDU's data may be used; false for this and all later PDUs once earlier data
+   *     is missing
    */
   boolean check(PduReader pdu) throws ProtocolViolation {
     if (over || (at == end && tag != Pdu.NO_TAG)) {
-      throw new ProtocolViolation("data that nobody has asked for");
+      throw new ProtocolViolation("received data that was not requested");
     }
     if (pdu.u32(Pdu.TRANSFER_TAG) != tag) {
       throw new ProtocolViolation("data with the tag of another sequence");
@@ -79,12 +80,12 @@ final class DataOut {
     return true;
   }
 
-  /** Whether the last message of the present sequence has come. */
+  /** Returns whether the last PDU of the current sequence has arrived. */
   boolean isOver() {
     return over;
   }
 
-  /** How many sequences were asked for. */
+  /** Returns the number of sequences that have been solicited. */
   int asked() {
     return asked;
   }

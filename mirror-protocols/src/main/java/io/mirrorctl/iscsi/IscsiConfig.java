@@ -8,20 +8,21 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * How an {@link IscsiServer} is to run.
+ * The configuration of an {@link IscsiServer}.
  *
- * @param portals where it listens
- * @param allowed from where initiators may connect; from everywhere if empty
- * @param sessions how many there may be at a time; by default one for each MiB of the heap, and 64
- *     at least
- * @param logins how many may be unfinished at a time, three quarters of them from one address; and
- *     how many sessions for discovery there may be, which have no other place
- * @param inFlightBytes data of all sessions in memory, beside commands with up to 16 KiB; beyond it
- *     commands wait for theirs. No session gets more than half of it, or one command
- * @param loginLimit time from the connection to the end of the login
- * @param stallLimit how long an initiator may pause in the middle of a message, not take one, or
- *     owe the data of a write; and how long a session for discovery lasts
- * @param drainLimit time for commands in flight when the server closes
+ * @param portals the addresses to listen on
+ * @param allowed the address ranges from which initiators may connect; empty to allow all
+ * @param sessions the maximum number of concurrent sessions; by default one for each MiB of heap,
+ *     and at least 64
+ * @param logins the maximum number of unfinished logins, of which three quarters may come from one
+ *     address; also the maximum number of discovery sessions, which count against no other limit
+ * @param inFlightBytes the maximum amount of data that all sessions hold in memory, excluding
+ *     commands with up to 16 KiB. Beyond this limit, commands wait for memory. No session gets more
+ *     than half of it, or more than one command needs if that is larger.
+ * @param loginLimit the maximum time from connecting to the end of the login
+ * @param stallLimit how long an initiator may pause in the middle of a PDU, fail to read a PDU, or
+ *     withhold the data of a write; also the maximum duration of a discovery session
+ * @param drainLimit how long commands in flight may take to complete when the server closes
  */
 public record IscsiConfig(
     List<Endpoint.Tcp> portals,
@@ -45,15 +46,18 @@ public record IscsiConfig(
     checkArgument(!drainLimit.isNegative(), "drain limit %s", drainLimit);
   }
 
-  /** What keeps disks and networks busy; the array has as much again while its members do it. */
+  /**
+   * The default limit, which is enough to keep disks and networks busy. The array uses the same
+   * amount again while its members execute the requests.
+   */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 
-  /** Each takes some 100 KiB while it is idle. */
+  /** Returns the default session limit for the heap size. Each idle session uses about 100 KiB. */
   private static int sessionsByMemory() {
     return Math.clamp(Runtime.getRuntime().maxMemory() >> 20, 64, 4096);
   }
 
-  /** The defaults, on these addresses. */
+  /** Returns the default configuration for the given addresses. */
   public static IscsiConfig on(Endpoint.Tcp... portals) {
     return new IscsiConfig(
         List.of(portals),
@@ -66,23 +70,26 @@ public record IscsiConfig(
         Duration.ofSeconds(30));
   }
 
-  /** Other limits of size. */
+  /** Returns a copy with the given capacity limits. */
   public IscsiConfig withLimits(int sessions, int logins, long inFlightBytes) {
     return new IscsiConfig(
         portals, allowed, sessions, logins, inFlightBytes, loginLimit, stallLimit, drainLimit);
   }
 
-  /** So many sessions at a time. */
+  /** Returns a copy with the given maximum number of concurrent sessions. */
   public IscsiConfig withSessions(int most) {
     return withLimits(most, logins, inFlightBytes);
   }
 
-  /** Other limits of time. */
+  /** Returns a copy with the given time limits. */
   public IscsiConfig withTimes(Duration login, Duration stall, Duration drain) {
     return new IscsiConfig(portals, allowed, sessions, logins, inFlightBytes, login, stall, drain);
   }
 
-  /** Only for initiators from there; for all if it is empty. */
+  /**
+   * Returns a copy that accepts initiators only from the given ranges, or from all addresses if the
+   * list is empty.
+   */
   public IscsiConfig withAllowed(List<AddressRange> ranges) {
     return new IscsiConfig(
         portals, ranges, sessions, logins, inFlightBytes, loginLimit, stallLimit, drainLimit);

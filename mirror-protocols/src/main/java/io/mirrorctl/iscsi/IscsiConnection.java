@@ -27,9 +27,11 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One initiator, from the accepted socket through its login to the end of its session.
+ * The connection of one initiator, from the accepted socket through the login to the end of the
+ * session.
  *
- * <p>Threading: {@link #run} in a thread of its own; the other methods from anywhere.
+ * <p>Threading: {@link #run} runs in its own thread; the other methods may be called from any
+ * thread.
  */
 final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiSession.Fate {
   private static final System.Logger LOG = System.getLogger(IscsiConnection.class.getName());
@@ -38,15 +40,15 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
 
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(1);
 
-  /** What a wrong secret costs. */
+  /** The delay before the response to a login that failed authentication. */
   private static final Duration PENALTY = Duration.ofSeconds(1);
 
-  /** What its server does for a connection. */
+  /** The services that the server provides to a connection. */
   interface Owner {
-    /** Ends all sessions of a target; does not wait. */
+    /** Terminates all sessions of a target without waiting for them to close. */
     void endAll(String target, String why);
 
-    /** Nothing of the connection is left. */
+    /** Called when the connection has closed and released all its resources. */
     void over(IscsiConnection connection);
   }
 
@@ -67,15 +69,18 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
   private volatile Instant since = Instant.EPOCH;
   private volatile @Nullable Ends ends;
 
-  /** Where it is counted: among the logins first. */
+  /**
+   * The quota against which this connection is counted; initially the quota of logins in progress.
+   */
   private Quota place;
 
   /**
-   * Begins, with a place among the unfinished logins.
+   * Creates a connection. The caller must already have counted it against the quota of logins in
+   * progress.
    *
-   * @param peer for people
-   * @param from its address
-   * @param reached our end of the connection
+   * @param peer a human-readable description of the remote end
+   * @param from the initiator's address
+   * @param reached the local end of the connection
    */
   IscsiConnection(
       Line line,
@@ -94,7 +99,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     this.place = server.logins();
   }
 
-  /** Counts it elsewhere; false if there is no place. */
+  /** Moves this connection to another quota. Returns false if that quota is exhausted. */
   private boolean moveTo(Quota next) {
     if (!next.tryTake()) {
       return false;
@@ -104,17 +109,17 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     return true;
   }
 
-  /** Whether it still logs in, from this address. */
+  /** Returns whether this connection comes from the given address and is still logging in. */
   boolean logsInFrom(InetAddress address) {
     return session == null && from.equals(address);
   }
 
-  /** When it came, by the ticker. */
+  /** Returns the ticker time at which the connection was accepted. */
   long arrival() {
     return arrival;
   }
 
-  /** Ends a login that takes long, as another one from the same address begins. */
+  /** Aborts this unfinished login to make room for a new login from the same address. */
   void giveWay() {
     LOG.log(
         Level.INFO,
@@ -128,18 +133,21 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     }
   }
 
-  /** The session it has come to; null during the login. */
+  /** Returns the established session, or null during the login. */
   @Nullable IscsiSession session() {
     return session;
   }
 
-  /** Whether it has a session with a target. */
+  /** Returns whether this connection has a session with the given target. */
   boolean isAt(String target) {
     Ends known = ends;
     return known != null && known.target().equals(target);
   }
 
-  /** As operators see it; empty during the login, and in sessions for discovery. */
+  /**
+   * Returns the session status that is shown to operators; empty during the login and for discovery
+   * sessions.
+   */
   Optional<SessionStatus> status() {
     IscsiSession begun = session;
     return begun == null || ends == null
@@ -147,15 +155,19 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
         : Optional.of(begun.status(peer, since));
   }
 
-  /** Why an older session with the same initiator port ends: two hosts may have one name. */
+  /**
+   * Returns the reason for terminating an older session of the same initiator port. If the
+   * addresses differ, the text warns that two hosts may share an initiator name.
+   */
   String replaces(IscsiConnection before) {
     return from.equals(before.from)
         ? "replaced by a new login"
-        : "replaced by a new login from %s, which has the same initiator name as %s; if these are two hosts, give each a name of its own"
+        : ("replaced by a new login from %s, which has the same initiator name as %s; if"
+                + " these are two hosts, give each a name of its own")
             .formatted(InetAddresses.toAddrString(from), InetAddresses.toAddrString(before.from));
   }
 
-  /** Ends it as if the connection were lost; does not wait. */
+  /** Terminates the connection as if it had been lost, without waiting for it to close. */
   void end(String why) {
     endedWhy = why;
     IscsiSession begun = session;
@@ -166,18 +178,21 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     }
   }
 
-  /** Ends it if no thread serves it. */
+  /** Closes the connection and releases its resources when no thread is serving it. */
   void refuse() {
     line.abort();
     over();
   }
 
-  /** Waits until nothing of it is left; false if the time was not enough. */
+  /** Waits until the connection has released all its resources. Returns false on timeout. */
   boolean awaitOver(long nanos) throws InterruptedException {
     return over.await(nanos, TimeUnit.NANOSECONDS);
   }
 
-  /** Waits until nothing of it is left, unless it was still open when another one came. */
+  /**
+   * Waits until the connection has released all its resources, or is known to have still been open
+   * when the later connection arrived, or the deadline passes.
+   */
   void awaitOverOrOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {
       line.askWhetherOpen();
@@ -214,7 +229,9 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     }
   }
 
-  /** Answers login requests; the session that is to be served, or null if there is none. */
+  /**
+   * Processes login requests. Returns the session to serve, or null if the login did not succeed.
+   */
   private @Nullable IscsiSession login() throws IOException, InterruptedException {
     Transport transport = Transport.plain(line);
     var patience = new Patience(server.env().ticker(), server.config().stallLimit());
@@ -246,7 +263,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     return null;
   }
 
-  /** Begins the session that was agreed on; returns what to answer. */
+  /** Starts the negotiated session and returns the login response to send. */
   private LoginAnswer admit(
       LoginAnswer answer,
       Transport transport,
@@ -261,12 +278,13 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
       if (!server.sessions().enter(wanted, this)) {
         return LoginAnswer.refused(
             LoginStatus.SERVICE_UNAVAILABLE,
-            "a disk still holds commands of the session that this login replaces");
+            "commands of the session that this login replaces are still in flight on a disk");
       }
       ends = wanted;
       server.sessions().awaitLeft(wanted, this);
     }
-    // not before, as a session that was replaced had one
+    // The session quota is taken only now, because a replaced session had to release its share
+    // first.
     if (!moveTo(agreed.isDiscovery() ? server.discoveries() : server.places())) {
       return LoginAnswer.refused(
           LoginStatus.OUT_OF_RESOURCES,
@@ -312,7 +330,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
               new TextRequests(server.targets(), agreed, reached),
               server,
               this);
-    } catch (RuntimeException | Error e) { // no memory, say
+    } catch (RuntimeException | Error e) { // For example, out of memory.
       if (nexus != null) {
         nexus.close();
       }
@@ -332,7 +350,9 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     server.targets().refused(initiator, peer, answer.reason());
     if (answer.status() == LoginStatus.AUTHENTICATION_FAILED) {
       if (!moveTo(server.penalties())) {
-        return; // closed: other logins are failing now, which must not make guessing faster
+        // Close without a response. Many logins are failing now, and that must not speed up
+        // guessing.
+        return;
       }
       server.env().sleep(PENALTY);
     }

@@ -7,10 +7,10 @@ import com.google.common.base.CharMatcher;
 import java.util.regex.Pattern;
 
 /**
- * Names of initiators and targets, as they are compared: in lower case.
+ * Validates iSCSI initiator and target names and normalizes them to lower case for comparison.
  *
- * <p>The standard has no underscores, yet QEMU puts them into the names of its guests, and
- * targetcli those of hosts into the names of targets.
+ * <p>The standard does not allow underscores, but they are accepted here: QEMU puts them into the
+ * names of its guests, and targetcli copies them from host names into target names.
  */
 public final class IscsiName {
   static final int MOST_BYTES = 223;
@@ -21,7 +21,9 @@ public final class IscsiName {
               + "|eui\\.[0-9a-f]{16}"
               + "|naa\\.([0-9a-f]{16}|[0-9a-f]{32})");
 
-  /** QEMU appends the name of a guest to this, whatever signs that has. */
+  /**
+   * The prefix to which QEMU appends the name of a guest, whatever characters that name contains.
+   */
   private static final String QEMU = "iqn.2008-11.org.linux-kvm:";
 
   private static final CharMatcher PLAIN =
@@ -30,13 +32,15 @@ public final class IscsiName {
   private IscsiName() {}
 
   /**
-   * As {@link #of}, for an initiator. In the name of a QEMU guest, each byte that no iSCSI name has
-   * becomes an underscore and two hex digits: "win server" is {@code win_20server}. So the name is
-   * one word everywhere, and nodes of earlier releases can read the records that have it.
+   * Validates and normalizes an initiator name, like {@link #of}. In the name of a QEMU guest, each
+   * byte that is not allowed in an iSCSI name is replaced by an underscore and two hex digits: "win
+   * server" becomes {@code win_20server}. The name is thus always a single word, and nodes of
+   * earlier releases can read the records that contain it.
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);
-    if (!name.startsWith(QEMU) || name.contains("\ufffd")) { // which stands for any invalid bytes
+    if (!name.startsWith(QEMU)
+        || name.contains("\ufffd")) { // U+FFFD can stand for any invalid bytes.
       return of(text);
     }
     var plain = new StringBuilder();
@@ -48,16 +52,17 @@ public final class IscsiName {
   }
 
   /**
-   * Checks a name, and gives it in the form in which equal names are the same text.
+   * Validates a name and returns its canonical form, in which equivalent names are equal strings.
    *
-   * @throws IllegalArgumentException saying what a name looks like
+   * @throws IllegalArgumentException if the name is invalid; the message describes the expected
+   *     format
    */
   public static String of(String text) {
     String name = Ascii.toLowerCase(text);
     if (name.length() > MOST_BYTES || !FORM.matcher(name).matches()) {
       throw new IllegalArgumentException(
-          ("\"%s\" is no iSCSI name, such as iqn.2026-01.com.example:disks; of signs it has only"
-                  + " letters, digits and .:-_, %d at most")
+          ("\"%s\" is not a valid iSCSI name, such as iqn.2026-01.com.example:disks; it"
+                  + " may contain only letters, digits and .:-_, and at most %d characters")
               .formatted(text, MOST_BYTES));
     }
     return name;

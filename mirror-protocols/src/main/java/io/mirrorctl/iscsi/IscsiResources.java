@@ -7,15 +7,15 @@ import io.mirrorctl.net.ConnectionWatch;
 import io.mirrorctl.net.Quota;
 
 /**
- * What the connections of one server share.
+ * The resources that all connections of one iSCSI server share.
  *
- * @param little memory for commands with little data, without a limit
- * @param asked memory for data that is read, or comes when it is asked for
- * @param unasked memory for data that comes with commands
- * @param logins unfinished ones
- * @param places for sessions with a target
- * @param discoveries places for other sessions: any initiator that connects may have one
- * @param penalties initiators that wait as they gave a wrong secret
+ * @param little the unlimited memory budget for commands with little data
+ * @param asked the memory budget for read data and solicited write data
+ * @param unasked the memory budget for unsolicited write data
+ * @param logins the quota of logins in progress
+ * @param places the quota of sessions with a target
+ * @param discoveries the quota of discovery sessions, which any initiator that connects may open
+ * @param penalties the quota of initiators that are being delayed after a failed authentication
  */
 record IscsiResources(
     Env env,
@@ -32,10 +32,15 @@ record IscsiResources(
     Quota discoveries,
     Quota penalties) {
 
-  /** Beside the commands of the window there are immediate ones, and answers on their way. */
+  /**
+   * The request limit per connection. Besides the command window, it allows for immediate commands
+   * and for responses that are being sent.
+   */
   private static final int REQUESTS = 2 * CommandWindow.SIZE + 64;
 
-  /** Only requests that a device holds need so many. */
+  /**
+   * The limit on extra threads. This many are needed only when requests are blocked in a device.
+   */
   private static final int THREADS = 2048;
 
   static IscsiResources of(IscsiConfig config, Targets targets, Env env) {

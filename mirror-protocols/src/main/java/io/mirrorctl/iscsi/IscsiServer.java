@@ -26,18 +26,18 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.function.Consumer;
 
 /**
- * Lets iSCSI initiators use the logical units of {@link Targets}.
+ * An iSCSI server that exports the logical units of {@link Targets} to initiators.
  *
- * <p>Threading: safe from any thread. Every connection has at least one thread of {@link Env#io}.
+ * <p>Threading: thread-safe. Every connection has at least one thread of {@link Env#io}.
  *
- * <p>Failure: what one initiator does or suffers has no effect on another one. One that breaks the
- * protocol, stops in the middle of a message or does not take its answers is disconnected, with one
- * line in the log.
+ * <p>Failure: the behavior or failure of one initiator does not affect other initiators. An
+ * initiator that violates the protocol, stalls in the middle of a message or does not read its
+ * responses is disconnected, and one line is logged.
  */
 public final class IscsiServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiServer.class.getName());
 
-  /** A host that does not take the last message keeps nobody waiting for longer. */
+  /** The maximum time that shutdown waits for hosts to accept the final message. */
   private static final Duration GOODBYE = Duration.ofSeconds(1);
 
   private static final Comparator<IscsiConnection> OLDEST =
@@ -47,7 +47,10 @@ public final class IscsiServer implements Closeable {
   private final List<Listener> listeners;
   private final Set<IscsiConnection> connections = ConcurrentHashMap.newKeySet();
 
-  /** What was done in sessions that are over, by target; guards their leaving, too. */
+  /**
+   * The traffic of closed sessions, by target. Its monitor also guards the removal of their
+   * connections.
+   */
   @GuardedBy("itself")
   private final Map<String, TargetTraffic> past = new TreeMap<>();
 
@@ -61,9 +64,10 @@ public final class IscsiServer implements Closeable {
   /**
    * Starts a server.
    *
-   * @param listens called with the addresses, including the ports that the system has chosen,
-   *     before the first initiator is let in
-   * @throws IOException if an address cannot be listened on; then nothing was started
+   * @param listens called with the listening addresses, including ports that the system has chosen,
+   *     before the first initiator is accepted
+   * @throws IOException if the server cannot listen on one of the addresses; in that case nothing
+   *     has been started
    */
   public static IscsiServer start(
       IscsiConfig config, Targets targets, Consumer<List<Endpoint>> listens, Env env)
@@ -86,7 +90,8 @@ public final class IscsiServer implements Closeable {
     int most = server.config().logins();
     List<IscsiConnection> same =
         connections.stream().filter(one -> one.logsInFrom(from)).sorted(OLDEST).toList();
-    if (same.size() >= most - most / 4) { // some are left for others
+    if (same.size()
+        >= most - most / 4) { // A quarter of the login quota is reserved for other addresses.
       same.getFirst().giveWay();
     }
     if (!server.logins().tryTake()) {
@@ -108,7 +113,11 @@ public final class IscsiServer implements Closeable {
     try {
       server.env().io().execute(connection);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
-      LOG.log(Level.WARNING, "iscsi {0}: closed, no thread for it: {1}", peer, e.toString());
+      LOG.log(
+          Level.WARNING,
+          "iscsi {0}: closed, cannot start a thread for the connection: {1}",
+          peer,
+          e.toString());
       connection.refuse();
     }
     if (closed) {
@@ -119,7 +128,8 @@ public final class IscsiServer implements Closeable {
   private final class Owner implements IscsiConnection.Owner {
     @Override
     public void endAll(String target, String why) {
-      // collected first, as initiators come back while others are still being ended
+      // Collect the connections first, because initiators reconnect while other sessions are still
+      // being terminated.
       connections.stream().filter(one -> one.isAt(target)).toList().forEach(one -> one.end(why));
     }
 
@@ -132,22 +142,22 @@ public final class IscsiServer implements Closeable {
     }
   }
 
-  /** Where it listens, with the ports that the system has chosen. */
+  /** Returns the listening addresses, including ports that the system has chosen. */
   public List<Endpoint> addresses() {
     return listeners.stream().map(Listener::address).toList();
   }
 
-  /** Initiators connected at the moment, those that log in included. */
+  /** Returns the number of open connections, including those that are still logging in. */
   int connections() {
     return connections.size();
   }
 
-  /** Bytes of data in memory at the moment. */
+  /** Returns the number of data bytes currently held in memory. */
   long bytesInFlight() {
     return server.little().used() + server.asked().used() + server.unasked().used();
   }
 
-  /** The normal sessions there are, oldest first. */
+  /** Returns the current normal (non-discovery) sessions, oldest first. */
   public List<SessionStatus> sessions() {
     return connections.stream()
         .flatMap(connection -> connection.status().stream())
@@ -155,7 +165,9 @@ public final class IscsiServer implements Closeable {
         .toList();
   }
 
-  /** What initiators have done since the start, by target; sessions that are over count. */
+  /**
+   * Returns the traffic of each target since the server started, including that of closed sessions.
+   */
   public Map<String, TargetTraffic> traffic() {
     synchronized (past) {
       Map<String, TargetTraffic> all = new TreeMap<>(past);
@@ -169,9 +181,9 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * Stops: no more logins are accepted, commands in flight are finished as far as {@link
-   * IscsiConfig#drainLimit} allows, then every connection is closed. When it returns, no logical
-   * unit is used any more.
+   * Stops the server. It accepts no more logins, waits up to {@link IscsiConfig#drainLimit} for
+   * commands in flight to complete, and then closes every connection. When this method returns, no
+   * logical unit is in use.
    */
   @Override
   public void close() throws IOException {
@@ -211,11 +223,11 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * What initiators have done at a target.
+   * The traffic counters of a target.
    *
-   * @param commands that were taken
-   * @param readBytes data sent to them
-   * @param writtenBytes data taken from them
+   * @param commands the number of commands accepted
+   * @param readBytes the number of data bytes sent to initiators
+   * @param writtenBytes the number of data bytes received from initiators
    */
   public record TargetTraffic(long commands, long readBytes, long writtenBytes) {
     public static final TargetTraffic NONE = new TargetTraffic(0, 0, 0);
@@ -231,15 +243,15 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * A session, as operators see it.
+   * The status of a session, as shown to operators.
    *
-   * @param initiator the port that has logged in
-   * @param peer the address that it came from
-   * @param since when the login ended
-   * @param commands that were taken
-   * @param underWay those of them that are not answered yet
-   * @param readBytes data sent to the initiator
-   * @param writtenBytes data taken from it
+   * @param initiator the initiator port that has logged in
+   * @param peer the initiator's address
+   * @param since the time at which the login completed
+   * @param commands the number of commands accepted
+   * @param underWay the number of accepted commands that have no response yet
+   * @param readBytes the number of data bytes sent to the initiator
+   * @param writtenBytes the number of data bytes received from the initiator
    */
   public record SessionStatus(
       InitiatorPort initiator,

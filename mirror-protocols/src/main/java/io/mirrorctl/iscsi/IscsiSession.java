@@ -24,11 +24,11 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A session after its login: what an initiator wants, and what that does to logical units. How
- * messages come, run and leave is the {@link Exchange}'s business.
+ * An iSCSI session in the full feature phase. It applies the initiator's requests to logical units.
+ * The {@link Exchange} handles receiving, scheduling and sending the messages.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is not needed any more,
- * which may be before the session is over; the other methods are safe from anywhere.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the session has ended. The other methods are thread-safe.
  */
 final class IscsiSession
     implements Exchange.Protocol<Message, Message>, IscsiTask.Owner, ConnectionWatch.Watched {
@@ -36,21 +36,27 @@ final class IscsiSession
 
   private static final long LOOK_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** Each command needs two at a time at most. */
+  /** The maximum number of queued notices. Each command needs at most two at a time. */
   private static final int MOST_NOTICES = 4 * CommandWindow.SIZE;
 
-  /** The longest that a new login waits until what the old session held is free at all heads. */
+  /**
+   * The maximum time that a new login waits for all heads to release the resources of the old
+   * session.
+   */
   private static final Duration FREEING = Duration.ofSeconds(1);
 
-  /** What becomes of a session, reported to the code that began it. */
+  /**
+   * Receives the lifecycle events of a session. It is implemented by the code that started the
+   * session.
+   */
   interface Fate {
-    /** The session is about to end, and not by a logout. */
+    /** Called when the session is about to end for a reason other than a logout. */
     void lost(String why);
 
-    /** The initiator wants that all sessions of its target end. */
+    /** Called when the initiator requests that all sessions of its target be terminated. */
     void resetTarget();
 
-    /** Nothing of the session is left; its nexus is closed. */
+    /** Called when the session has released all its resources and its nexus is closed. */
     void over();
   }
 
@@ -66,36 +72,45 @@ final class IscsiSession
   private final ConnectionLease lease;
   private final Exchange<Message, Message> exchange;
 
-  /** On their way out. */
+  /** The number of notices that are waiting to be sent. */
   private final AtomicInteger notices = new AtomicInteger();
 
   private final AtomicLong commands = new AtomicLong();
   private final AtomicLong writtenBytes = new AtomicLong();
   private final AtomicLong readBytes = new AtomicLong();
 
-  /** With one that only wants to know what there is: others need its place. */
+  /**
+   * The timeout of a discovery session, which must free its share of the quota for other
+   * initiators; null in a normal session.
+   */
   private final @Nullable Patience discovering;
 
-  /** When the data of commands was last asked after; used by the watch. */
+  /** The time of the last check for overdue write data; used by the connection watch. */
   private long looked;
 
   private volatile long lastLun;
 
-  /** Open once the initiator was notified of the end, or cannot be. */
+  /**
+   * Released when the initiator has been notified that the session is ending, or can no longer be
+   * notified.
+   */
   private final CountDownLatch goodbye = new CountDownLatch(1);
 
-  /** The initiator or this server wants the end; else the session is lost. */
+  /**
+   * Whether the initiator or this server asked to end the session. Otherwise the session counts as
+   * lost.
+   */
   private volatile boolean endWanted;
 
   /**
-   * Begins after the answer that ends the login.
+   * Creates a session that starts after the final login response.
    *
-   * @param peer for people
-   * @param pdu reads on where the login has ended
-   * @param patience of that
-   * @param command number of the next command
-   * @param status number of the next status
-   * @param nexus null in a session for discovery
+   * @param peer a human-readable description of the remote end
+   * @param pdu the reader, which continues where the login ended
+   * @param patience the stall timeout of that reader
+   * @param command the next command sequence number (CmdSN)
+   * @param status the next status sequence number (StatSN)
+   * @param nexus the I_T nexus, or null in a discovery session
    */
   IscsiSession(
       String peer,
@@ -147,18 +162,21 @@ final class IscsiSession
     return exchange.toString();
   }
 
-  /** See {@link Exchange#serve}. */
+  /** Serves the session in the calling thread; see {@link Exchange#serve}. */
   void serve() {
     server.watch().add(this);
     exchange.serve();
   }
 
-  /** Refuses commands that come from now on; what was read before goes on. */
+  /** Rejects all further commands. Commands that have already been read continue. */
   void drain() {
     exchange.drain();
   }
 
-  /** Waits until every command read before is answered; false if the time was not enough. */
+  /**
+   * Waits until every command that was read earlier has been responded to. Returns false on
+   * timeout.
+   */
   boolean awaitAnswered(long nanos) throws InterruptedException {
     return exchange.awaitAnswered(nanos);
   }
@@ -169,17 +187,21 @@ final class IscsiSession
     tell(new Message.Event(Message.Event.SESSION_DROPPED));
   }
 
-  /** Waits until the initiator has been notified; returns early on timeout. */
+  /**
+   * Waits until the initiator has been notified that the session is ending, or the timeout expires.
+   */
   void awaitGoodbye(long nanos) throws InterruptedException {
     boolean _ = goodbye.await(nanos, TimeUnit.NANOSECONDS);
   }
 
-  /** Ends the session now: nothing is begun any more, the socket is closed. */
+  /**
+   * Terminates the session immediately. No further command is started, and the socket is closed.
+   */
   void cut(String why, Level level) {
     exchange.cut(why, level);
   }
 
-  /** As operators see it. */
+  /** Returns the status that is shown to operators. */
   SessionStatus status(String peer, Instant since) {
     return new SessionStatus(
         agreed.initiator(),
@@ -192,7 +214,7 @@ final class IscsiSession
         writtenBytes.get());
   }
 
-  // ---- what the reader of its messages needs
+  // ---- methods for the message reader
 
   boolean isCut() {
     return exchange.isCut();
@@ -202,7 +224,10 @@ final class IscsiSession
     return tasks;
   }
 
-  /** Takes the command whose header was read; null if the tag is in use. */
+  /**
+   * Creates and registers a task for the command whose header has been read. Returns null if the
+   * task tag is in use.
+   */
   @Nullable IscsiTask take(PduReader pdu) {
     var task = new IscsiTask(this, nexus, pdu, lease, server.env().ticker());
     if (!tasks.add(task)) {
@@ -213,32 +238,38 @@ final class IscsiSession
     return task;
   }
 
-  /** So much data has come. */
+  /** Adds received data bytes to the session's statistics. */
   void count(int bytes) {
     writtenBytes.lazySet(writtenBytes.getPlain() + bytes);
   }
 
-  /** Begins a function, see {@link TaskManagement#begin}. */
+  /** Starts a task management function; see {@link TaskManagement#begin}. */
   void begin(TaskManagement management, boolean foundTask) {
     management.begin(nexus, foundTask, tasks);
   }
 
-  /** With an initiator that is to send so many bytes of a command. */
+  /**
+   * Starts and returns a timeout within which the initiator must send the given number of data
+   * bytes.
+   */
   Patience patience(int bytes) {
     var patience = new Patience(exchange.ticker(), server.config().stallLimit());
     patience.begin(bytes);
     return patience;
   }
 
-  /** Sends a notice, which is not counted like an answer; ends the session if too much waits. */
+  /**
+   * Sends a notice, which does not count as a response. Terminates the session if too many notices
+   * are queued.
+   */
   void tell(Message.Notice notice) {
     if (notices.incrementAndGet() > MOST_NOTICES) {
-      exchange.cut("closed, the initiator does not take what it is asked for", Level.WARNING);
+      exchange.cut("closed, the initiator is not reading the messages sent to it", Level.WARNING);
     }
     exchange.tell(notice);
   }
 
-  /** Asks the initiator for a sign of life, if that is due. */
+  /** Pings the initiator if a ping is due. */
   void ping() {
     if (lease.wantsPing()) {
       tell(new Message.Ping(lastLun));
@@ -249,25 +280,26 @@ final class IscsiSession
     return tasks.all().stream().anyMatch(IscsiTask::isArriving);
   }
 
-  /** Ends a command without an answer that was not handed on yet. */
+  /** Discards a command that has not been dispatched yet, without sending a response. */
   void forget(IscsiTask task) {
     if (leaves(task)) {
       task.release();
     }
   }
 
-  /** Answers a command that was not handed on yet. */
+  /** Completes a command that has not been dispatched yet with the given status. */
   void end(IscsiTask task, ScsiStatus status) {
     if (leaves(task)) {
       task.refuse(status);
-      task.release(); // now, as the end of the session may drop queued messages
+      task.release(); // Release now, because queued messages may be dropped when the session ends.
       exchange.tell(task);
     }
   }
 
   /**
-   * The answer to a command is about to leave, or there will be none: the initiator may use the tag
-   * again, and send one command more. False if that is known already.
+   * Removes a task whose response is about to be sent, or that will have no response. The initiator
+   * may then reuse the tag and send one more command. Returns false if the task has already been
+   * removed.
    */
   private boolean leaves(IscsiTask task) {
     boolean first = tasks.remove(task);
@@ -306,7 +338,7 @@ final class IscsiSession
 
   @Override
   public boolean isGoodbye(Message request) {
-    return false; // a logout wants an answer
+    return false; // A logout requires a response.
   }
 
   @Override
@@ -339,14 +371,15 @@ final class IscsiSession
       case IscsiTask task -> start(task, batch);
       case TaskManagement _ -> false;
       case Message.Logout logout when logout.endsSession() -> {
-        exchange.drain(); // a write may still get its data, and must not begin any more
+        exchange.drain(); // A write may still receive its data, but must no longer start.
         yield false;
       }
       case Message.Answer answer -> {
         exchange.ended(answer);
         yield true;
       }
-      case Message.Notice notice -> throw new IllegalStateException("asked for " + notice);
+      case Message.Notice notice ->
+          throw new IllegalStateException("a notice was submitted as a request: " + notice);
     };
   }
 
@@ -363,7 +396,8 @@ final class IscsiSession
       memory.takeLater(task, gives, () -> exchange.undone(task));
       return true;
     }
-    if (task.isLong()) { // its thread waits for the initiator, and this one has to read on
+    if (task
+        .isLong()) { // Its thread will wait for the initiator, and this thread must keep reading.
       exchange.undone(task);
       return true;
     }
@@ -375,7 +409,7 @@ final class IscsiSession
     exchange.undone(task);
   }
 
-  /** On a thread that must not be kept. */
+  /** Queues the response of a completed task. The calling thread must not be blocked. */
   @Override
   public void ended(IscsiTask task) {
     task.releaseData();
@@ -394,7 +428,8 @@ final class IscsiSession
         endWanted = true;
         uncut(this::leave);
       }
-      case Message.Answer _, Message.Notice _ -> {} // nobody hears of them: the session is cut
+      case Message.Answer _,
+          Message.Notice _ -> {} // These are never sent, because the session has been terminated.
     }
     return request;
   }
@@ -403,7 +438,10 @@ final class IscsiSession
     void run() throws InterruptedException;
   }
 
-  /** Runs something that only the end of the connection interrupts: then nobody hears of it. */
+  /**
+   * Runs an action that is interrupted only when the connection closes. In that case the outcome is
+   * not reported.
+   */
   private static void uncut(Waiting task) {
     try {
       task.run();
@@ -441,12 +479,16 @@ final class IscsiSession
     }
   }
 
-  /** Has the initiator take the data of a piece, or send that of the next one. */
+  /**
+   * Sends the data of the current piece to the initiator, or requests and waits for the data of the
+   * next piece.
+   */
   private void moveOn(IscsiTask task) {
     if (task.returned() > 0) {
       var gone = new CountDownLatch(1);
       tell(new Message.Part(task, gone));
-      Uninterruptibles.awaitUninterruptibly(gone); // as its buffer is in use until then
+      // The buffer is in use until the data has been sent.
+      Uninterruptibles.awaitUninterruptibly(gone);
     }
     task.goOn();
     if (task.wanted() > 0) {
@@ -455,7 +497,9 @@ final class IscsiSession
     }
   }
 
-  /** Ends a command that was handed on, unless it ends by itself; waits until it does nothing. */
+  /**
+   * Aborts a dispatched command, unless it completes first, and waits until it is no longer active.
+   */
   void abort(IscsiTask task) throws InterruptedException, TimeoutException {
     if (memory.forget(task)) {
       task.forsake();
@@ -465,7 +509,10 @@ final class IscsiSession
     }
   }
 
-  /** When the initiator hears that it is out, others can have what it held. */
+  /**
+   * Aborts all commands and frees the nexus, so that its resources are available to other
+   * initiators by the time the logout response is sent.
+   */
   private void leave() throws InterruptedException {
     if (abortAll() && nexus != null) {
       nexus.free();
@@ -473,7 +520,7 @@ final class IscsiSession
     }
   }
 
-  /** Returns whether all have ended. */
+  /** Aborts all dispatched commands and returns whether all of them have ended. */
   private boolean abortAll() throws InterruptedException {
     boolean ended = true;
     for (IscsiTask task : tasks.all()) {
@@ -524,7 +571,7 @@ final class IscsiSession
     };
   }
 
-  // ---- its end
+  // ---- session termination
 
   @Override
   public void look(long now) {
@@ -542,7 +589,7 @@ final class IscsiSession
         exchange.cut(
             "closed, the initiator did not send the data of a write in time", Level.WARNING);
       } else if (!lease.isValid() && tasks.all().stream().anyMatch(IscsiTask::fetches)) {
-        lease.want(); // others may wait for that write
+        lease.want(); // Other commands may be waiting for that write.
       }
     }
   }
@@ -557,7 +604,7 @@ final class IscsiSession
     server.env().ioWhenPossible(this::cancel);
   }
 
-  /** Ends what has not begun at a device. */
+  /** Cancels the commands that have not started on a device. */
   private void cancel() {
     memory.close();
     uncut(this::abortAll);
@@ -567,7 +614,7 @@ final class IscsiSession
     server.watch().remove(this);
     memory.close();
     for (IscsiTask task : tasks.all()) {
-      forget(task); // its data has not come
+      forget(task); // Its data never arrived.
     }
     CompletableFuture<Void> free = CompletableFuture.completedFuture(null);
     try {
@@ -575,7 +622,7 @@ final class IscsiSession
         free = nexus.leave();
       }
     } finally {
-      overAfter(free); // also if a lack of memory, say, ends that
+      overAfter(free); // This also runs if leaving fails, for example for lack of memory.
     }
   }
 

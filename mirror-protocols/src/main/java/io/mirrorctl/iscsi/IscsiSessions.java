@@ -8,13 +8,13 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * Which initiator is logged in where: one session between an initiator port and a portal group of a
- * target.
+ * The registry of the sessions of a server. It allows one session between an initiator port and a
+ * portal group of a target.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 final class IscsiSessions {
-  /** How long a login waits for what the session that it replaces has at devices. */
+  /** How long a login waits for the device requests of the session that it replaces. */
   private static final Duration PATIENCE = Duration.ofSeconds(5);
 
   private static final Duration GLANCE = Duration.ofSeconds(1);
@@ -24,7 +24,7 @@ final class IscsiSessions {
 
   private final AtomicInteger count = new AtomicInteger();
 
-  /** The two ends of a session. */
+  /** The two endpoints of a session: an initiator port and a portal group of a target. */
   record Ends(InitiatorPort initiator, String target, int group) {}
 
   IscsiSessions(Ticker ticker) {
@@ -32,10 +32,11 @@ final class IscsiSessions {
   }
 
   /**
-   * Lets a connection in. One that is there with the same ends is cut first: its initiator has
-   * given it up. Nothing that came by it is under way any more when this returns.
+   * Registers a connection. An existing connection with the same endpoints is terminated first,
+   * because its initiator has abandoned it. When this method returns true, no command of the old
+   * connection is in flight.
    *
-   * @return false if that takes too long
+   * @return false if the old connection did not close in time
    */
   boolean enter(Ends ends, IscsiConnection connection) throws InterruptedException {
     long until = ticker.read() + PATIENCE.toNanos();
@@ -53,9 +54,10 @@ final class IscsiSessions {
   }
 
   /**
-   * Waits for the end of sessions that this initiator has left, by closing their connections before
-   * it made this one: it counts on it that what they held is free. A connection that is too busy to
-   * show whether it is closed is not waited for longer than {@link #GLANCE}.
+   * Waits for the end of the sessions whose connections this initiator closed before it opened the
+   * given connection. The initiator expects the resources of those sessions to be free. If a
+   * connection is too busy to show whether it has been closed, the wait is limited to {@link
+   * #GLANCE}.
    */
   void awaitLeft(Ends ends, IscsiConnection connection) throws InterruptedException {
     long until = ticker.read() + GLANCE.toNanos();
@@ -69,12 +71,12 @@ final class IscsiSessions {
     }
   }
 
-  /** A number for a new session (TSIH), never 0. */
+  /** Returns the identifying handle (TSIH) for a new session, which is never 0. */
   int number() {
     return Math.floorMod(count.getAndIncrement(), 0xffff) + 1;
   }
 
-  /** The connection is over, or has not come to a session. */
+  /** Unregisters a connection that has closed or has failed to establish a session. */
   void leave(Ends ends, IscsiConnection connection) {
     all.remove(ends, connection);
   }

@@ -22,23 +22,28 @@ import org.jspecify.annotations.Nullable;
 /**
  * A SCSI command of an initiator, from its arrival to its response.
  *
- * <p>One that moves much does that piece by piece, with one buffer: while it is {@linkplain
- * #execute carried out} its thread waits for each piece that the initiator sends or takes.
+ * <p>A command that transfers a lot of data does so in pieces, using a single buffer. While the
+ * command is {@linkplain #execute executing}, its thread waits for the initiator to send or receive
+ * each piece.
  *
- * <p>Threading: handed from one thread to the next, but for {@link #abort}.
+ * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called
+ * concurrently.
  */
 final class IscsiTask implements Message, ScsiCommand.Caller {
-  /** A command that has not reached the device by then never does: the initiator may have gone. */
+  /**
+   * The maximum time that a command may wait to reach the device. After that it is not executed,
+   * because the initiator may be gone.
+   */
   private static final long LONGEST_WAIT = TimeUnit.SECONDS.toNanos(25);
 
   private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
 
-  /** What a session does for its tasks. */
+  /** The services that a session provides to its tasks. */
   interface Owner {
-    /** The task has its result. */
+    /** Called when the task has its result. */
     void ended(IscsiTask task);
 
-    /** A thread has to execute it. */
+    /** Called when the task must be executed on a thread. */
     void undone(IscsiTask task);
   }
 
@@ -56,25 +61,31 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   private volatile ScsiCommand command;
   private volatile boolean aborted;
 
-  /** Whether it has changed something, or is about to, and is to go on with that. */
+  /**
+   * Whether the command has modified data, or is about to, and must therefore be allowed to
+   * continue.
+   */
   private volatile boolean begun;
 
-  /** Bytes of data that it takes from the initiator in all. */
+  /** The total number of data bytes that the command receives from the initiator. */
   private final long takes;
 
-  /** Bytes of the pieces that have been carried out. */
+  /** The number of bytes in the completed pieces. */
   private volatile long moved;
 
-  /** Bytes of data that the present piece takes from the initiator. */
+  /** The number of data bytes that the current piece needs from the initiator. */
   private volatile int wanted;
 
-  /** Volatile, as it may be another thread that asks for data than the one that reads it. */
+  /**
+   * The state of the Data-Out sequences. It is volatile because one thread may request the data and
+   * another read it.
+   */
   private volatile @Nullable DataOut dataOut;
 
-  /** When the present sequence of {@link #dataOut} began, by the ticker. */
+  /** The ticker time at which the current sequence of {@link #dataOut} began. */
   private volatile long sequenceBegan;
 
-  /** With an initiator that owes data. */
+  /** The timeout for the data that the initiator still has to send. */
   private volatile @Nullable Patience patience;
 
   private @Nullable ByteBuffer data;
@@ -88,27 +99,27 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   /** The result of a piece that is not the last. */
   private @Nullable ScsiResult part;
 
-  /** What follows it. */
+  /** The remainder of the command after that piece. */
   private @Nullable ScsiCommand next;
 
-  /** Bytes of data that the command, or the piece, has for the initiator. */
+  /** The number of data bytes that the command, or the current piece, has for the initiator. */
   private int available;
 
-  /** Messages with data that the initiator was sent. */
+  /** The number of Data-In PDUs sent to the initiator. */
   private int dataMessages;
 
   private volatile boolean complete;
 
   /**
-   * Open unless its thread waits for the data of another piece. Opened with the monitor held: from
-   * then on the buffer is that thread's again.
+   * A latch that is closed only while the task's thread waits for the data of another piece. It is
+   * released with the monitor held; from then on the buffer belongs to that thread again.
    */
   private volatile CountDownLatch dataIsHere = new CountDownLatch(0);
 
   private volatile @Nullable Moment askedAt;
   private volatile boolean over;
 
-  /** Takes the command whose header was read. */
+  /** Creates a task for the command whose header has been read. */
   IscsiTask(Owner owner, Nexus nexus, PduReader pdu, ConnectionLease lease, Ticker ticker) {
     this.owner = owner;
     this.lease = lease;
@@ -152,7 +163,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return immediate;
   }
 
-  /** Bytes that the initiator wants to have moved. */
+  /** Returns the initiator's expected data transfer length in bytes. */
   long expected() {
     return expected;
   }
@@ -161,18 +172,21 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return command.modifies();
   }
 
-  /** Whether it has waited for so long that it must not begin any more. */
+  /** Returns whether the command has waited so long that it must no longer start. */
   boolean isOld() {
     return mayWaitFor() <= 0;
   }
 
-  /** For ever once a piece of it is done. */
+  /**
+   * Returns how long the command may still wait, in nanoseconds. There is no limit once a piece has
+   * completed.
+   */
   @Override
   public long mayWaitFor() {
     return moved > 0 ? Long.MAX_VALUE : arrival + LONGEST_WAIT - ticker.read();
   }
 
-  // ---- its data
+  // ---- data transfer
 
   int wanted() {
     return wanted;
@@ -182,7 +196,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return received;
   }
 
-  /** Counts memory for it, instead of what was counted before. */
+  /** Records the memory that is charged to this task, and releases the previous charge. */
   void holds(ByteBudget.Share share, int bytes) {
     if (budget != null) {
       budget.give(held);
@@ -195,7 +209,10 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return budget != null;
   }
 
-  /** Gets a buffer of so many bytes, with what has come; false if there is no memory. */
+  /**
+   * Allocates a buffer of the given size and copies the received data into it. Returns false if
+   * there is not enough memory.
+   */
   boolean makeRoom(int bytes) {
     ByteBuffer larger;
     try {
@@ -211,12 +228,12 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return true;
   }
 
-  /** Whether all that it wants has a place. */
+  /** Returns whether the buffer can hold all the data that the current piece needs. */
   boolean hasRoom() {
     return data != null && data.limit() == wanted;
   }
 
-  /** The sequences in which its data comes; null if none is expected. */
+  /** Returns the state of the Data-Out sequences, or null if no data is expected. */
   @Nullable DataOut dataOut() {
     return dataOut;
   }
@@ -226,7 +243,10 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     dataOut = sequences;
   }
 
-  /** Whether the initiator is sending a sequence of its data, for less than a lease so far. */
+  /**
+   * Returns whether the initiator is sending a data sequence that began less than one lease period
+   * ago.
+   */
   boolean isArriving() {
     DataOut sequences = dataOut;
     return sequences != null
@@ -234,18 +254,20 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
         && ticker.read() - sequenceBegan < ConnectionLease.LENGTH.toNanos();
   }
 
-  /** From now on the initiator is to send data, or (null) need not. */
+  /**
+   * Sets the timeout for the data that the initiator must now send. Null means that no data is due.
+   */
   void owes(@Nullable Patience until) {
     patience = until;
   }
 
-  /** Whether the initiator takes too long to send its data, by the ticker. */
+  /** Returns whether the initiator's data is overdue at the given ticker time. */
   boolean isOverdue(long now) {
     Patience until = patience;
     return until != null && (!complete || fetches()) && until.isOver(now);
   }
 
-  /** Asks for what is missing, up to so many bytes. */
+  /** Returns an R2T that requests the missing data, up to the given number of bytes. */
   Ready ask(int most) {
     DataOut sequences = dataOut == null ? DataOut.whenAsked() : dataOut;
     int length = Math.min(most, wanted - received);
@@ -255,7 +277,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return ready;
   }
 
-  /** Takes the data of a message, as far as it is wanted; false if its digest is wrong. */
+  /** Reads as much of a PDU's data as the task needs. Returns false if the data digest is wrong. */
   boolean take(PduReader pdu) throws IOException {
     if (!complete) {
       return takeWanted(pdu);
@@ -274,26 +296,29 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return intact;
   }
 
-  /** Some of its data was lost on the way: it fails, unless it ends without that. */
+  /**
+   * Records that some of the data was lost in transit. The command fails, unless it is already
+   * executing and is not waiting for data.
+   */
   synchronized void lost(Sense sense) {
     if (!complete || fetches()) {
       refuse(sense);
     }
   }
 
-  /** It has all its data, and is to be carried out. */
+  /** Marks the task as having its data and being dispatched for execution. */
   void completed() {
     complete = true;
   }
 
-  /** Whether it has been handed on by the thread that reads. */
+  /** Returns whether the reader thread has dispatched the task. */
   boolean isComplete() {
     return complete;
   }
 
-  // ---- its way through the device
+  // ---- execution on the device
 
-  /** Ends it before it has begun. */
+  /** Fails the command with the given sense data before it has started. */
   void refuse(Sense sense) {
     result = ScsiResult.of(sense, false);
   }
@@ -306,17 +331,19 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return result != null;
   }
 
-  /** Bytes that it may return at once, which need memory. */
+  /**
+   * Returns the number of bytes that the command may return at a time, for which it needs memory.
+   */
   int gives() {
     return command.gives() > 0 ? (int) command.piece() : 0;
   }
 
-  /** Whether it is done piece by piece. */
+  /** Returns whether the command is executed in several pieces. */
   boolean isLong() {
     return command.piece() < Math.max(command.takes(), command.gives());
   }
 
-  /** See {@link ScsiCommand#start}. */
+  /** Starts the command; see {@link ScsiCommand#start}. */
   boolean start(Batch batch) {
     return command.start(batch, received(data), this);
   }
@@ -336,7 +363,8 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   @Override
   public long countsFor() {
-    lease.used(); // a long command asks for each part of it, and may be the only one
+    // A long command calls this for each of its parts, and it may be the only command.
+    lease.used();
     return lease.left();
   }
 
@@ -351,9 +379,10 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   /**
-   * Does it, or a piece of it, as long as that takes; it has not ended if it may not begin now.
+   * Executes the command, or its current piece, and blocks until that is done. If the command may
+   * not start now, it remains unfinished.
    *
-   * @return whether {@link #goOn} is to follow, after the data of the piece
+   * @return whether the caller must call {@link #goOn} after transferring the data of the piece
    */
   boolean execute() {
     begun = false;
@@ -389,7 +418,10 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     available = available(result);
   }
 
-  /** Begins the next piece; the initiator has what the last one returned. */
+  /**
+   * Advances to the next piece. The data of the previous piece must have been sent to the
+   * initiator.
+   */
   void goOn() {
     part.release();
     part = null;
@@ -406,39 +438,42 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     }
   }
 
-  /** Waits until the data of the piece is here, or it was aborted. */
+  /** Waits until the data of the current piece has arrived or the task is aborted. */
   void awaitData() {
     Uninterruptibles.awaitUninterruptibly(dataIsHere);
   }
 
-  /** Whether its thread waits for data. */
+  /** Returns whether the task's thread is waiting for data. */
   boolean fetches() {
     return dataIsHere.getCount() > 0;
   }
 
-  /** The data of the piece is here. */
+  /** Signals that the data of the current piece has arrived. */
   synchronized void arrived() {
     dataIsHere.countDown();
   }
 
-  /** It does not go on, whatever it has ended with. */
+  /** Abandons the remaining pieces of the command, whatever its result was. */
   void letGo() throws InterruptedException, TimeoutException {
     boolean _ = command.abort();
   }
 
-  /** Ends it without an answer, whatever came of it. */
+  /** Discards the result, if any, and ends the task without a response. */
   void forsake() {
     result().release();
     end(ScsiResult.UNANSWERED);
   }
 
-  /** Ends it without an answer, unless it has one already; does not wait. */
+  /**
+   * Marks the task as aborted, so that it has no response unless it already has a result. Does not
+   * wait.
+   */
   synchronized void cancel() {
     aborted = true;
     dataIsHere.countDown();
   }
 
-  /** See {@link ScsiCommand#abort}. */
+  /** Cancels the task and aborts its command; see {@link ScsiCommand#abort}. */
   void abort() throws InterruptedException, TimeoutException {
     cancel();
     boolean _ = command.abort();
@@ -448,9 +483,9 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return aborted;
   }
 
-  // ---- its end
+  // ---- completion
 
-  /** What it has ended with. */
+  /** Returns the result of the command. */
   ScsiResult result() {
     return result == null ? ScsiResult.UNANSWERED : result;
   }
@@ -463,17 +498,17 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return result().status() == ScsiStatus.GOOD;
   }
 
-  /** Bytes that have been moved by the pieces before the present one. */
+  /** Returns the number of bytes that the pieces before the current piece have transferred. */
   long moved() {
     return moved;
   }
 
-  /** Bytes of data that the initiator gets now. */
+  /** Returns the number of data bytes to send to the initiator now. */
   int returned() {
     return has(Pdu.READS) ? (int) Math.min(available, expected - moved) : 0;
   }
 
-  /** A part of them. */
+  /** Returns a range of the data to send to the initiator. */
   ByteBuffer returned(int at, int length) {
     ByteBuffer returned = (part == null ? result() : part).data();
     return length == returned.remaining()
@@ -481,7 +516,10 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
         : returned.slice(returned.position() + at, length);
   }
 
-  /** By how much the command moves more than the initiator expects; negative if less. */
+  /**
+   * Returns the residual count: the number of bytes by which the command's transfer exceeds the
+   * expected length, or a negative number if it falls short.
+   */
   long overflow() {
     if (has(Pdu.WRITES)) {
       long taken = moved + received;
@@ -492,22 +530,22 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     return moved + available + unread - expected;
   }
 
-  /** How often it was asked for data. */
+  /** Returns the number of R2Ts issued for this task. */
   int asked() {
     return dataOut == null ? 0 : dataOut.asked();
   }
 
-  /** Counts a message with data for the initiator; returns how many there were before. */
+  /** Counts a Data-In PDU and returns the previous count. */
   int countDataMessage() {
     return dataMessages++;
   }
 
-  /** How many messages the initiator was sent before the response. */
+  /** Returns the number of Data-In and R2T PDUs sent before the response. */
   int messages() {
     return dataMessages + asked();
   }
 
-  /** When its initiator was last asked for data; null if it never was. */
+  /** Returns when data was last requested from the initiator, or null if none was requested. */
   @Nullable Moment askedAt() {
     return askedAt;
   }
@@ -516,7 +554,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     askedAt = now;
   }
 
-  /** Gives back the data that was received. */
+  /** Releases the buffer of received data. */
   void releaseData() {
     if (data != null) {
       AlignedBuffers.shared().release(data);
@@ -524,7 +562,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     }
   }
 
-  /** Gives back all that it holds. */
+  /** Releases all resources of the task. */
   void release() {
     releaseData();
     result().release();
@@ -535,7 +573,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
     over = true;
   }
 
-  /** Whether nothing is left of it but this object. */
+  /** Returns whether the task has released all its resources. */
   boolean isOver() {
     return over;
   }

@@ -32,17 +32,17 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The login phase of one connection, without its socket: each request has one answer, until one
- * refuses, or carries what was {@link Agreed}.
+ * The state machine of the login phase of one connection, independent of the socket. Each request
+ * gets one response, until a response refuses the login or carries the {@link Agreed}.
  *
- * <p>Contract: an initiator gets to a target only if that is offered to it, and after it has proved
- * its identity if the offer requires that. Memory is bounded by {@link TextInput#MOST_BYTES}, time
- * by the code that closes the connection.
+ * <p>Contract: an initiator reaches a target only if the target is offered to it, and only after it
+ * has authenticated if the offer requires that. Memory use is bounded by {@link
+ * TextInput#MOST_BYTES}; the duration is bounded by the code that closes the connection.
  *
- * <p>A session has one connection. So a request for one more is refused with {@link
+ * <p>A session has only one connection, so a request to add another is refused with {@link
  * LoginStatus#NO_SUCH_SESSION}.
  *
- * <p>Threading: one thread.
+ * <p>Threading: not thread-safe.
  */
 final class Login {
   private static final int SECURITY = 0;
@@ -53,7 +53,7 @@ final class Login {
   private static final Set<String> NAMES =
       Set.of("InitiatorName", "InitiatorAlias", "TargetName", "SessionType");
 
-  /** What answers say, never offers. */
+  /** Values that are valid only in responses, never in offers. */
   private static final Set<String> ANSWERS = Set.of("Irrelevant", "NotUnderstood", "Reject");
 
   private static final CharMatcher FOREIGN = CharMatcher.inRange('!', '~').negate();
@@ -65,7 +65,9 @@ final class Login {
   private final TextOutput output = new TextOutput();
   private final OperationalKeys operational = new OperationalKeys();
 
-  /** What came in this stage, to notice what comes twice, and the names. */
+  /**
+   * The keys received in this stage, to detect duplicates, and the keys that identify the session.
+   */
   private final Map<String, String> given = new HashMap<>();
 
   private @Nullable LoginRequest first;
@@ -73,20 +75,22 @@ final class Login {
   private @Nullable Peer peer;
 
   /**
-   * The initiator that wants to log in.
+   * The initiator that is logging in.
    *
-   * @param offer what it logs in to; empty for discovery
+   * @param offer the offer of the requested target; empty for a discovery session
    */
   private record Peer(
       InitiatorPort initiator, Optional<Offer> offer, Authentication authentication) {}
 
-  /** A login that begins. */
   Login(Targets targets, RandomGenerator random) {
     this.targets = targets;
     this.random = random;
   }
 
-  /** What to answer; after a refusal, or once something is agreed, there is no next request. */
+  /**
+   * Returns the response to a request. No further request may follow a refusal or a response that
+   * completes the login.
+   */
   LoginAnswer answer(LoginRequest request) {
     try {
       checkHeader(request);
@@ -108,8 +112,9 @@ final class Login {
   }
 
   /**
-   * The name of the initiator, for people. A wrong one is cut to the length of a right one, and has
-   * a question mark for each sign that none has; empty if it gave none.
+   * Returns the initiator's name for display, or an empty string if it gave none. An invalid name
+   * is truncated to the maximum length, and its spaces and characters other than printable ASCII
+   * are replaced by question marks.
    */
   String initiator() {
     String name = given.getOrDefault("InitiatorName", "");
@@ -133,7 +138,8 @@ final class Login {
     } else if (request.isid() != first.isid()
         || request.cid() != first.cid()
         || request.tsih() != 0) {
-      throw new LoginRefusal(INVALID_DURING_LOGIN, "another session in the middle of a login");
+      throw new LoginRefusal(
+          INVALID_DURING_LOGIN, "the session or connection ID changed in the middle of a login");
     }
     boolean known = stage == SECURITY || stage == OPERATIONAL;
     if (!known || request.stage() != stage) {
@@ -183,7 +189,8 @@ final class Login {
     var port = new InitiatorPort(initiator, request.isid());
     List<Offer> offers = targets.offersFor(initiator);
     String type = keys.getOrDefault("SessionType", "Normal");
-    Optional<String> outage = targets.outage(); // after the offers, which it may have emptied
+    // Read after the offers, which an outage may have emptied.
+    Optional<String> outage = targets.outage();
     if (outage.isPresent()) {
       throw new LoginRefusal(SERVICE_UNAVAILABLE, outage.get());
     }
@@ -200,11 +207,11 @@ final class Login {
       throw new LoginRefusal(SERVICE_UNAVAILABLE, "this node does not serve the target now");
     }
     if (offers.isEmpty()) {
-      throw new LoginRefusal(FORBIDDEN, "no target is offered to it");
+      throw new LoginRefusal(FORBIDDEN, "no target is offered to this initiator");
     }
     Offer offer =
-        found.orElseThrow(
-            () -> new LoginRefusal(NOT_FOUND, "no target of that name is offered to it"));
+        found.orElseThrow(() ->
+            new LoginRefusal(NOT_FOUND, "no target of that name is offered to this initiator"));
     List<Chap> chap = offer.chap().stream().toList();
     return new Peer(port, Optional.of(offer), new Authentication(chap, !chap.isEmpty(), random));
   }
@@ -223,7 +230,8 @@ final class Login {
     } catch (IllegalArgumentException e) {
       throw new LoginRefusal(
           INITIATOR_ERROR,
-          "that is no iSCSI name; give the host one such as iqn.2026-01.com.example:host1 (QEMU: initiator-name)");
+          "the initiator name is not a valid iSCSI name; give the host one such as"
+              + " iqn.2026-01.com.example:host1 (QEMU: initiator-name)");
     }
   }
 
@@ -254,13 +262,13 @@ final class Login {
   }
 
   /**
-   * What a login request says.
+   * The contents of a login request.
    *
-   * @param flags byte 1 of its header
-   * @param versionMin the lowest version that the initiator speaks
-   * @param isid 48 bits
-   * @param tsih 0 for a new session
-   * @param text its data without padding
+   * @param flags byte 1 of the header
+   * @param versionMin the lowest protocol version that the initiator supports
+   * @param isid the 48-bit initiator session ID
+   * @param tsih the target session identifying handle; 0 for a new session
+   * @param text the data segment without padding
    */
   record LoginRequest(int flags, int versionMin, long isid, int tsih, int cid, ByteBuffer text) {
     static final int TRANSIT = 0x80;
@@ -284,17 +292,19 @@ final class Login {
   }
 
   /**
-   * What a login response is to say; versions are 0.
+   * The contents of a login response. Its version fields are always 0.
    *
-   * @param flags byte 1 of its header
-   * @param text its data without padding
-   * @param agreed what holds from the next request on, if this response ends the login
-   * @param reason why the login is refused, for people at the node; empty if it is not
+   * @param flags byte 1 of the header
+   * @param text the data segment without padding
+   * @param agreed the parameters that apply from the next request on, if this response completes
+   *     the login
+   * @param reason the human-readable reason for a refusal, for the node's operators; empty if the
+   *     login is not refused
    */
   record LoginAnswer(
       int flags, LoginStatus status, ByteBuffer text, Optional<Agreed> agreed, String reason) {
 
-    /** Ends the login; the connection closes after this answer. */
+    /** Returns a response that refuses the login. The connection closes after this response. */
     static LoginAnswer refused(LoginStatus status, String reason) {
       return new LoginAnswer(0, status, ByteBuffer.allocate(0), Optional.empty(), reason);
     }
@@ -304,11 +314,14 @@ final class Login {
     }
   }
 
-  /** What a login response says of the login. */
+  /** The status code of a login response. */
   enum LoginStatus {
     SUCCESS(0x0000),
     INITIATOR_ERROR(0x0200),
-    /** Wrong user, wrong secret, or no proof at all: never told apart. */
+    /**
+     * The user name or secret is wrong, or no credentials were given. These cases are never
+     * distinguished.
+     */
     AUTHENTICATION_FAILED(0x0201),
     FORBIDDEN(0x0202),
     NOT_FOUND(0x0203),
@@ -326,13 +339,13 @@ final class Login {
       this.code = code;
     }
 
-    /** Class and detail, as 0xCCDD. */
+    /** Returns the status class and detail as 0xCCDD. */
     int code() {
       return code;
     }
   }
 
-  /** Ends a login; the reason is for the log of the node. */
+  /** Thrown to refuse a login. The reason is intended for the node's log. */
   static final class LoginRefusal extends Exception {
     private static final long serialVersionUID = 1L;
 

@@ -8,9 +8,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * Requests and responses of a login as they are on the line.
+ * Decodes login request PDUs, and encodes and sends login response PDUs.
  *
- * <p>Threading: one thread.
+ * <p>Threading: not thread-safe.
  */
 final class LoginResponses {
   private static final int VERSION_MIN = 3;
@@ -20,20 +20,20 @@ final class LoginResponses {
 
   private final Transport transport;
 
-  /** Of the present request. */
+  /** The initiator task tag of the current request. */
   private int tag;
 
   private long isid;
   private int command;
 
-  /** Number of the next response. */
+  /** The status sequence number (StatSN) of the next response. */
   private int status = 1;
 
   LoginResponses(Transport transport) {
     this.transport = transport;
   }
 
-  /** Takes the request whose header was read. */
+  /** Reads the rest of the request whose header has been read. */
   LoginRequest request(PduReader pdu) throws IOException {
     if (pdu.opcode() != Pdu.LOGIN) {
       throw new ProtocolViolation(
@@ -46,20 +46,20 @@ final class LoginResponses {
         pdu.flags(), pdu.u8(VERSION_MIN), isid, pdu.u16(SESSION), pdu.u16(CONNECTION), pdu.data());
   }
 
-  /** Number of the first command after the login. */
+  /** Returns the sequence number (CmdSN) of the first command after the login. */
   int command() {
     return command;
   }
 
-  /** Number of the next response. */
+  /** Returns the status sequence number (StatSN) of the next response. */
   int status() {
     return status;
   }
 
   /**
-   * Answers the request that was taken last.
+   * Sends the response to the most recent request.
    *
-   * @param session its number, once there is one; else 0
+   * @param session the session's handle (TSIH), or 0 if there is no session yet
    */
   void send(LoginAnswer answer, int session) throws IOException {
     ByteBuffer text = answer.text();

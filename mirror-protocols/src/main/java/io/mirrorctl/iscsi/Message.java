@@ -4,33 +4,34 @@ import java.nio.ByteBuffer;
 import java.util.concurrent.CountDownLatch;
 
 /**
- * What leaves for an initiator. What answers a request of it is that request, too: it is read,
- * carried out and sent as one object.
+ * A message that is sent to an initiator. A request and its response are represented by a single
+ * object, which is read, executed and then sent.
  */
 sealed interface Message permits IscsiTask, TaskManagement, Message.Answer, Message.Notice {
 
-  /** Something that has its answer when it is read. */
+  /** A request whose response is known as soon as the request has been read. */
   sealed interface Answer extends Message {}
 
-  /** The answer to a ping of the initiator: its data comes back. */
+  /** The response to a ping from the initiator, which echoes the ping's data. */
   record Echo(int tag, ByteBuffer data) implements Answer {}
 
   /**
-   * The answer to keys and values.
+   * The response to a text request.
    *
-   * @param segmentToInitiator bytes of data that the initiator takes in one message from then on
+   * @param segmentToInitiator the maximum number of data bytes that the initiator accepts in one
+   *     PDU from then on
    */
   record Text(int tag, long lun, TextRequests.TextAnswer answer, int segmentToInitiator)
       implements Answer {}
 
   /**
-   * What cannot be carried out.
+   * The rejection of a request that cannot be executed.
    *
-   * @param header that of the refused message
+   * @param header the header of the rejected PDU
    */
   record Rejection(int reason, ByteBuffer header) implements Answer {}
 
-  /** The end of a session that the initiator wants. */
+  /** The response to a logout request. */
   record Logout(int tag, int response) implements Answer {
     static final int DONE = 0;
     static final int UNKNOWN_CONNECTION = 1;
@@ -41,35 +42,38 @@ sealed interface Message permits IscsiTask, TaskManagement, Message.Answer, Mess
     }
   }
 
-  /** An answer that says that the session is about to end, or is given while it is. */
+  /** A response that announces the end of the session, or is sent while the session is ending. */
   record Last(Message message) implements Answer {}
 
-  /** Something that the initiator has not asked for, but for that a command needs it. */
+  /**
+   * A message that the target sends on its own initiative or as part of a command, rather than as a
+   * response.
+   */
   sealed interface Notice extends Message {}
 
-  /** Asks for data (R2T). */
+  /** A request for write data (R2T). */
   record Ready(IscsiTask task, int number, long offset, int length) implements Notice {}
 
   /**
-   * Data of a command that has more to return.
+   * The read data of one piece of a command that has more data to return.
    *
-   * @param gone open once it has left, or never will
+   * @param gone released when the data has been sent or never will be
    */
   record Part(IscsiTask task, CountDownLatch gone) implements Notice {}
 
   /**
-   * Says that data of a command was damaged on its way; the command has an answer of its own.
+   * A report that data of a command was corrupted in transit. The command gets a separate response.
    *
-   * @param header that of the message that brought it
+   * @param header the header of the PDU that carried the data
    */
   record Damage(ByteBuffer header) implements Notice {}
 
-  /** Asks whether the initiator still uses the connection. */
+  /** A ping that checks whether the initiator is still using the connection. */
   record Ping(long lun) implements Notice {}
 
-  /** Reports something that happens to the session. */
+  /** An asynchronous message that reports a session event. */
   record Event(int code) implements Notice {
-    /** The session ends, with all its connections. */
+    /** The target is dropping the session and all its connections. */
     static final int SESSION_DROPPED = 3;
   }
 }

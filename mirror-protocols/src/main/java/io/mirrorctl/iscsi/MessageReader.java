@@ -17,19 +17,23 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Takes from the stream what an initiator wants, until that can be carried out: commands with all
- * their data, and writes only while the {@link ConnectionLease} is valid.
+ * Reads an initiator's requests from the stream and returns them when they are ready to execute. A
+ * command is returned with all its data, and a write only while the {@link ConnectionLease} is
+ * valid.
  *
- * <p>Threading: used by one thread at a time. Waits for the initiator alone, never for memory.
+ * <p>Threading: used by one thread at a time. It blocks only for the initiator, never for memory.
  */
 final class MessageReader {
-  /** Data of a ping that comes back. */
+  /** The maximum number of ping data bytes that are echoed. */
   private static final int LONGEST_ECHO = 8 << 10;
 
-  /** The window, and some immediate ones, which it does not count. */
+  /**
+   * The size of the command window, plus an allowance for immediate commands, which the window does
+   * not count.
+   */
   private static final int MOST_TASKS = CommandWindow.SIZE + 32;
 
-  /** ABORTED COMMAND, protocol service CRC error: what lost data counts as, too. */
+  /** ABORTED COMMAND, protocol service CRC error. This sense is also reported for lost data. */
   private static final Sense DATA_LOST = new Sense(0xb, 0x4705);
 
   private static final int CLOSE_SESSION = 0;
@@ -43,10 +47,10 @@ final class MessageReader {
   private final ConnectionLease lease;
   private final TextRequests texts;
 
-  /** Writes that have their data and wait for the answer to a ping. */
+  /** Writes that have their data and are waiting for the response to a ping. */
   private final List<IscsiTask> unproven = new ArrayList<>();
 
-  /** Those whose ping has been answered. */
+  /** Tasks that are ready to execute, such as writes whose ping has been answered. */
   private final ArrayDeque<IscsiTask> proven = new ArrayDeque<>();
 
   MessageReader(
@@ -66,12 +70,12 @@ final class MessageReader {
     this.texts = texts;
   }
 
-  /** Whether something can be taken at once, or has begun to arrive. */
+  /** Returns whether a request is available immediately or has begun to arrive. */
   boolean moreArrived() {
     return !proven.isEmpty() || pdu.moreArrived();
   }
 
-  /** Waits for the next thing to be carried out; null if the stream ended before it. */
+  /** Waits for the next request to execute. Returns null if the stream ends first. */
   @Nullable Message next() throws IOException {
     Message message = proven.poll();
     while (message == null) {
@@ -83,7 +87,7 @@ final class MessageReader {
     return message;
   }
 
-  /** The next thing to be carried out, if all of it is here; else null. */
+  /** Returns the next request to execute if it has arrived completely, and null otherwise. */
   @Nullable Message tryNext() throws IOException {
     Message message = proven.poll();
     while (message == null && pdu.tryNext()) {
@@ -92,7 +96,10 @@ final class MessageReader {
     return message;
   }
 
-  /** Takes the message whose header was read; null if there is nothing to be carried out. */
+  /**
+   * Reads the rest of the PDU whose header has been read. Returns null if there is nothing to
+   * execute.
+   */
   private @Nullable Message take() throws IOException {
     int opcode = pdu.opcode();
     if (opcode == Pdu.DATA_OUT) {
@@ -110,7 +117,7 @@ final class MessageReader {
       return command();
     }
     if (!pdu.isImmediate()) {
-      window.ended(); // answered soon, without a limit of its own
+      window.ended(); // The response follows soon, so these requests need no limit of their own.
     }
     return switch (opcode) {
       case Pdu.NOP_OUT -> echo();
@@ -176,7 +183,10 @@ final class MessageReader {
     };
   }
 
-  /** Commands that wait for their data end at once, as nobody else knows of them. */
+  /**
+   * Starts a task management function. Affected commands that are still waiting for data are
+   * discarded immediately, because only the reader knows of them.
+   */
   private Message management(TaskManagement management) throws IOException {
     boolean _ = pdu.drop();
     boolean found = false;
@@ -217,7 +227,7 @@ final class MessageReader {
       return proceed(task);
     }
     int most = (int) Math.min(agreed.firstBurst(), task.expected());
-    task.expect(DataOut.unasked(length, Math.max(length, most))); // no ping from here on
+    task.expect(DataOut.unasked(length, Math.max(length, most))); // No ping is sent from here on.
     takeData(task);
     task.owes(session.patience(most));
     return null;
@@ -231,9 +241,9 @@ final class MessageReader {
   }
 
   /**
-   * Makes room for all that the task wants, or at least for what comes unasked.
+   * Allocates a buffer for all the data that the task needs, or at least for the unsolicited data.
    *
-   * @param unasked bytes
+   * @param unasked the number of unsolicited bytes
    */
   private void makeRoomAtOnce(IscsiTask task, int unasked) {
     int all = task.wanted();
@@ -257,7 +267,7 @@ final class MessageReader {
 
   private @Nullable Message dataOut() throws IOException {
     IscsiTask task = session.tasks().get(pdu.u32(Pdu.TASK_TAG));
-    if (task == null) { // it has ended meanwhile
+    if (task == null) { // The task has already ended.
       boolean _ = pdu.drop();
       return null;
     }
@@ -267,7 +277,7 @@ final class MessageReader {
     }
     if (data.check(pdu)) {
       takeData(task);
-    } else { // fails when all has come (RFC 7143, 7.8 and 7.9)
+    } else { // The command fails once all its data has arrived (RFC 7143, 7.8 and 7.9).
       boolean _ = pdu.drop();
       task.lost(DATA_LOST);
     }
@@ -280,15 +290,15 @@ final class MessageReader {
     }
     IscsiTask next = proceed(task);
     if (next != null) {
-      proven.add(next); // after the tasks that waited for this
+      proven.add(next); // Queue it after the tasks that were waiting for the lease.
     }
     return proven.poll();
   }
 
-  /** Goes on with a task of which nothing is on its way: asks for more, if it wants that. */
+  /** Advances a task that has no data in transit, and requests more data if the task needs it. */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean isHere = task.hasEnded() || task.received() == task.wanted();
-    if (task.isComplete()) { // its thread waits for this piece, unless it was aborted
+    if (task.isComplete()) { // Its thread is waiting for this piece, unless the task was aborted.
       if (isHere) {
         task.arrived();
       } else if (!task.isAborted()) {
@@ -310,7 +320,7 @@ final class MessageReader {
 
   private void askWithRoom(IscsiTask task) {
     if (session.isCut()) {
-      return; // the memory was not counted, and nobody will send anything
+      return; // The memory was not charged, and the initiator will send nothing more.
     }
     if (task.makeRoom(task.wanted())) {
       ask(task);
@@ -319,10 +329,10 @@ final class MessageReader {
     }
   }
 
-  /** Asks for data that has its room. */
+  /** Requests data for which a buffer has been allocated. */
   void ask(IscsiTask task) {
     if (task.asked() == 0 || task.received() == 0) {
-      task.owes(session.patience(task.wanted())); // in however many bursts
+      task.owes(session.patience(task.wanted())); // One timeout covers all the bursts.
     }
     task.askedAt(lease.now());
     session.tell(task.ask(agreed.maxBurst()));

@@ -10,21 +10,27 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.function.IntUnaryOperator;
 
-/** The operational parameters of a login: those of the RFC until others are agreed on. */
+/**
+ * Negotiates the operational parameters of a login. Each parameter has its RFC default until
+ * another value is negotiated.
+ */
 final class OperationalKeys {
   static final String REJECT = "Reject";
   static final String NOT_UNDERSTOOD = "NotUnderstood";
 
-  /** What either side takes in one PDU: each says its own. */
+  /** The key with which each side declares how many data bytes it accepts in one PDU. */
   static final String SEGMENT = "MaxRecvDataSegmentLength";
 
-  /** Bytes of data that either side takes in one PDU, until it says otherwise. */
+  /** The number of data bytes that each side accepts in one PDU until it declares another value. */
   static final int DEFAULT_SEGMENT = 8192;
 
-  /** What we take in one PDU. */
+  /** The number of data bytes that this target accepts in one PDU. */
   static final int OUR_SEGMENT = 256 << 10;
 
-  /** What we take unasked: so little always has room, however many commands come at once. */
+  /**
+   * The amount of unsolicited data that this target accepts. It is small enough that memory is
+   * always available, however many commands arrive concurrently.
+   */
   private static final int OUR_FIRST_BURST = DataMemory.LITTLE;
 
   private static final int LEAST_BYTES = 512;
@@ -41,14 +47,17 @@ final class OperationalKeys {
   private boolean immediateData = true;
   private int time2Wait = 2;
 
-  /** Takes what an initiator offers or declares; answers, and declares the first time. */
+  /**
+   * Processes the initiator's offers and declarations and writes the responses. The first call also
+   * declares the target's segment length.
+   */
   void take(Map<String, String> keys, TextOutput out) throws TextInput.Malformed {
     String segment = keys.remove(SEGMENT);
     if (segment != null) {
       segmentToInitiator = segment(segment);
     }
     String burst = keys.remove("MaxBurstLength");
-    if (burst != null) { // first, as the first burst may not be longer
+    if (burst != null) { // Handle this key first, because FirstBurstLength must not exceed it.
       out.put("MaxBurstLength", answer("MaxBurstLength", burst));
     }
     keys.forEach((key, value) -> out.put(key, answer(key, value)));
@@ -58,13 +67,16 @@ final class OperationalKeys {
     }
   }
 
-  /** Bytes that a side says it takes in one PDU: it says so, and hears nothing of it. */
+  /** Parses a declared MaxRecvDataSegmentLength. A declaration gets no response. */
   static int segment(String value) throws TextInput.Malformed {
     OptionalInt bytes = TextValues.number(value, LEAST_BYTES, MOST_BYTES);
     return bytes.orElseThrow(() -> new TextInput.Malformed("a wrong " + SEGMENT));
   }
 
-  /** Answers a key of a stage before this one: what is known may come again. */
+  /**
+   * Returns the response to a key that arrives before the operational stage. A known key is
+   * rejected and may be offered again later.
+   */
   static String early(String key, String value) {
     String answer = new OperationalKeys().answer(key, value);
     return answer.equals(NOT_UNDERSTOOD) ? NOT_UNDERSTOOD : REJECT;

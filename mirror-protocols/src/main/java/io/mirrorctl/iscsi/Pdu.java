@@ -3,14 +3,17 @@ package io.mirrorctl.iscsi;
 import java.nio.ByteBuffer;
 import java.util.zip.CRC32C;
 
-/** Numbers of the protocol: places in headers, which are offsets, and what stands there. */
+/**
+ * The constants of iSCSI protocol data units (PDUs): the offsets of header fields, and the values
+ * of those fields.
+ */
 final class Pdu {
   static final int HEADER_BYTES = 48;
 
-  /** Tag of what belongs to no task, or wants no answer. */
+  /** The reserved tag of a PDU that belongs to no task or requires no response. */
   static final int NO_TAG = 0xffffffff;
 
-  // places that all or most headers have
+  // Offsets of the fields that all or most headers have.
   static final int FLAGS = 1;
   static final int EXTRA_WORDS = 4;
   static final int LUN = 8;
@@ -21,7 +24,7 @@ final class Pdu {
   static final int EXPECTED_COMMAND = 28;
   static final int HIGHEST_COMMAND = 32;
 
-  // of single ones
+  // Offsets of fields in specific PDU types.
   static final int ANSWER = 2;
   static final int STATUS = 3;
   static final int LENGTH_EXPECTED = 20;
@@ -37,7 +40,7 @@ final class Pdu {
   static final int EVENT = 36;
   static final int TIME2WAIT = 40;
 
-  // what initiators send
+  // Initiator opcodes.
   static final int NOP_OUT = 0x00;
   static final int COMMAND = 0x01;
   static final int MANAGEMENT = 0x02;
@@ -49,7 +52,7 @@ final class Pdu {
   static final int OPCODE_MASK = 0x3f;
   static final int IMMEDIATE = 0x40;
 
-  // what we send
+  // Target opcodes.
   static final int NOP_IN = 0x20;
   static final int RESPONSE = 0x21;
   static final int MANAGEMENT_RESPONSE = 0x22;
@@ -61,7 +64,7 @@ final class Pdu {
   static final int ASYNC = 0x32;
   static final int REJECT = 0x3f;
 
-  // flags
+  // Flags.
   static final int FINAL = 0x80;
   static final int CONTINUE = 0x40;
   static final int READS = 0x40;
@@ -70,7 +73,7 @@ final class Pdu {
   static final int UNDERFLOW = 0x02;
   static final int WITH_STATUS = 0x01;
 
-  // why something is rejected
+  // Reject reasons.
   static final int DATA_DIGEST = 0x02;
   static final int PROTOCOL_ERROR = 0x04;
   static final int NOT_SUPPORTED = 0x05;
@@ -79,30 +82,31 @@ final class Pdu {
 
   private Pdu() {}
 
-  /** What follows so many bytes up to the next multiple of four. */
+  /** Returns the number of padding bytes that extend the given length to a multiple of four. */
   static int padding(int bytes) {
     return -bytes & 3;
   }
 
   /**
-   * The checksum after a header, which covers its additional segments, and after data, which covers
-   * the padding.
+   * Computes header and data digests. A header digest includes the additional header segments, and
+   * a data digest includes the padding.
    *
-   * <p>Threading: one thread.
+   * <p>Threading: not thread-safe.
    */
   static final class Digest {
     static final int BYTES = 4;
 
     private final CRC32C crc = new CRC32C();
 
-    /** Takes what remains in a buffer, which stays as it is. */
+    /** Adds the remaining bytes of a buffer without changing the buffer's position. */
     Digest add(ByteBuffer bytes) {
       crc.update(bytes.duplicate());
       return this;
     }
 
     /**
-     * The digest of all that was added, as a big-endian buffer puts it and gets it; begins anew.
+     * Returns the digest of all added bytes, in the byte order for a big-endian buffer, and resets
+     * the digest.
      */
     int end() {
       int digest = Integer.reverseBytes((int) crc.getValue());

@@ -13,13 +13,16 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Messages on their way out. Status numbers are given here, as they follow the order of sending;
- * data of many segments leaves piece by piece.
+ * A batch of outgoing iSCSI PDUs. Status sequence numbers are assigned here, because they must
+ * follow the order of sending. Data that spans many segments is sent piece by piece.
  *
  * <p>Threading: used by one thread at a time.
  */
 final class PduBatch implements Outbox.Packing<Message> {
-  /** The most that a message needs here beside its data: header, sense or text, digests. */
+  /**
+   * The maximum space that a PDU needs in addition to its data: header, sense data or text, and
+   * digests.
+   */
   private static final int SHORT_BYTES = 512;
 
   private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
@@ -32,28 +35,34 @@ final class PduBatch implements Outbox.Packing<Message> {
   private final Consumer<IscsiTask> leaving;
   private final Gathered out;
 
-  /** Where {@link #out} takes short things. */
+  /** The buffer in which {@link #out} collects headers and other short items. */
   private final ByteBuffer staging;
 
   private final Digest digest = new Digest();
   private int status;
 
-  /** A command of whose data only a part is in the batch. */
+  /** A command whose data is only partly in the batch. */
   private @Nullable IscsiTask unfinished;
 
-  /** Whether its response goes with the last data that it has now. */
+  /**
+   * Whether the response of the unfinished command follows the data that the command currently
+   * holds.
+   */
   private boolean ends;
 
-  /** Of what it has now. */
+  /** The number of bytes of the command's current data that have been added to the batch. */
   private int sentBytes;
 
-  /** Bytes of data that the initiator takes in one message. */
+  /** The maximum number of data bytes that the initiator accepts in one PDU. */
   private int segment;
 
   /**
-   * @param status number of the next one
-   * @param dataArrives asked here, where the order of a ping and a request for data is settled
-   * @param leaving hears of each command that has ended, before its answer is put together
+   * Creates an empty batch.
+   *
+   * @param status the next status sequence number
+   * @param dataArrives whether solicited data is in flight; it is queried here, where the order of
+   *     a ping and a request for data is decided
+   * @param leaving notified of each command that has ended, before its response is assembled
    */
   PduBatch(
       Agreed agreed,
@@ -197,7 +206,7 @@ final class PduBatch implements Outbox.Packing<Message> {
     segments();
   }
 
-  /** Adds as much of the unfinished command's data as there is room for. */
+  /** Adds as much of the unfinished command's data as fits. */
   private void segments() {
     IscsiTask task = unfinished;
     int all = task.returned();
@@ -256,7 +265,7 @@ final class PduBatch implements Outbox.Packing<Message> {
     }
   }
 
-  /** Begins a header; returns where. */
+  /** Starts a header, and returns its position in the staging buffer. */
   private int begin(int opcode, int flags, int tag, boolean hasStatus) {
     int at = staging.position();
     staging.put(ZEROES);
@@ -270,7 +279,7 @@ final class PduBatch implements Outbox.Packing<Message> {
     return at;
   }
 
-  /** Ends a message with its data, which must stay as it is until it has been sent. */
+  /** Completes a PDU with its data, which must remain unchanged until it has been sent. */
   private void end(int at, ByteBuffer data) {
     int length = data.remaining();
     staging.putInt(at + Pdu.EXTRA_WORDS, length);

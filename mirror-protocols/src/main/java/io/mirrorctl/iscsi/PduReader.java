@@ -10,13 +10,13 @@ import java.util.Arrays;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Takes messages from the stream: first the header, then the data, which must be taken or dropped
- * before the next one.
+ * A reader of iSCSI PDUs from a stream. It reads the header first and then the data, which must be
+ * consumed or discarded before the next PDU is read.
  *
  * <p>Threading: used by one thread at a time.
  */
 final class PduReader {
-  /** Kind of an additional segment that holds the rest of a long CDB. */
+  /** The type of the additional header segment that holds the rest of a long CDB. */
   private static final int LONG_CDB = 1;
 
   private final Input input;
@@ -28,36 +28,38 @@ final class PduReader {
   private boolean dataDigest;
   private int longest = OperationalKeys.DEFAULT_SEGMENT;
 
-  /** Additional header segments of the present message. */
+  /** The additional header segments of the current PDU. */
   private byte[] extra = {};
 
-  /** Data of the present message. */
+  /** The data length of the current PDU. */
   private int length;
 
   /**
-   * @param patience with a message that has begun to arrive
+   * Creates a reader.
+   *
+   * @param patience the timeout for a PDU that has started to arrive
    */
   PduReader(Input input, Patience patience) {
     this.input = input;
     this.patience = patience;
   }
 
-  /** The login is over: what comes now is as agreed. */
+  /** Applies the negotiated parameters to all PDUs after the login. */
   void agreed(Agreed terms) {
     headerDigest = terms.headerDigest();
     dataDigest = terms.dataDigest();
     longest = terms.segmentToTarget();
   }
 
-  /** Whether another message, or its beginning, has arrived. */
+  /** Returns whether at least the beginning of another PDU has arrived. */
   boolean moreArrived() {
     return input.buffered() > 0;
   }
 
   /**
-   * Waits for the header of the next message; false if the stream ended before it.
+   * Waits for the header of the next PDU. Returns false if the stream ends first.
    *
-   * @throws ProtocolViolation if what came is none
+   * @throws ProtocolViolation if the header is invalid
    */
   boolean next() throws IOException {
     if (input.buffered() < Pdu.HEADER_BYTES) {
@@ -72,7 +74,7 @@ final class PduReader {
     return true;
   }
 
-  /** Takes the next header if the whole message is here. */
+  /** Reads the next header if the whole PDU has arrived. */
   boolean tryNext() throws IOException {
     if (!input.has(Pdu.HEADER_BYTES)) {
       return false;
@@ -95,7 +97,10 @@ final class PduReader {
     return Integer.BYTES * Byte.toUnsignedInt(words);
   }
 
-  /** Bytes on the line of so much data. */
+  /**
+   * Returns the size on the wire of a data segment of the given length, including padding and
+   * digest.
+   */
   private int behind(int data) {
     return data == 0 ? 0 : data + Pdu.padding(data) + (dataDigest ? Digest.BYTES : 0);
   }
@@ -156,12 +161,12 @@ final class PduReader {
     return header.getLong(at);
   }
 
-  /** The header, to be sent back. */
+  /** Returns a copy of the header, to be sent back to the initiator. */
   byte[] header() {
     return header.array().clone();
   }
 
-  /** That of a command, with what an additional segment brought. */
+  /** Returns the CDB of a command, including any extension from an additional header segment. */
   byte[] cdb() {
     byte[] cdb = Arrays.copyOfRange(header.array(), Pdu.CDB, Pdu.HEADER_BYTES);
     if (extra.length < 4 || extra[2] != LONG_CDB) {
@@ -173,31 +178,34 @@ final class PduReader {
     return all;
   }
 
-  /** Bytes of data that the message brings. */
+  /** Returns the length of the PDU's data. */
   int length() {
     return length;
   }
 
-  /** All of the data, for messages that bring little; null if its digest is wrong. */
+  /** Returns all data of a PDU that carries little data, or null if the data digest is wrong. */
   @Nullable ByteBuffer data() throws IOException {
     return data(length);
   }
 
-  /** The data up to so many bytes, which are all that is kept; null if its digest is wrong. */
+  /**
+   * Returns at most the given number of data bytes and discards the rest. Returns null if the data
+   * digest is wrong.
+   */
   @Nullable ByteBuffer data(int most) throws IOException {
     ByteBuffer data = ByteBuffer.allocate(Math.min(most, length));
     return take(data) ? data.flip() : null;
   }
 
-  /** Drops the data; whether its digest is right. */
+  /** Discards the data, and returns whether its digest is correct. */
   boolean drop() throws IOException {
     return take(ByteBuffer.allocate(0));
   }
 
   /**
-   * Takes the data into what remains of a buffer, and drops what does not fit.
+   * Reads the data into the remaining space of a buffer, and discards whatever does not fit.
    *
-   * @return whether its digest is right
+   * @return whether the data digest is correct
    */
   boolean take(ByteBuffer into) throws IOException {
     if (length == 0) {

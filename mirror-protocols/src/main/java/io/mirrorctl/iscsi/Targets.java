@@ -6,55 +6,60 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What the portals of a node offer, and to which initiators.
+ * The directory of the targets that a node's portals offer, and of the initiators that may use
+ * them.
  *
- * <p>Threading: safe from any thread; asked at every login, so changes count for those that follow.
+ * <p>Threading: safe to call from any thread. It is queried at every login, so changes apply to
+ * subsequent logins.
  */
 public interface Targets {
 
-  /** What an initiator may log in to; it hears of nothing else. */
+  /** Returns the targets to which an initiator may log in. No other targets are disclosed to it. */
   List<Offer> offersFor(String initiator);
 
   /**
-   * Whether an initiator may log in to a target that is not offered here at the moment: it should
-   * try again, or at another portal.
+   * Returns whether an initiator may log in to a target that is not currently offered here. If so,
+   * the initiator should retry later or at another portal.
    */
   default boolean isAway(String target, String initiator) {
     return false;
   }
 
-  /** Why no initiator can log in at the moment, not even for discovery; it should try again. */
+  /**
+   * Returns the reason why no initiator can currently log in, not even for discovery. Initiators
+   * should retry later.
+   */
   default Optional<String> outage() {
     return Optional.empty();
   }
 
   /**
-   * A target for one initiator.
+   * A target as it is offered to one initiator.
    *
-   * @param group tag of the portal group by which the initiator has come
-   * @param portals where it can be reached, on all nodes that serve it
-   * @param chap how both sides authenticate; empty if the name is enough
+   * @param group the tag of the portal group through which the initiator has connected
+   * @param portals the addresses of the target on all nodes that serve it
+   * @param chap how both sides authenticate; empty if the initiator's name is sufficient
    */
   record Offer(String target, int group, List<PortalAddress> portals, Optional<Chap> chap) {}
 
   /**
-   * One place of a target.
+   * One address of a target.
    *
-   * @param address as discovery reports it: {@code host:port}, {@code [ipv6]:port}; a host that is
-   *     left out is the one that the initiator has reached
-   * @param group target portal group tag, 1 or more
+   * @param address the address as discovery reports it, {@code host:port} or {@code [ipv6]:port};
+   *     an omitted host means the host to which the initiator has connected
+   * @param group the target portal group tag, at least 1
    */
   record PortalAddress(String address, int group) {}
 
   /**
-   * Names and secrets.
+   * The CHAP credentials for both directions.
    *
-   * @param initiator what the initiator has to prove
-   * @param target what we prove if it asks
+   * @param initiator the credentials with which the initiator must authenticate
+   * @param target the credentials with which the target authenticates if the initiator requests it
    */
   record Chap(Credentials initiator, Optional<Credentials> target) {}
 
-  /** A name and its secret, of 12 bytes or more in UTF-8. */
+  /** A user name and its secret, which is at least 12 bytes long in UTF-8. */
   record Credentials(String user, String secret) {
     @Override
     public String toString() {
@@ -62,7 +67,10 @@ public interface Targets {
     }
   }
 
-  /** Why a target cannot be used now, though it exists and is allowed. */
+  /**
+   * Signals that a target cannot be used now, although it exists and the initiator is allowed to
+   * use it.
+   */
   final class Unavailable extends Exception {
     private static final long serialVersionUID = 1L;
 
@@ -72,27 +80,27 @@ public interface Targets {
   }
 
   /**
-   * Lets an initiator port in that has logged in to an offered target.
+   * Admits an initiator port that has logged in to an offered target.
    *
-   * @param group by which portal group
-   * @param end ends the session as if its connection were lost, when the initiator is not to be
-   *     served any longer; does not wait
+   * @param group the portal group through which the initiator has connected
+   * @param end ends the session as if its connection had been lost, when the initiator must no
+   *     longer be served; does not block
    */
   Nexus connect(String target, InitiatorPort initiator, int group, Runnable end) throws Unavailable;
 
   /**
-   * A login was refused; reported because operators may have forgotten to allow it.
+   * Reports a refused login, because an operator may have forgotten to allow the initiator.
    *
-   * @param initiator the name it gave
-   * @param peer the address that it came from
-   * @param why without the name
+   * @param initiator the name that the initiator gave
+   * @param peer the address from which it connected
+   * @param why the reason, without the initiator's name
    */
   default void refused(String initiator, String peer, String why) {}
 
   /**
-   * A session has ended, and not by a logout; reported for operators.
+   * Reports to operators that a session has ended without a logout.
    *
-   * @param why as in "the connection was reset"
+   * @param why the reason, such as "the connection was reset"
    */
   default void lost(String target, InitiatorPort initiator, String why) {}
 }

@@ -8,7 +8,7 @@ import java.util.Optional;
 import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
-/** A task management function that an initiator wants, and what came of it. */
+/** A task management function that an initiator has requested, and its outcome. */
 final class TaskManagement implements Message {
   private static final System.Logger LOG = System.getLogger(TaskManagement.class.getName());
 
@@ -31,22 +31,25 @@ final class TaskManagement implements Message {
   private final int referencedTag;
   private final boolean referencesUnseen;
 
-  /** What has begun to end; null if it cannot be done. */
+  /** The abort or reset in progress, or null if the function cannot be performed. */
   private @Nullable Ending ending;
 
   private boolean found;
 
-  /** What it ends of its session and is handed on already: later others may have these tags. */
+  /**
+   * The commands of this session that the function aborts and that have already been dispatched.
+   * They are recorded because later commands may reuse their tags.
+   */
   private List<IscsiTask> tasks = List.of();
 
-  /** What it is answered with, once it has run. */
+  /** The response code, which is valid once the function has run. */
   private int response = REJECTED;
 
   /**
-   * Takes the function whose header was read.
+   * Creates the function from the header that was just read.
    *
-   * @param window of its session, which does not wait for a command that is aborted before it was
-   *     sent (RFC 7143, 11.6.1)
+   * @param window the session's command window, which does not wait for a command that is aborted
+   *     before it was sent (RFC 7143, 11.6.1)
    */
   TaskManagement(PduReader pdu, CommandWindow window) {
     function = pdu.flags() & 0x7f;
@@ -71,12 +74,12 @@ final class TaskManagement implements Message {
     return response;
   }
 
-  /** Whether all sessions of the target end with it. */
+  /** Returns whether the function ends all sessions of the target. */
   boolean endsSessions() {
     return function == TARGET_COLD_RESET && response == DONE;
   }
 
-  /** Whether it ends this command, of the same initiator. */
+  /** Returns whether the function aborts the given command of the same initiator. */
   boolean concerns(IscsiTask task) {
     return switch (function) {
       case ABORT_TASK -> task.tag() == referencedTag;
@@ -87,10 +90,11 @@ final class TaskManagement implements Message {
   }
 
   /**
-   * Begins it, without waiting: commands that are taken later are not concerned.
+   * Starts the function without blocking. Commands that are accepted later are not affected.
    *
-   * @param foundTask whether a command that it concerns has ended as it had not all its data
-   * @param unanswered all commands of the session that are not answered yet
+   * @param foundTask whether an affected command has already been ended because it had not received
+   *     all its data
+   * @param unanswered all commands of the session that have not been answered yet
    */
   void begin(Nexus nexus, boolean foundTask, TaskTable unanswered) {
     Optional<Ending> begun = Optional.of(() -> {});
@@ -114,19 +118,20 @@ final class TaskManagement implements Message {
   }
 
   /**
-   * Returns when nothing that it ends does anything any more, and the initiator can use the tags
-   * again.
+   * Waits until no aborted command can have any further effect, so that the initiator can reuse the
+   * tags.
    */
   void run(IscsiSession session) throws InterruptedException {
     if (ending == null) {
       return;
     }
-    response = REJECTED; // what it ends may take effect yet
+    response = REJECTED; // The affected commands may still take effect.
     try {
       ending.await();
       for (IscsiTask task : tasks) {
         session.abort(task);
-        session.tasks().awaitOver(task); // as its response, if there is one, goes before this one
+        // The command's response, if there is one, must precede this response.
+        session.tasks().awaitOver(task);
       }
       response = function == ABORT_TASK && !found ? aborted() : DONE;
     } catch (TimeoutException e) {
@@ -134,7 +139,7 @@ final class TaskManagement implements Message {
     }
   }
 
-  /** What is to be said of the one command that was to end. */
+  /** Returns the response code for the abort of a single command. */
   private int aborted() {
     if (tasks.isEmpty()) {
       return referencesUnseen ? DONE : NO_TASK;

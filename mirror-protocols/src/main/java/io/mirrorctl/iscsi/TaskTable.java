@@ -6,15 +6,15 @@ import java.util.concurrent.ConcurrentMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The commands of a session that are not answered yet, by their tags.
+ * The unanswered commands of a session, keyed by task tag.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class TaskTable {
   private final ConcurrentMap<Integer, IscsiTask> tasks = new ConcurrentHashMap<>();
   private volatile boolean somebodyWaits;
 
-  /** Adds a task; false if another one has its tag. */
+  /** Adds a task. Returns false if another task has the same tag. */
   boolean add(IscsiTask task) {
     return tasks.putIfAbsent(task.tag(), task) == null;
   }
@@ -31,12 +31,15 @@ final class TaskTable {
     return tasks.size();
   }
 
-  /** The task is answered, or never will be; false if somebody else has said so. */
+  /**
+   * Removes a task that has been answered or never will be. Returns false if it was already
+   * removed.
+   */
   boolean remove(IscsiTask task) {
     return tasks.remove(task.tag(), task);
   }
 
-  /** Something that {@link #awaitOver} may wait for has happened. */
+  /** Wakes the threads in {@link #awaitOver}, because the state of a task has changed. */
   void signal() {
     if (somebodyWaits) {
       synchronized (this) {
@@ -45,9 +48,9 @@ final class TaskTable {
     }
   }
 
-  /** Waits until the response of a task has left, or never will. */
+  /** Waits until the response of a task has been sent or never will be. */
   synchronized void awaitOver(IscsiTask task) throws InterruptedException {
-    somebodyWaits = true; // for good: sessions in which something was aborted are few
+    somebodyWaits = true; // The flag is never reset, because few sessions ever abort a command.
     while (!task.isOver()) {
       wait();
     }

@@ -12,10 +12,10 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Text requests of one connection after its login: what targets there are, and how much data the
- * initiator takes from now on.
+ * The handler for the text requests of one connection after its login. They list the targets, or
+ * change the amount of data that the initiator accepts per PDU.
  *
- * <p>Threading: one thread.
+ * <p>Threading: used by one thread.
  */
 final class TextRequests {
   private final Targets targets;
@@ -28,19 +28,19 @@ final class TextRequests {
   private TextOutput output = new TextOutput();
 
   /**
-   * What a response is to say.
+   * The content of a text response.
    *
    * @param isFinal the F bit
    * @param continues the C bit
-   * @param tag target transfer tag
-   * @param text its data without padding
+   * @param tag the target transfer tag
+   * @param text the data, without padding
    */
   record TextAnswer(boolean isFinal, boolean continues, int tag, ByteBuffer text) {}
 
   /**
-   * Begins after a login.
+   * Creates the handler after a login.
    *
-   * @param reached our end of the connection
+   * @param reached the local address of the connection
    */
   TextRequests(Targets targets, Agreed agreed, InetSocketAddress reached) {
     this.targets = targets;
@@ -49,20 +49,23 @@ final class TextRequests {
     this.segmentToInitiator = agreed.segmentToInitiator();
   }
 
-  /** Bytes of data that the initiator takes in one PDU, from the response on. */
+  /**
+   * Returns the maximum number of data bytes that the initiator accepts in one PDU, starting with
+   * the current response.
+   */
   int segmentToInitiator() {
     return segmentToInitiator;
   }
 
   /**
-   * Answers a request.
+   * Returns the response to a request.
    *
-   * @param tag its target transfer tag
-   * @throws TextInput.Malformed if there is no answer but Reject; what was begun is forgotten
+   * @param tag the target transfer tag of the request
+   * @throws TextInput.Malformed if the request must be rejected; any partial exchange is discarded
    */
   TextAnswer answer(boolean isFinal, boolean continues, int tag, ByteBuffer text)
       throws TextInput.Malformed {
-    if (tag == Pdu.NO_TAG) { // begins anew, whatever there was
+    if (tag == Pdu.NO_TAG) { // This starts a new exchange and discards any previous one.
       input = new TextInput();
       output = new TextOutput();
     } else if (tag != this.tag) {
@@ -95,8 +98,8 @@ final class TextRequests {
   }
 
   /**
-   * Lists targets: all, or one, in a discovery session. Any other session gets only its own target,
-   * which an empty name also selects.
+   * Lists the targets. A discovery session may request all targets or a single one. Any other
+   * session gets only its own target, which an empty name also selects.
    */
   private void sendTargets(String which) {
     boolean all = which.equals("All");
@@ -122,7 +125,8 @@ final class TextRequests {
     if (!portal.address().startsWith(":")) {
       return portal.address();
     }
-    // after a percent sign is the name of our interface, which means nothing to others
+    // Remove the zone after the percent sign, which names a local interface and is meaningless to
+    // other hosts.
     String host = InetAddresses.toUriString(reached.getAddress()).replaceFirst("%[^]]*", "");
     return host + portal.address();
   }

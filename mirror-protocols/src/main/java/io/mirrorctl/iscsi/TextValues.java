@@ -17,11 +17,17 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.regex.Pattern;
 
-/** The text of login and text requests: keys with their values, and how values are written. */
+/**
+ * Utilities for the key-value text of iSCSI login and text requests, and for the encoding of its
+ * values.
+ */
 final class TextValues {
   private TextValues() {}
 
-  /** A number, decimal or in hex after 0x; empty if it is none of this range. */
+  /**
+   * Parses a decimal number, or a hexadecimal number with the prefix 0x. Returns an empty result if
+   * the text is not a number in the given range.
+   */
   static OptionalInt number(String text, int least, int most) {
     boolean hex = isHex(text);
     String digits = hex ? text.substring(2) : text;
@@ -32,7 +38,7 @@ final class TextValues {
     return number >= least && number <= most ? OptionalInt.of((int) number) : OptionalInt.empty();
   }
 
-  /** Bytes, in hex after 0x or in base64 after 0b. */
+  /** Parses a binary value, in hexadecimal with the prefix 0x or in base64 with the prefix 0b. */
   static Optional<byte[]> bytes(String text) {
     try {
       if (isHex(text)) {
@@ -42,17 +48,17 @@ final class TextValues {
         return Optional.of(Base64.getDecoder().decode(text.substring(2)));
       }
     } catch (IllegalArgumentException e) {
-      // neither
+      // The text is not valid in either encoding.
     }
     return Optional.empty();
   }
 
-  /** As every initiator reads them. */
+  /** Encodes bytes in hexadecimal, which every initiator understands. */
   static String hex(byte[] bytes) {
     return "0x" + BaseEncoding.base16().lowerCase().encode(bytes);
   }
 
-  /** The choices of a list, best first. */
+  /** Splits a list into its choices, most preferred first. */
   static List<String> list(String text) {
     return Splitter.on(',').splitToList(text);
   }
@@ -61,9 +67,12 @@ final class TextValues {
     return text.startsWith("0x") || text.startsWith("0X");
   }
 
-  /** Keys and values that an initiator sends in the data of login and text requests. */
+  /**
+   * A parser for the keys and values that an initiator sends in the data of login and text
+   * requests.
+   */
   static final class TextInput {
-    /** Of one negotiation; more than any has. */
+    /** The maximum size of one negotiation, which is more than any real negotiation needs. */
     static final int MOST_BYTES = 16 << 10;
 
     private static final Pattern KEY = Pattern.compile("[A-Za-z][A-Za-z0-9.+@_#-]{0,62}");
@@ -71,7 +80,7 @@ final class TextValues {
     private final ByteArrayOutputStream begun = new ByteArrayOutputStream();
     private int bytes;
 
-    /** It is not text as iSCSI has it, or too much of it. */
+    /** Signals that the text is not valid iSCSI text or is too long. */
     static final class Malformed extends Exception {
       private static final long serialVersionUID = 1L;
 
@@ -81,10 +90,11 @@ final class TextValues {
     }
 
     /**
-     * Takes the data of a request, which stays as it is.
+     * Adds the data of a request, without modifying the buffer.
      *
-     * @param continues whether the text goes on in the next request, perhaps in the middle of a key
-     * @return all keys in their order, once the text has ended
+     * @param continues whether the text continues in the next request, possibly in the middle of a
+     *     key
+     * @return all keys in their order, once the text is complete
      */
     Optional<Map<String, String>> add(ByteBuffer data, boolean continues) throws Malformed {
       bytes += data.remaining();
@@ -121,7 +131,7 @@ final class TextValues {
     }
   }
 
-  /** Keys and values for an initiator, in as many responses as it takes. */
+  /** A queue of keys and values to send to an initiator, in as many responses as necessary. */
   static final class TextOutput {
     private final ArrayDeque<byte[]> pairs = new ArrayDeque<>();
 
@@ -134,10 +144,10 @@ final class TextValues {
     }
 
     /**
-     * Takes out what goes into the next response: whole pairs, as not every initiator puts them
-     * together again.
+     * Removes and returns the text for the next response. It contains only whole pairs, because not
+     * every initiator reassembles split pairs.
      *
-     * @param most bytes, enough for any pair
+     * @param most the maximum size in bytes, which must be enough for any pair
      */
     ByteBuffer next(int most) {
       var data = new ByteArrayOutputStream();

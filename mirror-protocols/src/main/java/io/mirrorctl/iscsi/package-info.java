@@ -1,6 +1,6 @@
 /**
- * An iSCSI target (RFC 7143): sessions of initiators, whose commands go to {@link
- * io.mirrorctl.scsi}.
+ * An iSCSI target (RFC 7143). It manages the sessions of initiators and passes their commands to
+ * {@link io.mirrorctl.scsi}.
  *
  * <p>Not API: may change in any release.
  */

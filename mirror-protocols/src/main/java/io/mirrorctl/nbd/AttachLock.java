@@ -8,19 +8,23 @@ import java.util.function.Function;
 import java.util.function.Predicate;
 
 /**
- * Lets one attached client at a time have an array, on whichever node it comes to, and remembers
- * the last client: a client that returns after another one has written counts on old data.
+ * A lock that gives one attached client at a time access to an array, whichever node the client
+ * connects to. The lock also remembers the last client, because a client that reconnects after
+ * another client has written would rely on stale data.
  *
  * <p>Threading: one call at a time.
  */
 public interface AttachLock {
-  /** Part of each refusal of a client that is never let in again; hosts go by it. */
+  /**
+   * The text included in every permanent refusal of a client. Hosts recognize such a refusal by
+   * this text.
+   */
   String FOR_GOOD = "detach it with --force, and attach it again";
 
   /**
    * A host that has an array attached.
    *
-   * @param id one of its own for each attachment; those of one host begin with the same half
+   * @param id unique for each attachment; all attachments of one host share the upper 64 bits
    */
   record Client(UUID id, String name) {
 
@@ -30,48 +34,54 @@ public interface AttachLock {
   }
 
   /**
-   * The client that had an array last, and whether it may come back.
+   * A record of the client that last held an array, and of whether that client may reconnect.
    *
-   * @param number above 0 until the host has detached the array; another one at each admission
+   * @param number positive until the host has detached the array; changes each time a client is
+   *     admitted
    */
   record Claim(Client holder, long number) {
     private static final UUID NOBODY = new UUID(0, 0);
 
-    /** Nobody had it. */
+    /** The claim of an array that no client is known to have held. */
     public static final Claim NONE = new Claim(new Client(NOBODY, ""), 0);
 
-    /** The last holder is recorded elsewhere: a client that returns may have missed others. */
+    /**
+     * The claim used when the last holder is recorded elsewhere, so that a reconnecting client may
+     * have missed the writes of other clients.
+     */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
     boolean isOfNobody() {
       return holder.id().equals(NOBODY);
     }
 
-    /** Whether its holder does not come back. */
+    /** Returns whether the holder has released the array and will not reconnect. */
     public boolean wasGivenUp() {
       return number < 0;
     }
 
-    /** Whether its holder has not detached the array. */
+    /** Returns whether the holder still has the array attached. */
     public boolean stands() {
       return number > 0;
     }
 
-    /** The claim of a client that is let in now. */
+    /** Returns the claim for a client that is being admitted now. */
     public Claim next(Client client) {
       return new Claim(client, Math.abs(number) + 1);
     }
 
-    /** The same, whose holder does not come back. */
+    /** Returns a copy of this claim that records that the holder will not reconnect. */
     public Claim detached() {
       return new Claim(holder, -Math.abs(number));
     }
 
     /**
-     * Why a client cannot have the array now that its holder has no connection; empty if it can.
+     * Returns the reason why a client cannot have the array although the holder is no longer
+     * connected, or empty if the client can have it.
      *
-     * @param returns whether the client has written before, and counts on that
-     * @param standing returns why a claim still keeps other hosts out, or that it does not
+     * @param returns whether the client has written before and relies on that data
+     * @param standing returns the reason why a claim still excludes other hosts, or empty if it
+     *     does not
      */
     public Optional<String> obstacle(
         Client client, boolean returns, Function<Claim, Optional<String>> standing) {
@@ -91,15 +101,16 @@ public interface AttachLock {
   }
 
   /**
-   * Takes it for a client.
+   * Acquires the lock for a client.
    *
-   * @param returns whether the client has written before, and counts on that
-   * @param patience how long to wait for another client, or for its node to die
-   * @param standing returns why the claim of a host without a connection still keeps others out, or
-   *     that it does not
-   * @param wanted runs while another node waits for it, until it is released: again and again, on a
-   *     thread that it may keep
-   * @return why it cannot have it; empty if it has it now
+   * @param returns whether the client has written before and relies on that data
+   * @param patience how long to wait for another client to release the lock, or for that client's
+   *     node to die
+   * @param standing returns the reason why the claim of a disconnected host still excludes other
+   *     hosts, or empty if it does not
+   * @param wanted called repeatedly while another node waits for the lock, until the lock is
+   *     released; it may block its thread
+   * @return the reason why the client cannot have the lock, or empty if the client now holds it
    */
   Optional<String> take(
       Client client,
@@ -110,30 +121,32 @@ public interface AttachLock {
       throws InterruptedException;
 
   /**
-   * No request of the client is under way here any more. Does not wait.
+   * Releases the lock once the client has no more requests in flight on this node. Does not block.
    *
-   * @param detached whether the client does not come back
+   * @param detached whether the client has detached the array and will not reconnect
    */
   void release(boolean detached);
 
-  /** The last holder's claim; may be called at any time. */
+  /** Returns the claim of the last holder. May be called at any time. */
   Claim last() throws IOException;
 
   /**
-   * For a device that only this process uses; the last client is forgotten when the process ends.
-   * Another node that gets the device later does not know that client either, so the device has to
-   * be detached first.
+   * Returns a lock for a device that only this process uses. The last client is forgotten when the
+   * process exits. Another node that later takes over the device does not know that client either,
+   * so the device must be detached first.
    */
   static AttachLock ofThisProcess() {
     return ofThisProcess(Claim.NONE, _ -> true);
   }
 
   /**
-   * The same, but the caller can supply the last claim.
+   * Returns a lock like {@link #ofThisProcess()}, for which the caller stores and supplies the last
+   * claim.
    *
-   * @param before the claim that stood last
-   * @param keep called with each new claim: before its client is let in, and when it is released;
-   *     returns false if the claim will be forgotten, and then only the last client is let in
+   * @param before the most recent claim
+   * @param keep called with each new claim, before its client is admitted and when the claim is
+   *     released; returns false if the claim could not be stored, in which case only the last
+   *     client is admitted
    */
   static AttachLock ofThisProcess(Claim before, Predicate<Claim> keep) {
     return new AttachLock() {
@@ -146,13 +159,14 @@ public interface AttachLock {
           Duration patience,
           Function<Claim, Optional<String>> standing,
           Runnable wanted) {
-        // that may only be forgotten
+        // An empty claim may only mean that the last client was forgotten.
         Optional<String> obstacle =
             last.isOfNobody() ? Optional.empty() : last.obstacle(client, returns, standing);
         if (obstacle.isEmpty()) {
           Claim next = last.next(client);
           if (!keep.test(next) && !last.holder().id().equals(client.id())) {
-            return Optional.of("the node cannot write down who has it attached; see its log");
+            return Optional.of(
+                "the node cannot record which host has the array attached; see the node's log");
           }
           last = next;
         }

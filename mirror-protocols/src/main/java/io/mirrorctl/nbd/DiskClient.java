@@ -9,11 +9,11 @@ public sealed interface DiskClient {
   record Unknown() implements DiskClient {
     @Override
     public String toString() {
-      return "a client that is no node of a cluster";
+      return "a client that is not a cluster node";
     }
   }
 
-  /** A node of a cluster, which shares the disk with the others. */
+  /** A cluster node, which shares the disk with the other nodes of its cluster. */
   record Member(NodeIdentity node) implements DiskClient {
     @Override
     public String toString() {
@@ -22,12 +22,13 @@ public sealed interface DiskClient {
   }
 
   /**
-   * A client that wants the disk for itself, or only to read it.
+   * A client that wants exclusive or read-only access to the disk.
    *
-   * @param id the same on all of its connections, and nobody else's
-   * @param writes whether it will write
-   * @param returns whether it has had the disk open before, and goes by what it knows of it
-   * @param name for people
+   * @param id unique to this client, and the same on all of its connections
+   * @param writes whether the client will write
+   * @param returns whether the client has had the disk open before and relies on what it knows of
+   *     the contents
+   * @param name a human-readable name
    */
   record Single(UUID id, boolean writes, boolean returns, String name) implements DiskClient {
     @Override
@@ -42,11 +43,11 @@ public sealed interface DiskClient {
   }
 
   /**
-   * A host that has an array of a node attached, as no other has.
+   * A host that has attached an array of a node exclusively.
    *
-   * @param id the same on all of its connections to all nodes, and nobody else's
-   * @param returns whether it has written before, and counts on that
-   * @param name for people
+   * @param id unique to this client, and the same on all of its connections to all nodes
+   * @param returns whether the host has written before and relies on that data
+   * @param name a human-readable name
    */
   record Attached(UUID id, boolean returns, String name) implements DiskClient {
     @Override
@@ -60,13 +61,14 @@ public sealed interface DiskClient {
     }
   }
 
-  /** The same, which has been connected before. */
+  /** Returns a copy of this identity that is marked as having been connected before. */
   default DiskClient returning() {
     return this;
   }
 
   /**
-   * Whether both are connections of one client, which may send on one again what it sent before.
+   * Returns whether both identities belong to the same client, which may resend a request on
+   * another of its connections.
    */
   default boolean isSameAs(DiskClient other) {
     return switch (this) {
@@ -76,7 +78,7 @@ public sealed interface DiskClient {
     };
   }
 
-  /** Whether both may write to one disk at a time. */
+  /** Returns whether both clients may write to the same disk concurrently. */
   default boolean getsAlongWith(DiskClient other) {
     return switch (this) {
       case Unknown _, Attached _ -> false;

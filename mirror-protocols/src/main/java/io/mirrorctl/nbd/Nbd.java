@@ -1,11 +1,12 @@
 package io.mirrorctl.nbd;
 
 /**
- * The numbers of the NBD protocol, under the protocol's own names (without the prefix {@code
+ * The constants of the NBD protocol, under the protocol's own names (without the prefix {@code
  * NBD_}).
  *
- * <p>Source: doc/proto.md of the NBD reference implementation, for extended headers in its branch
- * extension-ext-header. All integers on the wire are big-endian; lengths and offsets are bytes.
+ * <p>Source: doc/proto.md of the NBD reference implementation; extended headers are described in
+ * its branch extension-ext-header. All integers on the wire are big-endian, and lengths and offsets
+ * are in bytes.
  */
 public final class Nbd {
   private Nbd() {}
@@ -13,10 +14,13 @@ public final class Nbd {
   /** The port IANA registered for NBD. */
   public static final int PORT = 10809;
 
-  /** No string on the wire (export name, context name, error text) is longer than this. */
+  /** The maximum length of a string on the wire (export name, context name or error text). */
   public static final int MAX_STRING = 4096;
 
-  /** Request payload every server takes and every client may send, unless sizes were negotiated. */
+  /**
+   * The largest request payload that every server accepts and every client may send, unless block
+   * sizes were negotiated.
+   */
   public static final int DEFAULT_MAX_PAYLOAD = 32 << 20;
 
   // ---- magic numbers -----------------------------------------------------------------------
@@ -39,28 +43,38 @@ public final class Nbd {
 
   // ---- sizes of fixed parts ----------------------------------------------------------------
 
-  /** magic 8, option 4, length 4. */
+  /** The size of an option header in bytes: magic 8, option 4, length 4. */
   public static final int OPTION_HEADER_BYTES = 16;
 
-  /** magic 8, option 4, type 4, length 4. */
+  /** The size of an option reply header in bytes: magic 8, option 4, type 4, length 4. */
   public static final int OPTION_REPLY_HEADER_BYTES = 20;
 
-  /** magic 4, flags 2, type 2, cookie 8, offset 8, length 4. */
+  /**
+   * The size of a request header in bytes: magic 4, flags 2, type 2, cookie 8, offset 8, length 4.
+   */
   public static final int REQUEST_BYTES = 28;
 
-  /** The same with a length of 8. */
+  /** The size of an extended request header, whose length field has 8 bytes instead of 4. */
   public static final int EXTENDED_REQUEST_BYTES = 32;
 
-  /** magic 4, error 4, cookie 8. */
+  /** The size of a simple reply header in bytes: magic 4, error 4, cookie 8. */
   public static final int SIMPLE_REPLY_BYTES = 16;
 
-  /** magic 4, flags 2, type 2, cookie 8, length 4. */
+  /**
+   * The size of a structured reply header in bytes: magic 4, flags 2, type 2, cookie 8, length 4.
+   */
   public static final int STRUCTURED_REPLY_BYTES = 20;
 
-  /** magic 4, flags 2, type 2, cookie 8, offset 8, length 8. */
+  /**
+   * The size of an extended reply header in bytes: magic 4, flags 2, type 2, cookie 8, offset 8,
+   * length 8.
+   */
   public static final int EXTENDED_REPLY_BYTES = 32;
 
-  /** The reserved zeroes after the answer to {@link #OPT_EXPORT_NAME} without NO_ZEROES. */
+  /**
+   * The number of reserved zero bytes that follow the reply to {@link #OPT_EXPORT_NAME} unless
+   * NO_ZEROES was negotiated.
+   */
   public static final int EXPORT_NAME_PADDING = 124;
 
   // ---- handshake flags (16 bits, server) and client flags (32 bits) ------------------------
@@ -98,39 +112,44 @@ public final class Nbd {
   public static final int OPT_EXTENDED_HEADERS = 11;
 
   /**
-   * Ours, above all that are assigned: the client's identity. The data is a {@link NodeIdentity}; a
-   * server that knows it answers {@link #REP_STORAGE} and an acknowledgement.
+   * A private option that states the client's identity. Private options are numbered above all
+   * assigned options. The data is a {@link NodeIdentity}. A server that supports the option replies
+   * with {@link #REP_STORAGE} and an acknowledgement.
    */
   public static final int OPT_IDENTIFY = 0x4d52_0001;
 
   /**
-   * Ours: refuse these {@link NodeIdentity nodes} from now on. Only after {@link #OPT_IDENTIFY}.
+   * A private option that makes the server reject the listed {@link NodeIdentity nodes} from now
+   * on. Valid only after {@link #OPT_IDENTIFY}.
    */
   public static final int OPT_FENCE = 0x4d52_0002;
 
   /**
-   * Ours: what a client wants that is no node of a cluster. The data is a {@link
-   * DiskClient.Single}: 16 bytes that only this client has; in 32 bits 0 if it only reads, 1 if it
-   * will write, 2 if it will and has been connected before; and a string, its name.
+   * A private option with which a client that is not a cluster node requests access. The data is a
+   * {@link DiskClient.Single}: a unique client ID of 16 bytes, a 32-bit access mode, and the
+   * client's name as a string. The mode is 0 for a reader, 1 for a writer, and 2 for a writer that
+   * has been connected before.
    */
   public static final int OPT_CLAIM = 0x4d52_0003;
 
   /**
-   * Ours: a client wants an array of a node as no other does that asks for it in this way. The data
-   * is that of {@link #OPT_CLAIM}; it always writes.
+   * A private option with which a client requests an array of a node, excluding all other clients
+   * that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is always
+   * a writer.
    */
   public static final int OPT_ATTACH = 0x4d52_0004;
 
   /**
-   * Ours: a connection belongs to this {@link SessionId session} of its client's device, and the
-   * earlier ones are over. Only after {@link #OPT_IDENTIFY} or {@link #OPT_CLAIM}.
+   * A private option that assigns the connection to a {@link SessionId session} of the client's
+   * device and ends the earlier sessions of that device. Valid only after {@link #OPT_IDENTIFY} or
+   * {@link #OPT_CLAIM}.
    */
   public static final int OPT_SESSION = 0x4d52_0005;
 
   /**
-   * Ours: end this {@link SessionId session} of a node of the same cluster, and the earlier ones of
-   * its device. Acknowledged when their last request has returned from the disk. Only after {@link
-   * #OPT_IDENTIFY}.
+   * A private option that terminates a {@link SessionId session} of a node in the same cluster, and
+   * the earlier sessions of the same device. The server acknowledges it once the disk has completed
+   * the last request of those sessions. Valid only after {@link #OPT_IDENTIFY}.
    */
   public static final int OPT_CUT = 0x4d52_0006;
 
@@ -162,7 +181,10 @@ public final class Nbd {
   public static final int REP_INFO = 3;
   public static final int REP_META_CONTEXT = 4;
 
-  /** Ours: 16 bytes that are the same as long as nothing is lost that was written. */
+  /**
+   * A private reply that contains a storage ID of 16 bytes. The ID stays the same as long as no
+   * written data has been lost.
+   */
   public static final int REP_STORAGE = 0x4d52_0001;
 
   /** A private reply to {@link #OPT_CHECK_PATH}: a human-readable explanation in UTF-8. */
@@ -187,13 +209,13 @@ public final class Nbd {
 
   // ---- information types of OPT_INFO and OPT_GO --------------------------------------------
 
-  /** size 8, transmission flags 2. */
+  /** The export's size (8 bytes) and transmission flags (2 bytes). */
   public static final int INFO_EXPORT = 0;
 
   public static final int INFO_NAME = 1;
   public static final int INFO_DESCRIPTION = 2;
 
-  /** minimum 4, preferred 4, maximum 4. */
+  /** The minimum, preferred and maximum block sizes (4 bytes each). */
   public static final int INFO_BLOCK_SIZE = 3;
 
   // ---- metadata contexts -------------------------------------------------------------------
@@ -228,25 +250,37 @@ public final class Nbd {
 
   public static final int REPLY_TYPE_NONE = 0;
 
-  /** offset 8, data. */
+  /** A data chunk: the offset (8 bytes), followed by the data. */
   public static final int REPLY_TYPE_OFFSET_DATA = 1;
 
-  /** offset 8, length of the hole 4. */
+  /** A hole chunk: the offset (8 bytes) and the length of the hole (4 bytes). */
   public static final int REPLY_TYPE_OFFSET_HOLE = 2;
 
-  /** context id 4, then pairs of length 4 and status flags 4. */
+  /**
+   * A block status chunk: the context ID (4 bytes), followed by pairs of length and status flags (4
+   * bytes each).
+   */
   public static final int REPLY_TYPE_BLOCK_STATUS = 5;
 
-  /** context id 4, number of pairs 4, then pairs of length 8 and status flags 8. */
+  /**
+   * An extended block status chunk: the context ID and the number of pairs (4 bytes each), followed
+   * by pairs of length and status flags (8 bytes each).
+   */
   public static final int REPLY_TYPE_BLOCK_STATUS_EXT = 6;
 
   /** Set in every chunk type that is an error. */
   public static final int REPLY_TYPE_FLAG_ERROR = 1 << 15;
 
-  /** error 4, length of the text 2, text. */
+  /**
+   * An error chunk: the error number (4 bytes), the length of the message (2 bytes) and the
+   * message.
+   */
   public static final int REPLY_TYPE_ERROR = REPLY_TYPE_FLAG_ERROR | 1;
 
-  /** error 4, length of the text 2, text, offset 8. */
+  /**
+   * An error chunk with an offset: the fields of {@link #REPLY_TYPE_ERROR}, followed by the offset
+   * (8 bytes).
+   */
   public static final int REPLY_TYPE_ERROR_OFFSET = REPLY_TYPE_FLAG_ERROR | 2;
 
   // ---- error numbers -----------------------------------------------------------------------
@@ -261,8 +295,8 @@ public final class Nbd {
   public static final int ESHUTDOWN = 108;
 
   /**
-   * Ours: the cookie of {@link #CMD_DISC} from a host that has detached an array, and so does not
-   * come back by another connection. In ASCII: MRDETACH.
+   * A private cookie for {@link #CMD_DISC}. It indicates that the host has detached the array and
+   * will not reconnect. In ASCII it reads MRDETACH.
    */
   public static final long DETACHES = 0x4d52_4445_5441_4348L;
 }

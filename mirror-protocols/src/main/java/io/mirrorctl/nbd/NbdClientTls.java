@@ -6,15 +6,17 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * Which servers a client trusts over TLS, and how it identifies itself. The files are PEM and are
- * read anew for each connection, so renewed certificates are taken up by the next one.
+ * The TLS settings of an NBD client: which servers it trusts, and how it identifies itself. The
+ * files are in PEM format and are read again for each connection, so a renewed certificate takes
+ * effect with the next connection.
  *
- * @param authorities certificates of the authorities that may sign the server's; without it those
- *     of the Java runtime
- * @param certificate this client's certificate, followed by those between it and its authority
- * @param key the private key of that certificate, PKCS#8 without a password
- * @param verifyHostname whether the server's certificate must carry the name that was dialled. A
- *     Unix socket has no such name, so there it is checked only if the URI gives one
+ * @param authorities the certificates of the authorities that may sign the server's certificate; if
+ *     empty, the Java runtime's trusted authorities are used
+ * @param certificate the client's certificate, followed by any intermediate certificates
+ * @param key the private key of the client's certificate, in unencrypted PKCS#8 format
+ * @param verifyHostname whether the server's certificate must contain the host name that the client
+ *     connected to. A Unix socket has no host name, so the check then applies only if the URI
+ *     specifies a name
  */
 public record NbdClientTls(
     Optional<Path> authorities,
@@ -22,7 +24,10 @@ public record NbdClientTls(
     Optional<Path> key,
     boolean verifyHostname) {
 
-  /** The runtime's authorities, no client certificate, host name verified. */
+  /**
+   * The default settings, which trust the Java runtime's authorities, present no client
+   * certificate, and verify the host name.
+   */
   public static final NbdClientTls DEFAULT =
       new NbdClientTls(Optional.empty(), Optional.empty(), Optional.empty(), true);
 
@@ -33,26 +38,32 @@ public record NbdClientTls(
     }
   }
 
-  /** Trusts the authorities in the file, and nobody else. */
+  /** Returns settings that trust only the certificate authorities in the given file. */
   public static NbdClientTls trusting(Path authorities) {
     return new NbdClientTls(Optional.of(authorities), Optional.empty(), Optional.empty(), true);
   }
 
-  /** Shows this certificate to servers that ask for one. */
+  /**
+   * Returns a copy that presents the given certificate to servers that request a client
+   * certificate.
+   */
   public NbdClientTls presenting(Path newCertificate, Path newKey) {
     return new NbdClientTls(
         authorities, Optional.of(newCertificate), Optional.of(newKey), verifyHostname);
   }
 
-  /** Takes any certificate that a trusted authority has signed, whatever name it carries. */
+  /**
+   * Returns a copy that accepts any certificate signed by a trusted authority, regardless of the
+   * host name in it.
+   */
   public NbdClientTls withoutHostnameVerification() {
     return new NbdClientTls(authorities, certificate, key, false);
   }
 
   /**
-   * Finds out early whether the files can be used.
+   * Checks that the files are usable, so that errors are detected before connecting.
    *
-   * @throws IOException naming the file and what is wrong with it
+   * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public void check() throws IOException {
     TlsContexts.client(certificate, key, authorities);

@@ -4,28 +4,32 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * How a server encrypts.
+ * The TLS settings of an NBD server.
  *
  * @param mode whether clients may or must use TLS
- * @param certificates PEM file: the server's certificate, then those that lead to its authority
- * @param key PEM file: the private key of the first certificate, PKCS#8, not encrypted
- * @param clientAuthority PEM file: authorities one of which must have signed a client's
- *     certificate; empty if clients need none
+ * @param certificates a PEM file with the server's certificate, followed by any intermediate
+ *     certificates
+ * @param key a PEM file with the private key of the first certificate, in unencrypted PKCS#8 format
+ * @param clientAuthority a PEM file with certificate authorities, one of which must have signed
+ *     each client's certificate; empty if clients need no certificate
  */
 public record NbdTls(
     Mode mode, Optional<Path> certificates, Optional<Path> key, Optional<Path> clientAuthority) {
 
-  /** No TLS. */
+  /** Settings that disable TLS. */
   public static final NbdTls OFF =
       new NbdTls(Mode.OFF, Optional.empty(), Optional.empty(), Optional.empty());
 
-  /** What clients may do. */
+  /** Whether clients may or must use TLS. */
   public enum Mode {
-    /** Only plain text. */
+    /** Clients must use plain text. */
     OFF,
-    /** Either; someone between client and server can make them use plain text. */
+    /**
+     * Clients may use TLS or plain text. An attacker between client and server can force a
+     * downgrade to plain text.
+     */
     ALLOW,
-    /** Only TLS; nothing is disclosed to a client before TLS starts. */
+    /** Clients must use TLS. The server discloses nothing to a client before TLS starts. */
     REQUIRE
   }
 
@@ -40,12 +44,15 @@ public record NbdTls(
     }
   }
 
-  /** TLS with the certificate and key of these files. */
+  /** Returns settings that use the certificate and private key in the given files. */
   public static NbdTls of(Mode mode, Path certificates, Path key) {
     return new NbdTls(mode, Optional.of(certificates), Optional.of(key), Optional.empty());
   }
 
-  /** The same, for clients with a certificate of these authorities only. */
+  /**
+   * Returns a copy that accepts only clients whose certificate is signed by an authority in the
+   * given file.
+   */
   public NbdTls withClientAuthority(Path file) {
     return new NbdTls(mode, certificates, key, Optional.of(file));
   }

@@ -17,19 +17,21 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Where an export of an NBD server is: {@code nbd://host:port/export}, {@code
- * nbd+unix:///export?socket=PATH}, and both with {@code nbds} for TLS.
+ * The URI of an NBD export: {@code nbd://host:port/export} or {@code
+ * nbd+unix:///export?socket=PATH}, or either form with {@code nbds} for TLS.
  *
- * <p>Source: doc/uri.md of the NBD reference implementation. The scheme {@code nbd} never uses TLS
- * here (the document would allow it where the server agrees), so what is asked for is what one
- * gets. Parameters that are not understood are refused, except those that begin with {@code x-}.
+ * <p>Source: doc/uri.md of the NBD reference implementation. That document allows the scheme {@code
+ * nbd} to use TLS if the server agrees, but this implementation never does, so the scheme alone
+ * determines whether the connection is encrypted. Unknown parameters are rejected unless they begin
+ * with {@code x-}.
  *
  * @param tls whether the connection must be encrypted
- * @param address where the server listens
+ * @param address the address at which the server listens
  * @param export the export's name, which may be empty
- * @param tlsHostname the name the server's certificate must carry, if it is not the host
- * @param multiConn somebody says ({@code x-multi-conn=1}) that all connections see the same data,
- *     though the server itself does not promise that
+ * @param tlsHostname the name that the server's certificate must contain, if it differs from the
+ *     host
+ * @param multiConn whether the user asserts ({@code x-multi-conn=1}) that all connections see the
+ *     same data, although the server does not advertise this
  */
 public record NbdUri(
     boolean tls, Endpoint address, String export, Optional<String> tlsHostname, boolean multiConn) {
@@ -38,32 +40,33 @@ public record NbdUri(
 
   private static final Set<String> SCHEMES = Set.of("nbd", "nbds", "nbd+unix", "nbds+unix");
 
-  /** One of which nobody says more than its server does. */
+  /** Creates a URI without the {@code x-multi-conn} assertion. */
   public NbdUri(boolean tls, Endpoint address, String export, Optional<String> tlsHostname) {
     this(tls, address, export, tlsHostname, false);
   }
 
-  /** The same, of which somebody says that all connections see the same data. */
+  /** Returns a copy of this URI that asserts that all connections see the same data. */
   public NbdUri withMultiConn() {
     return new NbdUri(tls, address, export, tlsHostname, true);
   }
 
-  /** Whether the text has a scheme of ours, so that it cannot be meant as the name of a file. */
+  /** Returns whether the text begins with an NBD scheme, and therefore is not a file name. */
   public static boolean looksLike(String text) {
     int colon = text.indexOf("://");
     return colon > 0 && SCHEMES.contains(text.substring(0, colon).toLowerCase(Locale.ROOT));
   }
 
   /**
-   * Reads a URI.
+   * Parses a URI.
    *
-   * @throws IllegalArgumentException with a message that names the text and what is wrong with it
+   * @throws IllegalArgumentException if the text is invalid; the message quotes the text and names
+   *     the problem
    */
   public static NbdUri parse(String text) {
     return new Parser(text).uri();
   }
 
-  /** The URI as text that {@link #parse} takes. */
+  /** Returns the URI in a form that {@link #parse} accepts. */
   @Override
   public String toString() {
     var text = new StringBuilder(tls ? "nbds" : "nbd");
@@ -112,7 +115,7 @@ public record NbdUri(
     return encoded.toString();
   }
 
-  /** Takes one text apart. */
+  /** A parser for a single URI string. */
   private static final class Parser {
     private final String text;
     private final URI uri;
@@ -208,7 +211,8 @@ public record NbdUri(
       String host = portColon < 0 ? authority : authority.substring(0, portColon);
       int port = portColon < 0 ? Nbd.PORT : port(authority.substring(portColon + 1));
       if (host.startsWith("[") && host.endsWith("]")) {
-        // the zone of a link-local address may be written fe80::1%25eth0 or, in practice, %eth0
+        // The zone of a link-local address may be written as fe80::1%25eth0 or, in practice, with
+        // %eth0.
         host = host.substring(1, host.length() - 1).replace("%25", "%");
       } else {
         host = decode("the host", host);
@@ -251,7 +255,7 @@ public record NbdUri(
         }
       }
       if (!parameters.getOrDefault("tls-type", "x509").equals("x509")) {
-        throw refused("the only tls-type here is x509");
+        throw refused("the only supported tls-type is x509");
       }
       if (!parameters.getOrDefault("tls-verify-peer", "1").equals("1")) {
         throw refused("the server of a disk is always verified; leave tls-verify-peer out");
@@ -267,7 +271,7 @@ public record NbdUri(
       var bytes = new ByteArrayOutputStream();
       for (int i = 0; i < encoded.length(); ) {
         if (encoded.charAt(i) == '%') {
-          // java.net.URI has made sure that two hexadecimal digits follow
+          // java.net.URI has already verified that two hexadecimal digits follow.
           bytes.write(Integer.parseInt(encoded, i + 1, i + 3, 16));
           i += 3;
         } else {

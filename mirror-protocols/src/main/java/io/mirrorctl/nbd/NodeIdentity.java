@@ -8,14 +8,15 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The identity of an NBD client that belongs to a cluster: one life of a node.
+ * The identity of an NBD client that belongs to a cluster. It denotes one incarnation of a node.
  *
- * @param cluster the id of its cluster, which no other cluster has
- * @param node its number, 1 to 1024
- * @param incarnation which life of it; rises with every join of any node of the cluster
+ * @param cluster the unique ID of the node's cluster
+ * @param node the node's number, from 1 to 1024
+ * @param incarnation the node's incarnation number, which increases whenever any node joins the
+ *     cluster
  */
 public record NodeIdentity(UUID cluster, int node, long incarnation) {
-  /** cluster 16, node 4, incarnation 8. */
+  /** The encoded size in bytes: cluster 16, node 4, incarnation 8. */
   public static final int BYTES = 28;
 
   private static final int HIGHEST_NODE = 1024;
@@ -30,12 +31,15 @@ public record NodeIdentity(UUID cluster, int node, long incarnation) {
     out.putInt(node).putLong(incarnation);
   }
 
-  /** Another node of the same cluster. */
+  /** Returns the identity of another node in the same cluster. */
   public NodeIdentity peer(int otherNode, long otherIncarnation) {
     return new NodeIdentity(cluster, otherNode, otherIncarnation);
   }
 
-  /** Other nodes of the same cluster, by number with an incarnation each. */
+  /**
+   * Returns the identities of other nodes in the same cluster, given a map from node number to
+   * incarnation.
+   */
   public List<NodeIdentity> peers(Map<Integer, Long> others) {
     return others.entrySet().stream().map(e -> peer(e.getKey(), e.getValue())).toList();
   }

@@ -7,17 +7,18 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Supplier;
 
 /**
- * Which session of a client's device a connection belongs to. A disk server that knows it ends the
- * earlier ones, whose end may never reach it, before it lets a later one in.
+ * The ID of the session to which a connection of a client's device belongs. A disk server that
+ * supports sessions terminates a device's earlier sessions before it admits a later one, because it
+ * may never see their connections close.
  *
- * @param device no other device of any client has it
- * @param number higher with each session
+ * @param device an ID that is unique among all devices of all clients
+ * @param number the sequence number, which increases with each session
  */
 public record SessionId(UUID device, long number) {
-  /** device 16, number 8. */
+  /** The encoded size in bytes: device 16, number 8. */
   public static final int BYTES = 24;
 
-  /** Those of a new device, one after the other. */
+  /** Returns a supplier of consecutive session IDs for a new device. */
   public static Supplier<SessionId> ofNewDevice(Env env) {
     UUID device = env.randomUuid();
     var last = new AtomicLong();

@@ -1,6 +1,5 @@
 /**
- * What the NBD server and client share: the numbers of the protocol, URIs, identities and TLS
- * settings.
+ * Types shared by the NBD server and client: protocol constants, URIs, identities and TLS settings.
  *
  * <p>API: {@link NbdTls} and {@link NbdClientTls}. The rest may change in any release.
  */

@@ -4,10 +4,10 @@ import com.google.common.net.InetAddresses;
 import java.net.InetAddress;
 
 /**
- * Addresses that begin with the same bits: one, or those of a network.
+ * A range of IP addresses with a common prefix: either a single address or a network.
  *
- * @param first some address of the range
- * @param bits how many they have in common
+ * @param first any address in the range
+ * @param bits the prefix length in bits
  */
 public record AddressRange(InetAddress first, int bits) {
 
@@ -19,9 +19,11 @@ public record AddressRange(InetAddress first, int bits) {
   }
 
   /**
-   * Reads {@code 10.0.0.7}, {@code 10.0.0.0/24}, {@code fd00::7} or {@code fd00::/8}.
+   * Parses a range such as {@code 10.0.0.7}, {@code 10.0.0.0/24}, {@code fd00::7} or {@code
+   * fd00::/8}.
    *
-   * @throws IllegalArgumentException saying what is wrong with the text
+   * @throws IllegalArgumentException if the text is not a valid range; the message describes the
+   *     problem
    */
   public static AddressRange parse(String text) {
     int slash = text.indexOf('/');
@@ -30,7 +32,7 @@ public record AddressRange(InetAddress first, int bits) {
       int all = address.getAddress().length * Byte.SIZE;
       String bits = slash < 0 ? Integer.toString(all) : text.substring(slash + 1);
       if (!bits.matches("[0-9]{1,3}")) {
-        throw new IllegalArgumentException("behind the slash belongs a number of bits");
+        throw new IllegalArgumentException("the slash must be followed by a prefix length");
       }
       return new AddressRange(address, Integer.parseInt(bits));
     } catch (IllegalArgumentException e) {
@@ -41,7 +43,7 @@ public record AddressRange(InetAddress first, int bits) {
     }
   }
 
-  /** Whether an address is one of these. */
+  /** Returns whether the range contains the given address. */
   public boolean contains(InetAddress address) {
     byte[] ours = first.getAddress();
     byte[] other = address.getAddress();

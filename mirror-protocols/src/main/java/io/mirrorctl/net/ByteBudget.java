@@ -7,19 +7,23 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Bytes of payload that a server holds in memory at one time, and each connection's share of them.
+ * A limit on the payload bytes that a server holds in memory at one time, and on each connection's
+ * share of them.
  *
- * <p>Contract: a connection holds at most its share, except that one request alone always fits; all
- * together hold at most the limit, except that a connection that holds nothing always gets {@link
- * #FLOOR} bytes, so that clients that stopped reading cannot keep others from their turn. Waiting
- * connections are served in order of arrival, and what others get beyond the limit meanwhile does
- * not delay them.
+ * <p>Contract: a connection holds at most its share, except that a single request always fits. All
+ * connections together hold at most the limit, except that a connection that holds nothing always
+ * gets {@link #FLOOR} bytes, so that clients that have stopped reading cannot starve the others.
+ * Waiting connections are served in order of arrival, and bytes granted to others above the limit
+ * do not delay them.
  *
- * <p>Threading: safe from any thread; within one {@link Share} one thread takes at a time, any
- * number give back.
+ * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
+ * number of threads may release them.
  */
 public final class ByteBudget {
-  /** What a connection without anything in memory gets even when the limit is used up. */
+  /**
+   * The number of bytes that a connection that holds no memory gets even when the limit is
+   * exhausted.
+   */
   static final int FLOOR = 1 << 20;
 
   private final long limit;
@@ -28,10 +32,10 @@ public final class ByteBudget {
   /** Bytes that count towards the limit. */
   private final AtomicLong used = new AtomicLong();
 
-  /** Bytes beside them, given as a floor. */
+  /** Bytes that were granted as a floor and do not count towards the limit. */
   private final AtomicLong beside = new AtomicLong();
 
-  /** Guards itself; the shares that wait, first come first served. */
+  /** The waiting shares, in order of arrival. Guarded by its own monitor. */
   private final ArrayDeque<Share> waiting = new ArrayDeque<>();
 
   private volatile boolean somebodyWaits;
@@ -41,17 +45,17 @@ public final class ByteBudget {
     this.share = share;
   }
 
-  /** The account of a new connection. */
+  /** Creates the share of a new connection. */
   public Share share() {
     return new Share();
   }
 
-  /** Bytes held by all connections together. */
+  /** Returns the number of bytes held by all connections together. */
   public long used() {
     return used.get() + beside.get();
   }
 
-  /** Serves the waiting shares that can take their bytes now, in order. */
+  /** Grants bytes, in order of arrival, to the waiting shares whose requests now fit. */
   private void serve() {
     List<Runnable> served = new ArrayList<>();
     synchronized (waiting) {
@@ -66,24 +70,24 @@ public final class ByteBudget {
     served.forEach(Runnable::run);
   }
 
-  /** The account of one connection. */
+  /** One connection's share of the budget. */
   public final class Share {
     private final AtomicLong held = new AtomicLong();
 
-    /** How many of them are beside the limit. */
+    /** The number of held bytes that were granted as a floor. */
     private final AtomicLong floorHeld = new AtomicLong();
 
-    /** What it waits for, if it waits; guarded by {@link #waiting}. */
+    /** The number of bytes for which this share is waiting; guarded by {@link #waiting}. */
     private int wanted;
 
     private Runnable taken = () -> {};
 
-    /** Takes bytes if that is possible at once. */
+    /** Acquires bytes if that is possible without waiting. */
     public boolean tryTake(int bytes) {
       return fits(bytes) && (somebodyWaits ? claimFloor(bytes) : claim(bytes));
     }
 
-    /** Takes bytes, waiting until others have given back enough. */
+    /** Acquires bytes, waiting until enough have been released. */
     public void take(int bytes) throws InterruptedException {
       var done = new CountDownLatch(1);
       takeLater(bytes, done::countDown);
@@ -98,9 +102,10 @@ public final class ByteBudget {
     }
 
     /**
-     * Takes bytes as soon as others have given back enough; returns at once.
+     * Acquires bytes asynchronously, as soon as enough have been released.
      *
-     * @param whenTaken runs then, here or on a thread that gives back: must neither block nor throw
+     * @param whenTaken runs once the bytes are acquired, on this thread or on a thread that
+     *     releases bytes; must neither block nor throw
      */
     public void takeLater(int bytes, Runnable whenTaken) {
       synchronized (waiting) {
@@ -112,17 +117,17 @@ public final class ByteBudget {
       serve();
     }
 
-    /** Forgets what was to be taken later; false if it is taken already. */
+    /** Cancels a pending acquisition. Returns false if the bytes have already been acquired. */
     public boolean waitNoMore() {
       boolean waited;
       synchronized (waiting) {
         waited = waiting.remove(this);
       }
-      serve(); // others may have been queued after it
+      serve(); // Other shares may have been queued behind this share.
       return waited;
     }
 
-    /** Gives bytes back. */
+    /** Releases bytes. */
     public void give(int bytes) {
       long floor = Math.min(bytes, floorHeld.getAndUpdate(all -> Math.max(0, all - bytes)));
       beside.addAndGet(-floor);
@@ -133,7 +138,7 @@ public final class ByteBudget {
       }
     }
 
-    /** Bytes this connection holds. */
+    /** Returns the number of bytes that this connection holds. */
     public long held() {
       return held.get();
     }
@@ -158,7 +163,7 @@ public final class ByteBudget {
     }
 
     private boolean first() {
-      // one that waits for its own share must not hold up the others
+      // A connection that is waiting because of its own share must not block the others.
       for (Share other : waiting) {
         if (other == this) {
           return true;

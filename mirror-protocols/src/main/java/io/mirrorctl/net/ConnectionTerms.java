@@ -5,13 +5,13 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * What a server gives each of its connections.
+ * The resources and limits that a server gives each of its connections.
  *
- * @param watch looks after all of them
- * @param reader reads for those that are quiet, if there is one
- * @param extraThreads that all of them may have together beyond the first one of each
- * @param requests of one connection that are under way at a time
- * @param stallLimit how long a peer may take for a message, see {@link Patience}
+ * @param watch monitors all connections
+ * @param reader the shared reader for quiet connections, if there is one
+ * @param extraThreads the threads that all connections together may use beyond one thread each
+ * @param requests the maximum number of requests in flight on one connection
+ * @param stallLimit how long a peer may take to transfer a message; see {@link Patience}
  */
 public record ConnectionTerms(
     Env env,
@@ -21,7 +21,7 @@ public record ConnectionTerms(
     int requests,
     Duration stallLimit) {
 
-  /** Without a shared reader. */
+  /** Creates resources without a shared reader. */
   public ConnectionTerms(
       Env env, ConnectionWatch watch, Quota extraThreads, int requests, Duration stallLimit) {
     this(env, watch, Optional.empty(), extraThreads, requests, stallLimit);

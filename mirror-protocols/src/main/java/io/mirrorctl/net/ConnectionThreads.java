@@ -13,50 +13,57 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The threads of one connection. One of them has the reader role: it takes a request from the
- * socket, lays the role down and executes the request itself; meanwhile another reads on. A thread
- * that has finished its request takes the role back if it still lies there, so that a client with
- * one request at a time is served by one thread, without a hand-over.
+ * The thread pool of one connection, in the leader/followers style. One thread has the reader role.
+ * It reads a request from the socket, releases the role and executes the request itself, while
+ * another thread continues reading. A thread that has finished its request takes the role back if
+ * it is still free, so a client that sends one request at a time is served by one thread, without a
+ * hand-off.
  *
- * <p>Whether a colleague is called when the role is laid down is the {@link Duty}'s choice. If it
- * declines and the request takes long, {@link #callIfStuck} makes up for it.
+ * <p>The {@link Duty} decides whether another thread is woken when the role is released. If no
+ * thread is woken and the request takes a long time, {@link #callIfStuck} wakes one later.
  *
- * <p>The role can also be {@linkplain Duty#lendsRole lent}: no thread of the pool reads then, and
- * there need not be any.
+ * <p>The role can also be {@linkplain Duty#lendsRole lent} to a reader outside the pool. No thread
+ * of the pool reads during that time, and the pool may have no threads at all.
  *
- * <p>Threading: safe from any thread. Ends when {@link #dismiss} was called and every thread has
- * left; the last one runs {@link Duty#over}. It does not end before {@link #lead}, which follows
- * also if it was dismissed by then.
+ * <p>Threading: thread-safe. The pool terminates when {@link #dismiss} has been called and every
+ * thread has exited; the last thread runs {@link Duty#over}. The pool does not terminate before
+ * {@link #lead}, which must be called even if the pool has already been dismissed.
  *
- * @param <T> a piece of work
+ * @param <T> the type of a unit of work
  */
 public final class ConnectionThreads<T> {
 
-  /** What the threads do; none of these methods throws. */
+  /** The work that the pool's threads perform. None of these methods may throw. */
   public interface Duty<T> {
-    /** Waits for the next piece of work; null if there will be none, and nobody need read on. */
+    /**
+     * Waits for the next unit of work. Returns null if there will be no more work and no thread
+     * needs to keep reading.
+     */
     @Nullable T next();
 
-    /** Whether more work is likely to arrive while the piece just read is executed. */
+    /** Returns whether more work is likely to arrive while the given work is executed. */
     boolean expectMore(T work);
 
     void execute(T work);
 
     /**
-     * Whether a reader outside the pool, not notified yet, is to continue reading; asked of the
-     * thread with the reader role.
+     * Returns whether a reader outside the pool, which has not been notified yet, should continue
+     * reading. Called on the thread that has the reader role.
      */
     default boolean lendsRole() {
       return false;
     }
 
-    /** The role is out until {@link #goOn}, which has to follow; the thread that had it is gone. */
+    /**
+     * Called when the role has been lent and the thread that held it has left the pool. A call to
+     * {@link #goOn} must follow.
+     */
     default void lent() {}
 
-    /** This thread has executed its work and does not read on. */
+    /** Called when the current thread has executed its work and will not continue reading. */
     default void relieved() {}
 
-    /** The last thread has left, but for those that are {@linkplain #apart apart}. */
+    /** Called when the last thread has exited, except for threads in {@link #apart}. */
     void over();
   }
 
@@ -70,35 +77,40 @@ public final class ConnectionThreads<T> {
 
   private final AtomicBoolean roleFree = new AtomicBoolean();
 
-  /** How often the role was taken; written by the one that takes it. */
+  /**
+   * The number of times that the reader role has been taken. Written by the thread that takes the
+   * role.
+   */
   private final AtomicInteger turns = new AtomicInteger();
 
   private int turnsLastSeen;
 
-  /** Threads that were called and have not looked for the role yet. */
+  /** The number of threads that have been woken and have not yet tried to take the role. */
   private final AtomicInteger coming = new AtomicInteger();
 
-  /** Guards the members; held for a few instructions only. */
+  /** Guards the pool's membership. Held only briefly. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final ArrayDeque<Member> idle = new ArrayDeque<>();
   private final Set<Thread> members = new LinkedHashSet<>();
   private int size;
 
-  /** Those of them that nobody waits for: see {@link #apart}. */
+  /** The number of threads for which the pool's termination does not wait; see {@link #apart}. */
   private int apart;
 
-  /** The first thread has come: there is nothing to end before. */
+  /** Whether the first thread has started. The pool cannot terminate before then. */
   private boolean begun;
 
   private boolean over;
   private volatile boolean dismissed;
 
   /**
-   * @param name for the threads while they work here
-   * @param threads starts a thread at once for each task
-   * @param limit threads at most
-   * @param extras how many threads beyond the first one of each, all pools together may have
+   * Creates a pool.
+   *
+   * @param name the name that threads have while they work in this pool
+   * @param threads an executor that starts a thread immediately for each task
+   * @param limit the maximum number of threads
+   * @param extras the quota, shared by all pools, for threads beyond the first of each pool
    */
   public ConnectionThreads(Duty<T> duty, String name, Executor threads, int limit, Quota extras) {
     this.duty = duty;
@@ -108,7 +120,10 @@ public final class ConnectionThreads<T> {
     this.extras = extras;
   }
 
-  /** Works as the first thread, with the reader role, until this thread is not needed any more. */
+  /**
+   * Runs the caller as the pool's first thread, with the reader role, until the thread is no longer
+   * needed.
+   */
   public void lead() {
     lock.lock();
     try {
@@ -120,14 +135,14 @@ public final class ConnectionThreads<T> {
     work(true);
   }
 
-  /** The role that was lent is back: works with it, if there is still work. */
+  /** Takes back the lent reader role, and continues with it if there is still work. */
   public void goOn() {
     work(!dismissed);
   }
 
   /**
-   * Calls a reader if the role lies free and nobody has taken it since this was last asked: the
-   * threads that would take it are busy with their requests. Asked by one thread, at regular times.
+   * Wakes a reader if the role is free and no thread has taken it since the previous call, which
+   * means that all threads are busy with their requests. Called periodically by a single thread.
    */
   public void callIfStuck() {
     int now = turns.get();
@@ -138,8 +153,9 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Sends everybody home: nobody takes up new work. With {@code interrupt} those at work are asked
-   * to give up what has not begun, else they finish it.
+   * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, working
+   * threads are interrupted so that they abandon work that has not started; otherwise they finish
+   * it.
    */
   public void dismiss(boolean interrupt) {
     boolean ends;
@@ -160,8 +176,8 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Runs something that may hold the calling thread for ever, and that is nobody's business: the
-   * pool may end without this thread.
+   * Runs a task that may block the calling thread forever and that need not be awaited. The pool
+   * may terminate without this thread.
    */
   public void apart(Runnable task) {
     stepAside(1);
@@ -186,7 +202,7 @@ public final class ConnectionThreads<T> {
     }
   }
 
-  /** Lock held. Whether no thread works here any more; true once. */
+  /** Returns true, exactly once, when the pool has terminated. The caller must hold the lock. */
   private boolean ends() {
     boolean ends = dismissed && begun && !over && size == apart;
     over |= ends;
@@ -209,7 +225,8 @@ public final class ConnectionThreads<T> {
           return;
         }
         boolean more = duty.expectMore(work);
-        roleFree.set(!dismissed); // a thread about to take it may not have seen that yet
+        // A thread that is about to take the role may not have seen the shutdown yet.
+        roleFree.set(!dismissed);
         if (more) {
           call();
         }
@@ -220,7 +237,7 @@ public final class ConnectionThreads<T> {
     }
   }
 
-  /** Waits for the reader role; false if this thread is not needed any more. */
+  /** Waits for the reader role. Returns false if this thread is no longer needed. */
   private boolean takeRole(Member self) {
     while (!dismissed) {
       if (roleFree.get() && roleFree.compareAndSet(true, false)) {
@@ -236,7 +253,7 @@ public final class ConnectionThreads<T> {
     return false;
   }
 
-  /** Waits to be called; false if that did not happen for so long that the thread may leave. */
+  /** Waits to be woken. Returns false if the idle timeout expired, so that the thread may exit. */
   private boolean lieIdle(Member self) {
     lock.lock();
     try {
@@ -253,7 +270,8 @@ public final class ConnectionThreads<T> {
       idle.remove(self);
       return left > 0;
     } catch (InterruptedException e) {
-      // the pool is dismissed, or the device left the interrupt set; the caller sees both
+      // The pool was shut down, or the device left the interrupt flag set. The caller handles both
+      // cases.
       if (self.called) {
         coming.decrementAndGet();
       }
@@ -264,7 +282,7 @@ public final class ConnectionThreads<T> {
     }
   }
 
-  /** Brings one more thread, unless one is on its way already. */
+  /** Wakes or starts one more thread, unless a wakeup is already pending. */
   private void call() {
     if (coming.get() > 0) {
       return;
@@ -300,7 +318,7 @@ public final class ConnectionThreads<T> {
         work(false);
       });
     } catch (RejectedExecutionException | OutOfMemoryError e) {
-      // no more threads to be had: those there are go on alone
+      // No more threads can be started, so the existing threads continue alone.
       coming.decrementAndGet();
       depart();
     }
@@ -320,7 +338,9 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * @param lends whether the thread's place remains, for the holder of the role
+   * Removes the current thread from the pool.
+   *
+   * @param lends whether the thread's slot stays reserved for the holder of the lent role
    */
   private void leave(Member self, boolean lends) {
     lock.lock();
@@ -329,7 +349,7 @@ public final class ConnectionThreads<T> {
     } finally {
       lock.unlock();
     }
-    // from here on nobody interrupts this thread on behalf of this pool
+    // From here on, this pool no longer interrupts the thread.
     Thread.interrupted();
     self.thread.setName(self.ownName);
     if (lends) {

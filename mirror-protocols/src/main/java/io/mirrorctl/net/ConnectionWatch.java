@@ -10,20 +10,21 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Looks at every connection at regular times, so that none of them needs a timer: ends those whose
- * peer is too slow, and helps those whose only thread is held up.
+ * A watchdog that checks every connection periodically, so that no connection needs its own timer.
+ * It closes connections whose peer is too slow, and adds a thread to connections whose only thread
+ * is blocked.
  *
- * <p>Threading: one thread looks; the rest may be called from anywhere.
+ * <p>Threading: one thread runs the checks. Any thread may call the other methods.
  */
 public final class ConnectionWatch implements Runnable {
   private static final System.Logger LOG = System.getLogger(ConnectionWatch.class.getName());
 
-  /** Something to be looked at. */
+  /** An object that the watchdog checks. */
   public interface Watched {
     /**
-     * Asked every few milliseconds; must not block.
+     * Called every few milliseconds. Must not block.
      *
-     * @param now nanoseconds by the ticker
+     * @param now the ticker time in nanoseconds
      */
     void look(long now);
   }
@@ -34,7 +35,7 @@ public final class ConnectionWatch implements Runnable {
   private final Ticker ticker;
   private final Set<Watched> watched = ConcurrentHashMap.newKeySet();
 
-  /** Guards the sleep between two looks. */
+  /** Guards the sleep between two checks. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition sooner = lock.newCondition();
@@ -54,7 +55,10 @@ public final class ConnectionWatch implements Runnable {
     watched.remove(one);
   }
 
-  /** Somebody relies on being looked at soon, and will say so again while it still does. */
+  /**
+   * Requests that the next check happens soon. The caller must repeat the request for as long as it
+   * needs frequent checks.
+   */
   public void attention() {
     if (attention) {
       return;
@@ -96,12 +100,12 @@ public final class ConnectionWatch implements Runnable {
     try {
       one.look(now);
     } catch (RuntimeException | Error e) {
-      // the others still need to be looked at
+      // The other connections still have to be checked.
       LOG.log(Level.ERROR, "nbd " + one, e);
     }
   }
 
-  /** Waits for the next look; false if there will be none. */
+  /** Waits for the next check. Returns false if the watchdog has been stopped. */
   private boolean sleep() throws InterruptedException {
     lock.lock();
     try {

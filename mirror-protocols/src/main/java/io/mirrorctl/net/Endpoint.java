@@ -3,14 +3,14 @@ package io.mirrorctl.net;
 import com.google.common.net.HostAndPort;
 import java.nio.file.Path;
 
-/** Where a server listens, or a client finds it. */
+/** The address at which a server listens or to which a client connects. */
 public sealed interface Endpoint {
 
   /**
-   * A TCP port of one host address.
+   * A TCP host and port.
    *
-   * @param host a name or an address; empty means every address of this machine
-   * @param port 0 lets the system choose a free one
+   * @param host a host name or address; empty means every address of this machine
+   * @param port the port; 0 lets the system choose a free port
    */
   public record Tcp(String host, int port) implements Endpoint {
     public Tcp {
@@ -38,16 +38,20 @@ public sealed interface Endpoint {
     }
   }
 
-  /** The same for processes with another working directory. */
+  /**
+   * Returns an equivalent endpoint that is also valid for processes with a different working
+   * directory.
+   */
   default Endpoint fromAnywhere() {
     return this;
   }
 
   /**
-   * Reads {@code host:port}, {@code [ipv6]:port}, {@code :port} (every address) or {@code
+   * Parses {@code host:port}, {@code [ipv6]:port}, {@code :port} (every address) or {@code
    * unix:PATH}.
    *
-   * @throws IllegalArgumentException saying what is wrong with the text
+   * @throws IllegalArgumentException if the text is not a valid address; the message describes the
+   *     problem
    */
   static Endpoint parse(String text) {
     if (text.startsWith("unix:")) {

@@ -12,19 +12,21 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The requests of a connection and their replies, in any order. Requests that lie ready begin
- * together, by one {@link Batch}; those that have to wait run on {@link ConnectionThreads}.
+ * A dispatcher that reads the requests of one connection, executes them, and sends their replies in
+ * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
+ * that have to block run on {@link ConnectionThreads}.
  *
- * <p>Ends in one of two ways. <em>Cut</em>: the peer is gone or broke the protocol, or time is up;
- * the socket is closed, what has not begun is given up, and what is in a device is waited for.
- * <em>Drained</em>: the peer said goodbye, or what it uses is taken away; every request that was
- * read is finished and answered first.
+ * <p>A dispatcher ends in one of two ways. It is <em>cut</em> if the peer has disconnected, has
+ * violated the protocol or has timed out: the socket is closed, requests that have not started are
+ * abandoned, and requests in flight on a device are awaited. It is <em>drained</em> if the peer
+ * requests a disconnect or the resource that it uses is removed: every request that has been read
+ * is first completed and answered.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is not needed any more,
- * which may be before the exchange is over; the other methods are safe from anywhere.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the dispatcher ends. The other methods are thread-safe.
  *
- * @param <Q> a request
- * @param <R> a reply, or another message to the peer
+ * @param <Q> the type of a request
+ * @param <R> the type of a reply or other message to the peer
  */
 public final class Exchange<Q, R>
     implements ConnectionThreads.Duty<Exchange.Work<Q>>,
@@ -34,90 +36,108 @@ public final class Exchange<Q, R>
   private static final System.Logger LOG = System.getLogger(Exchange.class.getName());
 
   /**
-   * What requests and replies are. {@link #next} and {@link #tryNext} have one caller at a time.
+   * The protocol-specific handling of requests and replies. {@link #next} and {@link #tryNext} are
+   * called by one thread at a time.
    */
   public interface Protocol<Q, R> {
-    /** For people, such as "NBD". */
+    /** Returns the human-readable name of the protocol, such as "NBD". */
     String protocolName();
 
     /**
-     * Waits for the next request; null if the stream ended before it.
+     * Waits for the next request. Returns null at the end of the stream.
      *
-     * @throws ProtocolViolation if what came is none
+     * @throws ProtocolViolation if the received data is not a request
      */
     @Nullable Q next() throws IOException, InterruptedException;
 
-    /** The next request, if all that it needs is here; else null. */
+    /** Returns the next request if it can be read without waiting, or null otherwise. */
     @Nullable Q tryNext() throws IOException, InterruptedException;
 
-    /** Whether another request, or its beginning, has arrived. */
+    /** Returns whether at least the beginning of another request has arrived. */
     boolean moreArrived();
 
     /**
-     * Whether the beginning of a request has arrived, and {@link #tryNext} gives it as soon as the
-     * rest is here; that has to come in time.
+     * Returns whether part of a request has arrived that {@link #tryNext} will return once the rest
+     * arrives. If so, the rest must arrive within the stall limit.
      */
     default boolean awaitsRest() {
       return false;
     }
 
-    /** Whether a message that has begun to arrive takes too long, by the ticker. */
+    /**
+     * Returns whether a partly received message has exceeded the stall limit at the given ticker
+     * time.
+     */
     boolean isStalled(long now);
 
-    /** Whether the peer says with it that no more will come, and wants no answer. */
+    /**
+     * Returns whether the request announces that the peer will send nothing more and expects no
+     * reply.
+     */
     boolean isGoodbye(Q request);
 
-    /** The request is counted; {@link #reply}, {@link #start} or {@link #giveUp} follows. */
+    /**
+     * Called when a request has been counted. A call to {@link #reply}, {@link #start} or {@link
+     * #giveUp} follows.
+     */
     void taken(Q request);
 
-    /** Gives back what a request holds that will not be executed. */
+    /** Releases the resources of a request that will not be executed. */
     void giveUp(Q request);
 
-    /** The same request, given up, to be answered by saying that the server is ending. */
+    /** Discards a request, and returns a copy that will be answered with a shutdown error. */
     Q refused(Q request);
 
     /**
-     * Begins a request with the next submit; {@link Exchange#ended} or {@link Exchange#undone}
-     * reports its end. False, with nothing done, if a thread has to execute it.
+     * Starts a request when the batch is next submitted. {@link Exchange#ended} or {@link
+     * Exchange#undone} reports the outcome. Returns false, and does nothing, if a thread must
+     * execute the request.
      */
     boolean start(Q request, Batch batch);
 
-    /** Executes a request, as long as it takes. */
+    /** Executes a request, blocking for as long as necessary. */
     R reply(Q request);
 
-    /** The reply has left, or never will; says what ended with it. */
+    /** Called when a reply has been sent or can never be sent. Returns what the reply completed. */
     Ended gone(R reply);
 
-    /** Nothing is begun any more: what waits is to end soon. Must not block. */
+    /**
+     * Called when the dispatcher is cut and starts no more requests. Waiting operations should end
+     * soon. Must not block.
+     */
     default void wasCut(String why) {}
   }
 
-  /** What ends when a message has left. */
+  /** The kind of work that a sent message completes. */
   public enum Ended {
     REQUEST,
-    /** One that was refused as the exchange was about to end. */
+    /** A request that was rejected because the dispatcher was about to end. */
     REFUSED,
     NOTHING
   }
 
   /**
-   * What the thread that reads lays the reader role down for: one of the two, as a batch may hold
-   * its thread, and no other request with it.
+   * The work for which the reading thread releases the reader role. It is either a batch or a
+   * single request but never both, because a batch may block its thread and must not delay another
+   * request.
    *
-   * @param batch requests that begin when it is submitted
-   * @param request to be executed
-   * @param lone whether the peer is likely to wait for its end
+   * @param batch requests that start when the batch is submitted
+   * @param request a request to execute
+   * @param lone whether the peer is likely to wait for the work to complete before it sends more
    */
   public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
 
-  /** To change threads costs more than some requests. */
+  /**
+   * The number of requests that a connection reads itself before it returns to the shared reader.
+   * Switching threads costs more than several requests.
+   */
   private static final int LONGEST_STAY = 32;
 
   private enum State {
     OPEN,
-    /** What was read is finished, what is read from now on is refused. */
+    /** Requests that were already read are completed, and new requests are rejected. */
     DRAINING,
-    /** Nothing is begun any more. */
+    /** No more requests are started. */
     CUT
   }
 
@@ -132,16 +152,25 @@ public final class Exchange<Q, R>
 
   private final SpareBatch batches = new SpareBatch();
 
-  /** Where another thread reads for this connection, if that can be. */
+  /**
+   * The registration with the shared reader, or null if the shared reader cannot serve this
+   * connection.
+   */
   private final SharedReader.@Nullable Registration registration;
 
-  /** Read after a batch that it could not join; used with the reader role. */
+  /**
+   * A request that was read but could not join the previous batch. Accessed only with the reader
+   * role.
+   */
   private @Nullable Q postponed;
 
-  /** Whether the last request was the only one; used with the reader role. */
+  /** Whether the last request was the only one in flight. Accessed only with the reader role. */
   private boolean lone;
 
-  /** Requests to be read here before another thread may read again; used with the reader role. */
+  /**
+   * The number of requests to read here before the shared reader may take over again. Accessed only
+   * with the reader role.
+   */
   private int stay;
 
   private final RequestPace pace = new RequestPace();
@@ -152,15 +181,17 @@ public final class Exchange<Q, R>
 
   private final RequestTally tally;
 
-  /** No thread works here any more; replies may still be on their way. */
+  /** Whether all threads have exited. Replies may still be in transit. */
   private volatile boolean left;
 
   private final AtomicBoolean ended = new AtomicBoolean();
 
   /**
-   * @param name of the connection, for people
-   * @param packing is closed at the end
-   * @param whenOver runs when the last thread has left and the socket is closed
+   * Creates a dispatcher.
+   *
+   * @param name a human-readable name of the connection
+   * @param packing the reply encoder, which is closed when the dispatcher ends
+   * @param whenOver runs when the last thread has exited and the socket is closed
    */
   public Exchange(
       String name,
@@ -182,7 +213,7 @@ public final class Exchange<Q, R>
     this.registration =
         terms
             .reader()
-            .filter(_ -> !transport.isTls()) // whose bytes can be here before they are asked for
+            .filter(_ -> !transport.isTls()) // TLS can buffer bytes that a selector does not see.
             .map(reader -> reader.register(this, transport.line()))
             .orElse(null);
     this.pool =
@@ -194,24 +225,27 @@ public final class Exchange<Q, R>
     return name;
   }
 
-  /** Serves requests in the calling thread, and in more where that helps. */
+  /** Serves requests on the calling thread, and on additional threads where that helps. */
   public void serve() {
     watch.add(this);
     pool.lead();
   }
 
-  /** Gives back what it holds; called instead of {@link #serve} for one that was not admitted. */
+  /**
+   * Releases all resources. Called instead of {@link #serve} for a connection that was not
+   * admitted.
+   */
   public void abandon() {
     outbox.close();
     tally.over();
   }
 
-  /** Whether no further requests are taken. */
+  /** Returns whether no further requests are accepted. */
   public boolean isEnding() {
     return state.get() != State.OPEN;
   }
 
-  /** Whether nothing may be begun any more. */
+  /** Returns whether no more requests may be started. */
   public boolean isCut() {
     return state.get() == State.CUT;
   }
@@ -224,12 +258,12 @@ public final class Exchange<Q, R>
     return env.ticker();
   }
 
-  /** Refuses what comes from now on; what was read before goes on. */
+  /** Rejects new requests. Requests that have already been read continue. */
   public void drain() {
     state.compareAndSet(State.OPEN, State.DRAINING);
   }
 
-  /** Ends the exchange now: nothing is begun any more, the socket is closed. */
+  /** Ends the dispatcher immediately. No further request is started, and the socket is closed. */
   public void cut(String why, Level level) {
     if (state.getAndSet(State.CUT) == State.CUT) {
       return;
@@ -244,22 +278,22 @@ public final class Exchange<Q, R>
     tally.signal();
   }
 
-  /** Waits until every request read before is answered; false if the time was not enough. */
+  /** Waits until every request read so far has been answered. Returns false on timeout. */
   public boolean awaitAnswered(long nanos) throws InterruptedException {
     return tally.awaitAnswered(nanos);
   }
 
-  /** Waits until the last thread has left, and that has been reported. */
+  /** Waits until the last thread has exited and the owner has been notified. */
   public void awaitOver() throws InterruptedException {
     var _ = tally.awaitOver(Long.MAX_VALUE);
   }
 
-  /** Waits until the last thread has left; false if the time was not enough. */
+  /** Waits until the last thread has exited. Returns false on timeout. */
   public boolean awaitOver(long nanos) throws InterruptedException {
     return tally.awaitOver(nanos);
   }
 
-  /** Begins requests as long as nothing has to be waited for. */
+  /** Reads and starts requests for as long as none has to block. */
   @Override
   public @Nullable Work<Q> next() {
     Q request = postponed == null ? read(false) : postponed;
@@ -302,14 +336,19 @@ public final class Exchange<Q, R>
     return lone;
   }
 
-  /** Begins the request that lies ready, if any; false if something has to be waited for. */
+  /**
+   * Starts the request that has already arrived, if any. Returns false if the connection needs a
+   * thread that can block.
+   */
   private boolean beginLone(Batch batch) {
     Q request = read(true);
     if (request == null) {
       if (protocol.awaitsRest() && !isEnding() && !transport.line().hasEnded()) {
         return true;
       }
-      if (protocol.moreArrived()) { // it needs a thread with patience; so may the next
+      if (protocol
+          .moreArrived()) { // This request needs a thread that can block, and the next request may
+                            // too.
         stay = LONGEST_STAY;
         return false;
       }
@@ -326,7 +365,10 @@ public final class Exchange<Q, R>
     env.ioWhenPossible(pool::goOn);
   }
 
-  /** Begins what else lies ready, up to the first request that cannot join. */
+  /**
+   * Starts the other requests that have already arrived, up to the first that cannot join the
+   * batch.
+   */
   private void startMore(Batch batch) {
     Q request;
     do {
@@ -335,7 +377,9 @@ public final class Exchange<Q, R>
     postponed = request;
   }
 
-  /** Whether the request just read is likely to be answered before another comes. */
+  /**
+   * Returns whether the request that was just read is likely to be answered before another arrives.
+   */
   private boolean isLone() {
     Line line = transport.line();
     boolean lone =
@@ -348,17 +392,20 @@ public final class Exchange<Q, R>
   private boolean start(Q request, Batch batch) {
     try {
       return !isCut() && protocol.start(request, batch);
-    } catch (RuntimeException | Error e) { // no memory, say; a thread will report it
+    } catch (RuntimeException
+        | Error
+            e) { // For example, memory is exhausted. The thread that executes the request will
+                 // report the error.
       LOG.log(Level.DEBUG, name, e);
       return false;
     }
   }
 
   /**
-   * The next request, counted in.
+   * Reads and counts the next request.
    *
-   * @param atOnce whether to give up what has to be waited for
-   * @return null if there is none, or will be none
+   * @param atOnce whether to return immediately instead of waiting
+   * @return the request, or null if none is available or none will follow
    */
   private @Nullable Q read(boolean atOnce) {
     try {
@@ -379,7 +426,7 @@ public final class Exchange<Q, R>
         return null;
       }
       if (protocol.isGoodbye(request)) {
-        LOG.log(Level.DEBUG, "{0}: client said goodbye", name);
+        LOG.log(Level.DEBUG, "{0}: the client requested a disconnect", name);
         state.compareAndSet(State.OPEN, State.DRAINING);
         pool.dismiss(false);
         return null;
@@ -392,7 +439,7 @@ public final class Exchange<Q, R>
     } catch (IOException e) {
       cut("connection lost: " + e, Level.DEBUG);
     } catch (InterruptedException e) {
-      // only the end of the exchange interrupts
+      // This thread is interrupted only when the dispatcher ends.
       cut("interrupted", Level.DEBUG);
     } catch (RuntimeException | Error e) {
       LOG.log(Level.ERROR, name, e);
@@ -402,7 +449,8 @@ public final class Exchange<Q, R>
   }
 
   /**
-   * Counts the request in; a thread that ends the exchange from now on sees it, or is seen here.
+   * Counts a request. A thread that ends the dispatcher concurrently either sees the request or is
+   * noticed here.
    */
   private @Nullable Q begin(Q request) {
     tally.begun();
@@ -426,7 +474,7 @@ public final class Exchange<Q, R>
   public boolean expectMore(Work<Q> work) {
     boolean more = work.request != null && !work.lone;
     if (!more) {
-      watch.attention(); // the thread is back soon, unless a disk holds it
+      watch.attention(); // The thread returns soon, unless a disk blocks it.
     }
     return more;
   }
@@ -441,19 +489,25 @@ public final class Exchange<Q, R>
     }
   }
 
-  /** A request that was started has ended with this reply. On a thread that must not be kept. */
+  /**
+   * Reports that a started request has completed with the given reply. Called on a thread that must
+   * not be blocked.
+   */
   public void ended(R reply) {
     tally.done();
     tell(reply);
   }
 
-  /** Sends a message that answers no request: {@link Ended#NOTHING} ends with it. Does not wait. */
+  /**
+   * Sends a message that is not a reply to a request, and so completes {@link Ended#NOTHING}. Does
+   * not block.
+   */
   public void tell(R message) {
     outbox.add(message);
     Burst.afterwards(sending);
   }
 
-  /** A request that was started is to be executed by a thread, after all. */
+  /** Reports that a started request must be executed on a thread after all. */
   public void undone(Q request) {
     env.ioWhenPossible(() -> answer(request));
   }
@@ -499,7 +553,7 @@ public final class Exchange<Q, R>
 
   @Override
   public void broken(IOException cause) {
-    cut("reply not taken: " + cause, Level.DEBUG);
+    cut("cannot send a reply: " + cause, Level.DEBUG);
   }
 
   @Override
@@ -513,7 +567,7 @@ public final class Exchange<Q, R>
     }
   }
 
-  /** The last thread has left. */
+  /** Called when the last thread has exited. */
   @Override
   public void over() {
     Q unbegun = postponed;

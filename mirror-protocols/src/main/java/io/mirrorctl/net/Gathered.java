@@ -7,18 +7,22 @@ import java.nio.ByteBuffer;
 import java.util.Arrays;
 
 /**
- * Messages on their way out, put together so that one write carries them all: what is short is
- * encoded into one buffer, data leaves from where a device put it.
+ * A buffer that collects outgoing messages so that a single gathering write sends them all. Short
+ * messages are encoded into one staging buffer, and data is sent directly from the buffer that a
+ * device filled.
  *
  * <p>Threading: used by one thread at a time.
  */
 public final class Gathered implements Closeable {
   private static final int STAGING_BYTES = 32 << 10;
 
-  /** As many as the kernel takes at once, about. */
+  /** Roughly the number of buffers that the kernel accepts in one write. */
   private static final int MOST_PARTS = 192;
 
-  /** Data beyond which nothing further is added, so that no message waits long for others. */
+  /**
+   * The amount of data above which no further message is added, so that no message waits long for
+   * others.
+   */
   private static final long ENOUGH = 1 << 20;
 
   private final AlignedBuffers memory;
@@ -34,36 +38,39 @@ public final class Gathered implements Closeable {
   }
 
   /**
-   * Whether another message should be added.
+   * Returns whether another message should be added.
    *
-   * @param bytes that it encodes at most
-   * @param data pieces of data that it has at most
+   * @param bytes the maximum number of bytes that the message encodes
+   * @param data the maximum number of data buffers in the message
    */
   public boolean hasRoom(int bytes, int data) {
     return staging.remaining() >= bytes && count + 2 * data < MOST_PARTS && dataBytes < ENOUGH;
   }
 
-  /** Where short things are encoded, in their order with the data. */
+  /**
+   * Returns the buffer into which short items are encoded. They are sent in order with the data
+   * buffers.
+   */
   public ByteBuffer staging() {
     return staging;
   }
 
-  /** Adds what remains of a buffer, which must stay as it is until it has been sent. */
+  /** Adds the remaining bytes of a buffer, which must not change until it has been sent. */
   public void addData(ByteBuffer part) {
     closeStaged();
     parts[count++] = part;
     dataBytes += part.remaining();
   }
 
-  /** Bytes to be sent. */
+  /** Returns the number of bytes to be sent. */
   public long bytes() {
     return dataBytes + staging.position();
   }
 
   /**
-   * Sends everything, or goes on with that.
+   * Sends all messages, or resumes sending them.
    *
-   * @return whether all is sent; always if it may wait
+   * @return whether everything was sent; always true if the call may wait
    */
   public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
     closeStaged();
@@ -78,7 +85,7 @@ public final class Gathered implements Closeable {
     return true;
   }
 
-  /** Forgets everything. */
+  /** Discards all messages. */
   public void clear() {
     Arrays.fill(parts, 0, count, null);
     count = 0;
@@ -87,7 +94,7 @@ public final class Gathered implements Closeable {
     stagedUpTo = 0;
   }
 
-  /** Makes what was encoded since the last time a part of its own. */
+  /** Turns the bytes encoded since the previous call into a separate part. */
   private void closeStaged() {
     int end = staging.position();
     if (end > stagedUpTo) {

@@ -17,9 +17,10 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The socket on which the starter of this process was already listening, by the protocol of {@code
- * sd_listen_fds(3)}. The starter is systemd for a socket unit, or a client that starts its server.
- * There is at most one socket, as the JDK takes no other than standard input.
+ * The listening socket that this process inherited from its parent, according to the protocol of
+ * {@code sd_listen_fds(3)}. The parent is systemd for a socket unit, or a client that starts its
+ * own server. There is at most one such socket, because the JDK can inherit a socket only through
+ * standard input.
  */
 public final class HandedSocket {
   private static final System.Logger LOG = System.getLogger(HandedSocket.class.getName());
@@ -33,7 +34,7 @@ public final class HandedSocket {
 
   private HandedSocket() {}
 
-  /** Whether the environment of a process says that it was given one socket. */
+  /** Returns whether the environment indicates that the process inherited exactly one socket. */
   static boolean isOurs(Map<String, String> environment, long pid) {
     if (!Long.toString(pid).equals(environment.get("LISTEN_PID"))) {
       return false;
@@ -62,7 +63,7 @@ public final class HandedSocket {
     return Optional.empty();
   }
 
-  /** Where it listens, if there is one. */
+  /** Returns the address of the inherited socket, if there is one. */
   public static Optional<Endpoint> address() throws IOException {
     return SOCKET.isEmpty() ? Optional.empty() : Optional.of(of(SOCKET.get().getLocalAddress()));
   }
@@ -79,7 +80,7 @@ public final class HandedSocket {
     };
   }
 
-  /** The socket, if it is this address where it listens. */
+  /** Returns the inherited socket if it listens at the given address. */
   static Optional<ServerSocketChannel> at(Endpoint wanted) throws IOException {
     Optional<Endpoint> address = address();
     return address.isPresent() && isSame(address.get(), wanted) ? SOCKET : Optional.empty();
@@ -98,7 +99,10 @@ public final class HandedSocket {
         && path.toAbsolutePath().normalize().equals(other.toAbsolutePath().normalize());
   }
 
-  /** Closes a socket; with this one the JDK gives up the standard streams, which are kept. */
+  /**
+   * Closes a socket. Closing the inherited socket makes the JDK close the standard streams too, so
+   * this method preserves them.
+   */
   static void close(ServerSocketChannel socket) throws IOException {
     if (SOCKET.equals(Optional.of(socket)) && socket.isOpen()) {
       int output = duplicate(OUTPUT);
@@ -129,8 +133,8 @@ public final class HandedSocket {
     }
   }
 
-  /** Looked up by those processes alone that were given a socket. */
-  @SuppressWarnings("restricted") // calls C
+  /** C library functions, which are looked up only in processes that inherited a socket. */
+  @SuppressWarnings("restricted") // Calls native functions.
   private static final class C {
     static final MethodHandle DUP = call("dup", FunctionDescriptor.of(INT, INT));
     static final MethodHandle DUP2 = call("dup2", FunctionDescriptor.of(INT, INT, INT));

@@ -5,36 +5,38 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * The receiving side of a connection: many small requests are picked up by one read, a large
- * payload goes straight to where it is wanted.
+ * The buffered receiving side of a connection. One read picks up many small requests, and a large
+ * payload is read directly into its destination.
  *
- * <p>Threading: used by one thread at a time, the one that reads.
+ * <p>Threading: used only by the thread that currently reads.
  */
 public final class Input {
-  /** More than one message of the handshake, and some dozen small requests. */
+  /** The buffer size, enough for any handshake message or a few dozen small requests. */
   public static final int BUFFER_BYTES = 64 << 10;
 
   private final Transport transport;
   private final ByteBuffer buffer;
 
   /**
-   * @param memory is this object's until the connection ends
+   * Creates an empty input.
+   *
+   * @param memory the buffer, which this object owns until the connection ends
    */
   public Input(Transport transport, ByteBuffer memory) {
     this.transport = transport;
     this.buffer = memory.clear().limit(0);
   }
 
-  /** Bytes that arrived and have not been taken. */
+  /** Returns the number of bytes that have been received but not consumed. */
   public int buffered() {
     return buffer.remaining();
   }
 
   /**
-   * Waits until this many bytes are in the buffer.
+   * Waits until the given number of bytes is in the buffer.
    *
-   * @return false if the stream ended before the first of them
-   * @throws EOFException if it ended among them
+   * @return false if the stream ended before the first byte
+   * @throws EOFException if the stream ended after only some of the bytes
    */
   public boolean await(int bytes) throws IOException {
     while (buffer.remaining() < bytes) {
@@ -55,12 +57,15 @@ public final class Input {
     return true;
   }
 
-  /** Takes up what has arrived, without waiting; whether there are as many bytes now. */
+  /**
+   * Reads the available data without waiting, and returns whether the given number of bytes is now
+   * in the buffer.
+   */
   public boolean has(int bytes) throws IOException {
     if (buffer.remaining() < bytes && bytes <= buffer.capacity()) {
       buffer.compact();
       try {
-        int _ = transport.readNow(buffer); // the end of the stream is reported again
+        int _ = transport.readNow(buffer); // A later read reports the end of the stream again.
       } finally {
         buffer.flip();
       }
@@ -68,19 +73,19 @@ public final class Input {
     return buffer.remaining() >= bytes;
   }
 
-  /** Waits for this many bytes, which belong to a message already begun. */
+  /** Waits for the given number of bytes of a message that has already begun. */
   public void require(int bytes) throws IOException {
     if (!await(bytes)) {
       throw cutOff();
     }
   }
 
-  /** What {@link #await} waited for, to be taken by relative gets. */
+  /** Returns the buffer that {@link #await} filled, to be consumed with relative gets. */
   public ByteBuffer bytes() {
     return buffer;
   }
 
-  /** Fills what remains of this buffer. */
+  /** Fills the remainder of the given buffer. */
   public void readFully(ByteBuffer into) throws IOException {
     int buffered = Math.min(buffer.remaining(), into.remaining());
     into.put(into.position(), buffer, buffer.position(), buffered);
@@ -93,7 +98,7 @@ public final class Input {
     }
   }
 
-  /** Drops this many bytes of the stream. */
+  /** Skips the given number of bytes in the stream. */
   public void skip(long bytes) throws IOException {
     long left = bytes;
     while (left > 0) {

@@ -21,60 +21,74 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A connected socket, with blocking reads and writes, that can detect whether its peer is still
- * there.
+ * connected.
  *
- * <p>That a peer has closed its side is seen only by reading up to the end of what it sent. A
- * caller that must know (a second connection that may be the replacement of this one) calls {@link
- * #askWhetherOpen} and then {@link #wasOpenAfter} until that is sure. For this the socket itself
- * does not block, and a reader that waits for bytes can be woken to look again.
+ * <p>The only way to see that a peer has closed its side is to read all the data that it sent. A
+ * caller that must know, such as a second connection that may replace this connection, calls {@link
+ * #askWhetherOpen} and then polls {@link #wasOpenAfter} until the answer is certain. To support
+ * this, the underlying socket is non-blocking, and a reader that is waiting for data can be woken
+ * to check again.
  *
- * <p>Threading: one thread reads, one writes, anyone may ask or {@link #abort}. An interrupt ends a
- * wait with {@link InterruptedIOException}.
+ * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
+ * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
 public final class Line implements ByteChannel, GatheringByteChannel {
   /**
-   * A client that has lost its connection without a word has not sent anything for longer: it waits
-   * for an answer, or keeps to its own timeouts, before it turns to a new one.
+   * A client that has silently lost its connection has sent nothing for longer than this, because
+   * it waits for a reply or for its own timeouts before it opens a new connection.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
-  /** Seconds: a silent peer is asked after a minute and given up half a minute later. */
+  /**
+   * The default keepalive settings, in seconds. A silent peer is probed after a minute and dropped
+   * half a minute later.
+   */
   private static final Keepalive USUAL = new Keepalive(60, 10, 3);
 
-  /** Somebody waits for the end of this connection, if it has ended: known after three seconds. */
+  /**
+   * The keepalive settings used while another client waits for this connection to end. They detect
+   * a dead peer after three seconds.
+   */
   private static final Keepalive URGENT = new Keepalive(1, 1, 3);
 
   /**
-   * The kernel sends again after 0.2 s or more, and doubles that each time: about three seconds.
+   * The number of retransmissions after which the peer counts as unresponsive. The kernel first
+   * retransmits after at least 0.2 s and doubles the interval each time, so this takes about three
+   * seconds.
    */
   private static final int MOST_RETRANSMISSIONS = 4;
 
-  /** A patient reader still tries so often whether bytes lie ready. */
+  /** A reader that waits before reading still tries an immediate read once in this many reads. */
   private static final int TRY_EVERY = 8;
 
-  /** A thread that sleeps is longer away. */
+  /**
+   * A wait shorter than this means that data was already available, because a thread that really
+   * sleeps takes longer.
+   */
   private static final long AT_ONCE_NANOS = 5_000;
 
   private final SocketChannel socket;
   private final Ticker ticker;
   private final Selector readable;
 
-  /** Made by the writer when it has to wait for the first time. */
+  /** Created by the writer the first time that it has to wait. */
   private volatile @Nullable Selector writable;
 
   /** A time at which the end of the peer's stream had not arrived. */
   private volatile long knownOpen;
 
-  /** When the last bytes were read. */
+  /** The time at which data was last read. */
   private volatile long heard;
 
-  /** Whether the end of the peer always arrives: it is on this host. */
+  /** Whether the peer is on this host, in which case its disconnect always arrives. */
   private final boolean local;
 
-  /** The shared reader's registration, which may read instead of this line's own reader. */
+  /**
+   * The registration with the shared reader, which may read instead of the connection's own reader.
+   */
   private volatile SharedReader.@Nullable Registration registration;
 
-  // of the reader
+  // State of the reading thread.
   private boolean emptied;
   private boolean foundNothing;
   private boolean ended;
@@ -86,7 +100,9 @@ public final class Line implements ByteChannel, GatheringByteChannel {
   private boolean layReady;
 
   /**
-   * @param socket is closed if this fails
+   * Wraps a connected socket.
+   *
+   * @param socket the socket, which is closed if the constructor fails
    */
   public Line(SocketChannel socket, Ticker ticker) throws IOException {
     this.socket = socket;
@@ -109,36 +125,43 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     return !(peer instanceof InetSocketAddress inet) || inet.getAddress().isLoopbackAddress();
   }
 
-  /** Has the kernel find out soon, or not so soon any more, whether the peer is still there. */
+  /**
+   * Switches between urgent and default keepalive settings, which determine how quickly the kernel
+   * detects a dead peer.
+   */
   public void probe(boolean urgently) {
     (urgently ? URGENT : USUAL).startOn(socket);
   }
 
-  /** Whether the peer's host has left bytes without an answer for some seconds. */
+  /** Returns whether the peer's host has left data unacknowledged for several seconds. */
   public boolean isUnanswered() {
     return !local && Retransmissions.of(socket) >= MOST_RETRANSMISSIONS;
   }
 
-  /** Whether the bytes of the last read lay ready; asked by the reading thread. */
+  /**
+   * Returns whether the data of the last read was available without waiting. Called by the reading
+   * thread.
+   */
   public boolean lastLayReady() {
     return layReady;
   }
 
   /**
-   * Makes reads wait first and read then, if they expect nothing yet. That saves a call where it is
-   * right; from time to time it is tried all the same.
+   * Sets whether a read that expects no data yet waits before it reads. This saves a system call
+   * when the expectation is right. An immediate read is still tried occasionally.
    */
   public void readPatiently(boolean value) {
     patient = value;
   }
 
-  /** Lets reads that have to wait ask for bytes without a pause at first, if that pays. */
+  /** Sets whether a read that has to wait first busy-polls the socket, as long as that pays off. */
   void poll(boolean value) {
     polls = value;
   }
 
   /**
-   * Has a selector report when there is something to read, for a reader that uses {@link #readNow}.
+   * Registers the socket with a selector that reports available data, for a reader that uses {@link
+   * #readNow}.
    */
   SelectionKey register(Selector selector, SharedReader.Registration reader)
       throws ClosedChannelException {
@@ -146,7 +169,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     return socket.register(selector, SelectionKey.OP_READ, reader);
   }
 
-  /** Makes a reader that waits look whether the end of the stream has arrived. */
+  /** Wakes a waiting reader so that it checks whether the end of the stream has arrived. */
   public void askWhetherOpen() {
     readable.wakeup();
     SharedReader.Registration other = registration;
@@ -155,29 +178,30 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     }
   }
 
-  /** Whether the last read found nothing, not even the end of the stream. */
+  /** Returns whether the last read found neither data nor the end of the stream. */
   boolean isEmpty() {
     return foundNothing;
   }
 
-  /** Whether the last read found the end of the stream. */
+  /** Returns whether the last read found the end of the stream. */
   boolean hasEnded() {
     return ended;
   }
 
   /**
-   * Whether the peer surely had not closed its side at the given time: a read that began later
-   * found nothing, not even the end; or it took all there was, and the next one found more.
+   * Returns whether the peer had certainly not closed its side at the given time. That is known if
+   * a later read found neither data nor the end of the stream, or if a later read drained the
+   * socket and the next read found more data.
    *
-   * @param time by the ticker, in nanoseconds
+   * @param time the ticker time in nanoseconds
    */
   public boolean wasOpenAfter(long time) {
     return knownOpen - time > 0;
   }
 
   /**
-   * The same of a peer that may have gone without a word, as its host or the network died: it has
-   * also been heard of lately.
+   * Like {@link #wasOpenAfter}, but also requires that a remote peer has sent data recently,
+   * because its host or the network may have failed silently.
    */
   public boolean isHeldAfter(long time) {
     return wasOpenAfter(time) && (local || ticker.read() - heard < SILENCE_NANOS);
@@ -223,7 +247,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     return count;
   }
 
-  /** Reads what lies ready: 0 if that is nothing, -1 at the end of the stream. */
+  /** Reads the available data. Returns 0 if there is none, or -1 at the end of the stream. */
   public int readNow(ByteBuffer into) throws IOException {
     int room = into.remaining();
     long began = ticker.read();
@@ -244,7 +268,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     return count;
   }
 
-  /** Writes as much as the kernel takes; whether that was all. */
+  /** Writes as much data as the kernel accepts, and returns whether all data was written. */
   public boolean writeNow(ByteBuffer[] from, int count) throws IOException {
     int first = 0;
     while (first < count) {
@@ -257,7 +281,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     return true;
   }
 
-  /** One buffer costs less without a list of buffers for the kernel. */
+  /** Writes the buffers. A single buffer is cheaper to write without a gathering write. */
   private long send(ByteBuffer[] from, int first, int count) throws IOException {
     return count == 1 ? socket.write(from[first]) : socket.write(from, first, count);
   }
@@ -293,7 +317,8 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     Selector selector = writable;
     if (selector == null) {
       selector = Selector.open();
-      // before the registration, so that a thread that closes the socket later sees the selector
+      // Publish the selector before registering it, so that a thread that closes the socket later
+      // sees it.
       writable = selector;
       try {
         socket.register(selector, SelectionKey.OP_WRITE);
@@ -324,18 +349,22 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     return socket.isOpen();
   }
 
-  /** Drops the connection at once; threads that wait in a read or write leave with an exception. */
+  /**
+   * Closes the connection immediately. Threads that are blocked in a read or write get an
+   * exception.
+   */
   public void abort() {
     try {
       close();
     } catch (IOException e) {
-      // a socket that does not even close leaves nothing to be done
+      // Nothing more can be done about a socket that fails to close.
     }
   }
 
   @Override
   public void close() throws IOException {
-    // the socket first: a wait that begins later fails, one that has begun ends with its selector
+    // Close the socket first. A later wait then fails, and a wait in progress ends when its
+    // selector is closed.
     try {
       socket.close();
     } finally {
@@ -346,20 +375,23 @@ public final class Line implements ByteChannel, GatheringByteChannel {
       }
       SharedReader.Registration other = registration;
       if (other != null) {
-        other.ask(); // the kernel's socket closes only when every selector has looked
+        other.ask(); // The kernel socket is closed only after every selector has run.
       }
     }
   }
 
   /**
-   * Decides whether a reader asks its socket again and again for a moment before it sleeps: a
-   * client on this host that waits for each answer often sends its next request sooner than a
-   * thread wakes up. Where that fails it is left out, ever longer, as it costs processor time.
+   * Decides whether a reader briefly busy-polls its socket before it sleeps. A client on this host
+   * that waits for each reply often sends its next request faster than a thread can wake up.
+   * Polling costs processor time, so after each unsuccessful poll it is skipped for an increasing
+   * number of reads.
    *
    * <p>Threading: used by the reading thread.
    */
   static final class Polling {
-    /** A client needs 20 to 40 µs for an answer and its next request. */
+    /**
+     * How long to poll. A client needs 20 to 40 µs to process a reply and send its next request.
+     */
     static final long NANOS = 50_000;
 
     private static final int LONGEST_PAUSE = 1023;
@@ -367,7 +399,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
     private int pause;
     private int left;
 
-    /** Whether to do it for the next read. */
+    /** Returns whether to poll for the next read. */
     boolean isWorthwhile() {
       if (left > 0) {
         left--;
@@ -376,7 +408,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
       return true;
     }
 
-    /** Records whether something has come in time. */
+    /** Records whether data arrived while polling. */
     void ended(boolean found) {
       pause = found ? 0 : Math.min(2 * pause + 1, LONGEST_PAUSE);
       left = pause;
@@ -384,16 +416,15 @@ public final class Line implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * When the kernel asks a silent peer whether it is there, and how often before it gives it up.
+   * TCP keepalive settings: when the kernel probes a silent peer, and how many probes it sends
+   * before it drops the connection.
    *
-   * @param idle seconds until it asks first
-   * @param interval seconds between two questions
+   * @param idle the number of seconds before the first probe
+   * @param interval the number of seconds between two probes
    */
   public record Keepalive(int idle, int interval, int count) {
 
-    /**
-     * Has the kernel do so from now on; nothing happens to a Unix socket, or one that has ended.
-     */
+    /** Applies these settings to a socket. Has no effect on a Unix socket or a closed socket. */
     public void startOn(SocketChannel socket) {
       if (!socket.supportedOptions().contains(ExtendedSocketOptions.TCP_KEEPIDLE)) {
         return;
@@ -404,7 +435,7 @@ public final class Line implements ByteChannel, GatheringByteChannel {
         socket.setOption(ExtendedSocketOptions.TCP_KEEPCOUNT, count);
         socket.setOption(ExtendedSocketOptions.TCP_KEEPIDLE, idle);
       } catch (IOException e) {
-        // it has ended, or will be noticed later
+        // The connection has ended, or its end will be detected later.
       }
     }
   }

@@ -28,7 +28,7 @@ import java.util.Optional;
 import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
 
-/** A socket that accepts connections, and its name in the file system if it is a Unix socket. */
+/** A listening socket, together with its file if it is a Unix socket. */
 public final class Listener implements Closeable {
   private static final System.Logger LOG = System.getLogger(Listener.class.getName());
 
@@ -41,7 +41,7 @@ public final class Listener implements Closeable {
   private final Endpoint address;
   private final List<AddressRange> allowed;
 
-  /** Identity of the socket's file, so that no other one is ever removed. */
+  /** The identity of the socket's file, which ensures that no other file is ever removed. */
   private final @Nullable Object fileKey;
 
   private Listener(
@@ -64,9 +64,9 @@ public final class Listener implements Closeable {
   }
 
   /**
-   * Listens, by the socket that was handed to this process if that is at this address.
+   * Listens at an address, using the inherited socket if it is bound to that address.
    *
-   * @throws IOException with a message that names the address, if that cannot be
+   * @throws IOException if listening fails; the message names the address
    */
   private static Listener open(Endpoint address, List<AddressRange> allowed) throws IOException {
     try {
@@ -85,9 +85,10 @@ public final class Listener implements Closeable {
   }
 
   /**
-   * Listens on all of these, or on none if one cannot be.
+   * Listens at all of the given addresses, or at none if any of them fails.
    *
-   * @param allowed from where to accept TCP connections; from everywhere if empty
+   * @param allowed the address ranges from which TCP connections are accepted; if empty, any
+   *     address is allowed
    */
   public static List<Listener> openAll(
       List<? extends Endpoint> addresses, List<AddressRange> allowed) throws IOException {
@@ -141,7 +142,7 @@ public final class Listener implements Closeable {
     }
   }
 
-  /** Removes a socket on which nobody listens; false if that is not what is in the way. */
+  /** Removes a socket file on which no process listens. Returns false if there is no such file. */
   private static boolean removeStale(Path path) throws IOException {
     BasicFileAttributes file;
     try {
@@ -165,7 +166,7 @@ public final class Listener implements Closeable {
     return Files.readAttributes(path, BasicFileAttributes.class).fileKey();
   }
 
-  /** Where it really listens: the port is never 0. */
+  /** Returns the actual listening address, whose port is never 0. */
   public Endpoint address() {
     return address;
   }
@@ -174,16 +175,17 @@ public final class Listener implements Closeable {
     return socket.isOpen();
   }
 
-  /** Takes in connections that were accepted. */
+  /** A handler for accepted connections. */
   public interface Admission {
-    /** The socket is its own from now on, also if this fails. */
+    /** Takes ownership of the socket, even if this method fails. */
     void admit(SocketChannel socket) throws IOException;
   }
 
   /**
-   * Accepts connections until this is closed, whatever becomes of one of them.
+   * Accepts connections until this listener is closed, regardless of failures of individual
+   * connections.
    *
-   * @param protocol for people
+   * @param protocol the protocol name for log messages
    */
   public void acceptAll(String protocol, Env env, Admission admission) {
     Duration delay = Duration.ZERO;
@@ -202,7 +204,7 @@ public final class Listener implements Closeable {
         }
         delay = Duration.ZERO;
       } catch (ClosedChannelException e) {
-        // this, or the new one at once
+        // Either this listener was closed, or the new connection was closed immediately.
       } catch (IOException e) {
         LOG.log(Level.WARNING, "{0} {1}: cannot accept: {2}", protocol, address, e.toString());
         delay = backOff(env, delay);
@@ -240,12 +242,12 @@ public final class Listener implements Closeable {
         accepted.setOption(StandardSocketOptions.SO_SNDBUF, SOCKET_BUFFER);
       }
     } catch (IOException | UnsupportedOperationException e) {
-      LOG.log(Level.DEBUG, "socket options: {0}", e.toString());
+      LOG.log(Level.DEBUG, "cannot set socket options: {0}", e.toString());
     }
     return accepted;
   }
 
-  /** A human-readable name of the peer. */
+  /** Returns a human-readable name of the peer. */
   public String peer(SocketChannel accepted) {
     try {
       if (accepted.getRemoteAddress() instanceof InetSocketAddress inet) {
@@ -256,7 +258,7 @@ public final class Listener implements Closeable {
           + " at "
           + address;
     } catch (IOException | UnsupportedOperationException e) {
-      return "somebody at " + address;
+      return "an unknown client at " + address;
     }
   }
 
@@ -269,7 +271,7 @@ public final class Listener implements Closeable {
           Files.deleteIfExists(unix.path());
         }
       } catch (NoSuchFileException e) {
-        // somebody was quicker
+        // Another process has already removed the file.
       }
     }
   }

@@ -7,52 +7,58 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The sending side of a connection. A thread that brings a reply while nobody writes becomes the
- * writer and sends what others bring in the meantime too, many replies in one write; a thread that
- * finds a writer at work leaves its reply and goes on. A writer that must not wait hands its role
- * to a thread that may, also if there is much to send: its own thread has others to look after.
+ * The queue of outgoing messages of a connection. A thread that submits a reply while no thread is
+ * writing becomes the writer. The writer also sends the replies that other threads submit in the
+ * meantime, many in one write. A thread that finds an active writer queues its reply and continues.
+ * A writer that must not block hands its role to a thread that may block. It does so too if there
+ * is a lot to send, because its own thread has other connections to serve.
  *
- * <p>Threading: safe from any thread; only {@link #send} blocks, and only the writer.
+ * <p>Threading: thread-safe. Only {@link #send} blocks, and only in the writer.
  */
 public final class Outbox<R> {
 
-  /** Replies put together so that one write carries them. Used by one thread at a time. */
+  /**
+   * An encoder that collects replies so that a single write sends them. Used by one thread at a
+   * time.
+   */
   public interface Packing<R> extends Closeable {
-    /** Whether another reply still fits, whatever it is. */
+    /** Returns whether another reply of any kind still fits. */
     boolean hasRoom();
 
     void add(R reply);
 
-    /** Bytes to be sent. */
+    /** Returns the number of bytes to be sent. */
     long bytes();
 
     /**
-     * Sends everything, or goes on with that.
+     * Sends all replies, or resumes sending them.
      *
-     * @return whether all is sent; always if it may wait
+     * @return whether everything was sent; always true if the call may wait
      */
     boolean writeTo(Transport transport, boolean mayWait) throws IOException;
 
-    /** Forgets everything. */
+    /** Discards all replies. */
     void clear();
 
     @Override
     void close();
   }
 
-  /** What happens to replies in the end. */
+  /** A listener that is notified of the progress and outcome of sending. */
   public interface Fate<R> {
-    /** The reply left, or will never leave; its memory is free again. */
+    /** Called when a reply has been sent or can never be sent. Its memory can be released. */
     void gone(R reply);
 
-    /** A write is about to start that carries this many bytes, or (0) has ended. */
+    /**
+     * Called with the number of bytes when a write is about to start, and with 0 when it has ended.
+     */
     void writing(long bytes);
 
-    /** The peer takes no replies any more. */
+    /** Called when the peer no longer accepts replies. */
     void broken(IOException cause);
   }
 
-  /** What a writer that must not wait sends before it hands its role over, about. */
+  /** Roughly the most that a writer that must not block sends before it hands over its role. */
   private static final long MOST_AT_ONCE = 2 << 20;
 
   private static final int MOST_BATCHES_AT_ONCE = 4;
@@ -61,21 +67,23 @@ public final class Outbox<R> {
   private final Executor patient;
   private final Fate<R> fate;
 
-  /** Guards the queue and which thread writes; never held during a write. */
+  /** Guards the queue and the writer role. Never held during a write. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private ArrayDeque<R> queue = new ArrayDeque<>();
   private boolean writerAtWork;
   private boolean closed;
 
-  // the rest is used by the writer alone
+  // The remaining fields are used only by the writer.
   private ArrayDeque<R> taken = new ArrayDeque<>();
   private final Packing<R> batch;
   private final ArrayDeque<R> inBatch = new ArrayDeque<>();
   private boolean dead;
 
   /**
-   * @param patient runs a writer that has to wait, on a thread of its own
+   * Creates an empty outbox.
+   *
+   * @param patient runs a writer that has to block on a separate thread
    */
   public Outbox(Transport transport, Packing<R> batch, Executor patient, Fate<R> fate) {
     this.transport = transport;
@@ -84,7 +92,7 @@ public final class Outbox<R> {
     this.fate = fate;
   }
 
-  /** Sends a reply, or leaves it to the thread that is sending. */
+  /** Sends a reply, or leaves it to the thread that is already sending. */
   public void send(R reply) {
     add(reply);
     if (becomesWriter()) {
@@ -92,7 +100,7 @@ public final class Outbox<R> {
     }
   }
 
-  /** Leaves a reply to the next call of {@link #send} or {@link #sendWithoutWaiting}. */
+  /** Queues a reply for the next call of {@link #send} or {@link #sendWithoutWaiting}. */
   public void add(R reply) {
     lock.lock();
     try {
@@ -104,7 +112,7 @@ public final class Outbox<R> {
     }
   }
 
-  /** Sees to it that all replies are sent; returns at once. */
+  /** Ensures that all queued replies are sent, and returns immediately. */
   public void sendWithoutWaiting() {
     if (becomesWriter()) {
       write(false);
@@ -112,8 +120,8 @@ public final class Outbox<R> {
   }
 
   /**
-   * Lets go of what it writes with; a writer that is at work does so at its end. No reply is left
-   * by now; other messages that are, and that come later, are dropped.
+   * Releases the encoder; an active writer releases it when it finishes. No replies remain at this
+   * point. Other queued messages, and messages added later, are dropped.
    */
   public void close() {
     boolean idle;
@@ -152,7 +160,10 @@ public final class Outbox<R> {
     }
   }
 
-  /** Makes what waits the writer's; false, with nobody writing any more, if there is nothing. */
+  /**
+   * Hands the queued replies to the writer. If there are none, releases the writer role and returns
+   * false.
+   */
   private boolean takeQueue() {
     lock.lock();
     try {
@@ -170,7 +181,10 @@ public final class Outbox<R> {
     return false;
   }
 
-  /** False if it would have to wait for the peer; what is left is in the batch then. */
+  /**
+   * Writes one batch. Returns false if the write would have to wait for the peer, in which case the
+   * remainder stays in the batch.
+   */
   private boolean writeBatch(boolean mayWait) {
     boolean done = true;
     try {
@@ -185,7 +199,8 @@ public final class Outbox<R> {
     } catch (IOException e) {
       dead = true;
       fate.broken(e);
-    } catch (RuntimeException | Error e) { // no memory, say; the client would wait for ever
+    } catch (RuntimeException
+        | Error e) { // For example, memory is exhausted. The client would otherwise wait forever.
       dead = true;
       fate.broken(new IOException("a reply cannot be sent: " + e, e));
     } finally {

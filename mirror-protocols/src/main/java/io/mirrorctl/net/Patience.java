@@ -4,11 +4,11 @@ import com.google.common.base.Ticker;
 import java.time.Duration;
 
 /**
- * How long a peer may take over one message, in either direction: a fixed time, and the same again
- * for every 8 MiB, so that nobody holds memory of this server for long by sending or taking a byte
- * now and then.
+ * A timer that limits how long a peer may take to send or receive one message. The limit is a fixed
+ * time, plus the same time for every 8 MiB, so that a peer cannot hold the server's memory for long
+ * by transferring an occasional byte.
  *
- * <p>Threading: one thread begins and ends, anyone may ask.
+ * <p>Threading: one thread starts and stops the timer. Any thread may query it.
  */
 public final class Patience {
   private static final long KIBIBYTES_PER_TIME = 8 << 10;
@@ -16,7 +16,7 @@ public final class Patience {
   private final Ticker ticker;
   private final long nanos;
 
-  /** When it ends; 0 while nothing is expected. */
+  /** The deadline, or 0 while no transfer is expected. */
   private volatile long end;
 
   public Patience(Ticker ticker, Duration time) {
@@ -24,21 +24,21 @@ public final class Patience {
     this.nanos = time.toNanos();
   }
 
-  /** From now on this many bytes are expected to move. */
+  /** Starts the timer for a transfer of the given number of bytes. */
   public void begin(long bytes) {
     long until = ticker.read() + nanos + nanos / KIBIBYTES_PER_TIME * (bytes >> 10);
     end = until == 0 ? 1 : until;
   }
 
-  /** They have moved. */
+  /** Stops the timer because the transfer is complete. */
   public void end() {
     end = 0;
   }
 
   /**
-   * Whether it is too late.
+   * Returns whether the deadline has passed.
    *
-   * @param now nanoseconds by the ticker
+   * @param now the ticker time in nanoseconds
    */
   public boolean isOver(long now) {
     long until = end;

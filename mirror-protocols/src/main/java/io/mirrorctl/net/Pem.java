@@ -34,9 +34,10 @@ final class Pem {
   private Pem() {}
 
   /**
-   * The certificates of a file, in its order.
+   * Reads the certificates in a file, in order.
    *
-   * @throws IOException naming the file, if there is none or one cannot be read
+   * @throws IOException if there is no certificate or one cannot be read; the message names the
+   *     file
    */
   static List<X509Certificate> certificates(Path file) throws IOException {
     List<X509Certificate> certificates = new ArrayList<>();
@@ -64,9 +65,10 @@ final class Pem {
   }
 
   /**
-   * The private key of a file.
+   * Reads the private key in a file.
    *
-   * @throws IOException naming the file and, where the key has another form, how to change it
+   * @throws IOException if there is no usable key; the message names the file and, for a key in
+   *     another format, explains how to convert it
    */
   static PrivateKey privateKey(Path file) throws IOException {
     String other = "nothing";
@@ -90,7 +92,7 @@ final class Pem {
       try {
         return KeyFactory.getInstance(algorithm).generatePrivate(spec);
       } catch (InvalidKeySpecException e) {
-        // a key of another algorithm, or none at all
+        // The key uses another algorithm, or the data is not a key.
       } catch (GeneralSecurityException e) {
         throw new IOException(file + ": " + e, e);
       }
@@ -100,9 +102,9 @@ final class Pem {
   }
 
   /**
-   * Checks that key and certificate belong together.
+   * Checks that a private key matches a certificate.
    *
-   * @throws IOException naming both files if they do not
+   * @throws IOException if it does not; the message names both files
    */
   static void checkPair(
       Path certificateFile, X509Certificate certificate, Path keyFile, PrivateKey key)

@@ -2,7 +2,10 @@ package io.mirrorctl.net;
 
 import java.io.IOException;
 
-/** The peer does not speak our protocol, or not as it must; the connection cannot go on. */
+/**
+ * Signals that the peer does not speak the expected protocol or has violated it, so the connection
+ * cannot continue.
+ */
 public final class ProtocolViolation extends IOException {
   private static final long serialVersionUID = 1L;
 

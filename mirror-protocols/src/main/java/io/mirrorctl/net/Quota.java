@@ -2,7 +2,7 @@ package io.mirrorctl.net;
 
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** A number of things of which only so many may exist. Safe from any thread. */
+/** A thread-safe counter that limits how many units of a resource are in use. */
 public final class Quota {
   private final int limit;
   private final AtomicInteger used = new AtomicInteger();
@@ -11,7 +11,7 @@ public final class Quota {
     this.limit = limit;
   }
 
-  /** Takes one if there is one left. */
+  /** Acquires one unit if any is available. */
   public boolean tryTake() {
     if (used.incrementAndGet() <= limit) {
       return true;

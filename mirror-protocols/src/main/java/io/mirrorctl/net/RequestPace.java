@@ -1,20 +1,26 @@
 package io.mirrorctl.net;
 
 /**
- * Guesses whether a client keeps several requests in flight, from how they arrive. A client that
- * waits for each answer is best served by one thread; calling a second one to the socket for
- * nothing costs more than the rest of a small request.
+ * A heuristic that infers from the arrival of requests whether a client keeps several requests in
+ * flight. A client that waits for each reply is best served by one thread, because needlessly
+ * waking a second reader costs more than the rest of a small request.
  *
- * <p>Wrong guesses cost time, never correctness: too many threads called, or a request that waits
- * until the {@link ConnectionWatch} notices.
+ * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits
+ * until the {@link ConnectionWatch} notices it.
  *
- * <p>Threading: used by the thread with the reader role.
+ * <p>Threading: used by the thread that has the reader role.
  */
 public final class RequestPace {
-  /** So many lone requests in succession make a client of one request at a time. */
+  /**
+   * The number of consecutive single requests after which a client is assumed to send one request
+   * at a time.
+   */
   private static final int LONE_ENOUGH = 16;
 
-  /** So many in succession that lay ready when they were read are hardly chance. */
+  /**
+   * The number of consecutive requests that were already available when read that is unlikely to be
+   * a coincidence.
+   */
   private static final int READY_ENOUGH = 8;
 
   private int lone;
@@ -23,10 +29,10 @@ public final class RequestPace {
   /**
    * Records a request that was read.
    *
-   * @param othersInFlight other requests not answered yet
-   * @param moreArrived whether the next one is here already
-   * @param layReady whether it was here before somebody waited for it
-   * @return whether to have another thread read on while this request is executed
+   * @param othersInFlight the number of other unanswered requests
+   * @param moreArrived whether the next request has already arrived
+   * @param layReady whether the request was available without waiting
+   * @return whether another thread should continue reading while this request is executed
    */
   public boolean expectMore(int othersInFlight, boolean moreArrived, boolean layReady) {
     ready = layReady ? ready + 1 : 0;

@@ -6,9 +6,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * How many requests of a connection are under way, and the waiting for them.
+ * Counts the requests of a connection that are in flight, and lets threads wait for them.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class RequestTally {
   private final int most;
@@ -17,14 +17,15 @@ final class RequestTally {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * Those of them that have no reply yet: the next request may come before the count above falls.
+   * Requests in flight that have no reply yet. Counted separately because the next request may
+   * arrive before {@code inFlight} is decremented.
    */
   private final AtomicInteger atWork = new AtomicInteger();
 
-  /** Those that came before the end was in sight. */
+  /** Requests in flight that arrived before the connection began draining. */
   private final AtomicInteger due = new AtomicInteger();
 
-  /** Guards the waiting for these to fall, and for the end. */
+  /** Guards waiting for the counts to fall and for the connection to end. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition progress = lock.newCondition();
@@ -32,7 +33,9 @@ final class RequestTally {
   private boolean over;
 
   /**
-   * @param most of them at a time
+   * Creates a counter.
+   *
+   * @param most the maximum number of requests in flight
    */
   RequestTally(int most) {
     this.most = most;
@@ -46,7 +49,7 @@ final class RequestTally {
     return inFlight.get() >= most;
   }
 
-  /** How many have no reply yet. */
+  /** Returns the number of requests that have no reply yet. */
   int atWork() {
     return atWork.get();
   }
@@ -57,22 +60,22 @@ final class RequestTally {
     due.incrementAndGet();
   }
 
-  /** One has its reply, or will have none. */
+  /** Records that a request has its reply, or will never have one. */
   void done() {
     atWork.decrementAndGet();
   }
 
-  /** One that was counted in is refused, and nobody waits for that. */
+  /** Records that a counted request is rejected, so that no thread waits for it. */
   void notDue() {
     due.decrementAndGet();
     signalIfAwaited();
   }
 
   /**
-   * The reply to one has left, or never will.
+   * Records that the reply to a request has been sent or can never be sent.
    *
-   * @param refused whether it is {@linkplain #notDue not due} any more
-   * @return whether none is left
+   * @param refused whether the request was already marked as {@linkplain #notDue not due}
+   * @return whether no requests remain
    */
   boolean gone(boolean refused) {
     boolean last = inFlight.decrementAndGet() == 0;
@@ -84,7 +87,7 @@ final class RequestTally {
     return last;
   }
 
-  /** Waits until another one may begin, or the connection is cut. */
+  /** Waits until another request may start, or the connection is cut. */
   void awaitRoom(BooleanSupplier isCut) throws InterruptedException {
     lock.lock();
     try {
@@ -98,12 +101,12 @@ final class RequestTally {
     }
   }
 
-  /** Waits until all that are due are answered; false if the time was not enough. */
+  /** Waits until all due requests have been answered. Returns false on timeout. */
   boolean awaitAnswered(long nanos) throws InterruptedException {
     return await(nanos, false);
   }
 
-  /** Waits for {@link #over}; false if the time was not enough. */
+  /** Waits until {@link #over} is called. Returns false on timeout. */
   boolean awaitOver(long nanos) throws InterruptedException {
     return await(nanos, true);
   }
@@ -127,7 +130,7 @@ final class RequestTally {
     }
   }
 
-  /** None will come any more. */
+  /** Records that no more requests will arrive. */
   void over() {
     lock.lock();
     try {

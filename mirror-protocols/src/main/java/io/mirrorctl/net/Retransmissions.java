@@ -11,21 +11,25 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * How often the kernel has sent the same bytes again without an answer. Keepalive does not ask a
- * peer that owes an answer already, and by itself the kernel goes on for a quarter of an hour.
+ * Reads how many times the kernel has retransmitted the same data without an acknowledgement.
+ * Keepalive does not probe a peer that has unacknowledged data, and the kernel by default keeps
+ * retransmitting for about 15 minutes.
  */
 public final class Retransmissions {
   private static final List<Path> TABLES =
       List.of(Path.of("/proc/self/net/tcp6"), Path.of("/proc/self/net/tcp"));
 
-  // columns of these tables: proc_net_tcp in the kernel's documentation
+  // Columns of these tables; see proc_net_tcp in the kernel documentation.
   private static final int LOCAL = 1;
   private static final int REMOTE = 2;
   private static final int COUNT = 6;
 
   private Retransmissions() {}
 
-  /** Those of one connection since its peer was last heard of; 0 if that is not known. */
+  /**
+   * Returns the number of retransmissions on a connection since its peer last responded, or 0 if it
+   * is unknown.
+   */
   public static int of(SocketChannel socket) {
     try {
       return socket.getLocalAddress() instanceof InetSocketAddress local
@@ -33,7 +37,7 @@ public final class Retransmissions {
           ? of(local, remote)
           : 0;
     } catch (IOException e) {
-      return 0; // closed meanwhile
+      return 0; // The socket was closed concurrently.
     }
   }
 
@@ -51,7 +55,7 @@ public final class Retransmissions {
           }
         }
       } catch (NoSuchFileException e) {
-        // a kernel without IPv6
+        // The kernel has no IPv6 support.
       } catch (IOException | NumberFormatException e) {
         return 0;
       }
@@ -59,7 +63,10 @@ public final class Retransmissions {
     return 0;
   }
 
-  /** As in the tables; those of IPv6 have something before an address of IPv4. */
+  /**
+   * Formats an address as it appears in the tables. The IPv6 table puts a prefix before an IPv4
+   * address.
+   */
   private static String end(InetSocketAddress address) {
     ByteBuffer bytes = ByteBuffer.wrap(address.getAddress().getAddress());
     var text = new StringBuilder();

@@ -24,14 +24,14 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Reads for connections that have one request at a time each, while many of them are busy: what
- * lies ready on all of them begins together, by one {@link Batch}. Nothing is waited for here: a
- * connection that needs that reads on by threads of its own.
+ * A reader that serves many busy connections, each of which sends one request at a time. The
+ * requests that have arrived on all of them are started together in one {@link Batch}. The reader
+ * never blocks for a connection; a connection that needs to block continues on its own threads.
  *
- * <p>One thread reads. If a disk holds it while it submits, {@link #look} brings another; so
- * requests to different devices never begin together.
+ * <p>One thread reads. If a disk blocks that thread while it submits, {@link #look} wakes another
+ * thread. For that reason, requests to different devices are never started together.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 public final class SharedReader
     implements ConnectionThreads.Duty<Batch>, ConnectionWatch.Watched, Closeable {
@@ -39,41 +39,53 @@ public final class SharedReader
 
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
-  /** As few busy connections for each processor are served faster by threads of their own. */
+  /** Up to this many busy connections per processor are served faster by their own threads. */
   private static final int FEW = 2;
 
   /**
-   * Handing requests to a disk takes microseconds, unless that holds the caller. But on a busy host
-   * the caller may also wait for a processor, for some milliseconds.
+   * The duration above which a submission counts as blocked. Submitting to a disk normally takes
+   * microseconds, but on a busy host the caller may also wait several milliseconds for a processor.
    */
   private static final long HELD_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** So long requests wait while it waits for ends. */
+  /** How long new requests may wait while the reader waits for completions. */
   private static final long SOON_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
-  /** How often other threads deliver the completions of a thread that a disk blocks. */
+  /**
+   * The interval at which other threads deliver the completions of a thread that is blocked by a
+   * disk.
+   */
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
-  /** So long another thread reads on before requests are submitted. */
+  /**
+   * For this long after a blocked submission, another thread takes over reading before requests are
+   * submitted.
+   */
   private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** A connection that this reader reads for. */
+  /** A connection that this reader serves. */
   interface Guest {
-    /** Begins the request that lies ready, if any; false if a thread of its own has to read on. */
+    /**
+     * Starts the request that has already arrived, if any. Returns false if the connection must
+     * continue on its own thread.
+     */
     boolean beginNext(Batch batch);
 
-    /** Reads on by a thread of its own. Must not block. */
+    /** Continues reading on the connection's own thread. Must not block. */
     void readAlone();
   }
 
   private enum State {
-    /** The guest reads. */
+    /** The connection's own thread reads. */
     AWAY,
-    /** Nobody reads until something arrives. */
+    /** No thread reads until data arrives. */
     WAITING,
-    /** A thread of this reader does. */
+    /** A thread of the shared reader is reading. */
     READING,
-    /** The same, and the guest is to read on. */
+    /**
+     * A thread of the shared reader is reading, and the connection's own thread takes over
+     * afterwards.
+     */
     RECALLED
   }
 
@@ -90,22 +102,30 @@ public final class SharedReader
    */
   private final AtomicReference<@Nullable Batch> unended = new AtomicReference<>();
 
-  /** Those whose peers' end may have arrived. */
+  /** The connections whose peers may have disconnected. */
   private final Queue<Registration> asked = new ConcurrentLinkedQueue<>();
 
   /**
-   * Where something has arrived. All of them are read before others are looked for, so that each
-   * has its turn. Used by the thread that reads.
+   * The connections on which data has arrived. For fairness, all of them are read before the
+   * selector runs again. Used by the reading thread.
    */
   private final List<Registration> ready = new ArrayList<>();
 
-  /** Whose requests begin together now; null before the first. Used by the thread that reads. */
+  /**
+   * The device whose requests are in the current batch; null before the first request. Used by the
+   * reading thread.
+   */
   private @Nullable BlockDevice reading;
 
-  /** When threads that disks hold were last helped; used by the watch. */
+  /**
+   * The time at which completions were last delivered for blocked threads. Used by the watchdog.
+   */
   private long helped;
 
-  /** When a disk held the thread that submitted, by the ticker; it is likely to do so again. */
+  /**
+   * The ticker time at which a disk last blocked the submitting thread. The disk is likely to block
+   * it again.
+   */
   private volatile long heldAt;
 
   private final AtomicBoolean closed = new AtomicBoolean();
@@ -114,8 +134,10 @@ public final class SharedReader
   private final Crowd busy = new Crowd();
 
   /**
-   * @param connections that there are at most
-   * @param many busy ones from which on it reads for them
+   * Creates a shared reader.
+   *
+   * @param connections the maximum number of connections
+   * @param many the number of busy connections at which this reader takes over
    */
   public SharedReader(Env env, ConnectionWatch watch, int connections, int many)
       throws IOException {
@@ -124,34 +146,34 @@ public final class SharedReader
     this.heldAt = ticker.read() - CAUTION_NANOS;
     this.many = many;
     this.selector = Selector.open();
-    // each thread that is held has the request of another connection
+    // Each blocked thread holds the request of a different connection.
     this.pool =
         new ConnectionThreads<>(
             this, "shared reader", env.io(), connections + 1, new Quota(connections));
     watch.add(this);
   }
 
-  /** So many busy connections that this host serves them better together. */
+  /** Returns the number of busy connections at which a shared reader is faster on this host. */
   public static int usuallyMany() {
     return 1 + FEW * PROCESSORS;
   }
 
-  /** Connections that it reads for at the moment. */
+  /** Returns the number of connections that this reader currently serves. */
   public int guests() {
     return guests.get();
   }
 
-  /** Works as the first thread, until this is closed. */
+  /** Runs the caller as the first thread, until this reader is closed. */
   public void run() {
     pool.lead();
   }
 
-  /** The part of this reader for connections to one device. */
+  /** Returns the group for connections to the given device. */
   public Group of(BlockDevice device) {
     return new Group(device);
   }
 
-  /** Connections whose requests may begin together. */
+  /** A group of connections whose requests may be started together. */
   public final class Group {
     private final BlockDevice device;
 
@@ -159,23 +181,26 @@ public final class SharedReader
       this.device = device;
     }
 
-    /** A place for a connection, which reads itself at first. */
+    /** Registers a connection, which initially reads on its own thread. */
     Registration register(Guest guest, Line line) {
       return new Registration(guest, line, device);
     }
   }
 
-  /** What this reader knows of a connection. */
+  /** The state that this reader keeps for a connection. */
   final class Registration {
     private final Guest guest;
     private final Line line;
     private final BlockDevice device;
     private final AtomicReference<State> state = new AtomicReference<>(State.AWAY);
 
-    /** Written by the guest's thread that reads. */
+    /** Written by the connection's own reading thread. */
     private volatile @Nullable SelectionKey key;
 
-    /** Of the {@link Crowd}; used by the thread that reads. */
+    /**
+     * The interval in which the {@link Crowd} last counted this connection. Used by the reading
+     * thread.
+     */
     private int counted;
 
     private Registration(Guest guest, Line line, BlockDevice device) {
@@ -184,18 +209,24 @@ public final class SharedReader
       this.device = device;
     }
 
-    /** Records the guest's request; returns whether so many are busy that this reader is better. */
+    /**
+     * Records a request of the connection, and returns whether enough connections are busy for the
+     * shared reader to be faster.
+     */
     boolean isOneOfMany() {
       counted = busy.count(counted);
       return busy.size() >= many && !closed.get();
     }
 
-    /** Whether so few have had requests that each can keep a processor busy, and its client one. */
+    /**
+     * Returns whether so few connections are busy that each connection and its client can have a
+     * processor of their own.
+     */
     boolean isOneOfFew() {
       return 2 * busy.size() <= PROCESSORS;
     }
 
-    /** Has this reader read from now on, until {@link Guest#readAlone}. */
+    /** Makes the shared reader serve the connection, until {@link Guest#readAlone} is called. */
     void take() {
       guests.incrementAndGet();
       state.set(State.WAITING);
@@ -210,12 +241,13 @@ public final class SharedReader
       } catch (ClosedChannelException | CancelledKeyException | ClosedSelectorException e) {
         recall();
       }
-      if (closed.get() || !line.isOpen()) { // the closing thread may have checked earlier
+      if (closed.get()
+          || !line.isOpen()) { // The closing thread may have checked before this registration.
         recall();
       }
     }
 
-    /** Has the guest read on, if it does not. */
+    /** Returns the connection to its own thread, if the shared reader is serving it. */
     void recall() {
       State before =
           state.getAndUpdate(now ->
@@ -228,20 +260,23 @@ public final class SharedReader
       }
     }
 
-    /** Has the thread that reads look at the connection, whether or not anything has arrived. */
+    /** Makes the reading thread check the connection, whether or not data has arrived. */
     void ask() {
       asked.add(this);
       selector.wakeup();
     }
 
-    /** Reads, if that can join what is read already; else its turn is later. */
+    /**
+     * Reads a request if it can join the current batch. Otherwise returns false, and the connection
+     * is read later.
+     */
     private boolean read(Batch batch) {
       if (reading != null && !(reading.equals(device) && batch.hasRoom())) {
         return false;
       }
       if (!state.compareAndSet(State.WAITING, State.READING)) {
         listen(0);
-        if (state.get() == State.WAITING) { // since a moment ago
+        if (state.get() == State.WAITING) { // The state has just changed.
           listen(SelectionKey.OP_READ);
         }
         return true;
@@ -251,8 +286,8 @@ public final class SharedReader
       try {
         counted = busy.count(counted);
         stays = guest.beginNext(batch) && busy.size() >= many / 2;
-      } catch (RuntimeException | Error e) { // the others still need to be read
-        LOG.log(Level.ERROR, "a request to " + guest, e);
+      } catch (RuntimeException | Error e) { // The other connections still have to be read.
+        LOG.log(Level.ERROR, "failed to handle a request of " + guest, e);
       }
       if (!stays || !state.compareAndSet(State.READING, State.WAITING)) {
         listen(0);
@@ -270,16 +305,19 @@ public final class SharedReader
     private void listen(int operations) {
       SelectionKey known = key;
       try {
-        if (known != null) { // else the next event is in time
+        if (known != null) { // Otherwise the next event is soon enough.
           known.interestOps(operations);
         }
       } catch (CancelledKeyException e) {
-        // it is closed
+        // The connection is closed.
       }
     }
   }
 
-  /** While ends are awaited, it looks for both in turns. */
+  /**
+   * Collects the next batch. While completions are outstanding, this method alternates between
+   * polling for completions and for requests.
+   */
   @Override
   public @Nullable Batch next() {
     Batch left = unended.getAndSet(null);
@@ -323,7 +361,7 @@ public final class SharedReader
 
   @Override
   public boolean expectMore(Batch batch) {
-    watch.attention(); // the thread is back soon, unless a disk holds it
+    watch.attention(); // The thread returns soon, unless a disk blocks it.
     return ticker.read() - heldAt < CAUTION_NANOS;
   }
 
@@ -356,7 +394,7 @@ public final class SharedReader
     }
   }
 
-  /** For a thread that has nothing else to do. */
+  /** Delivers all completions of a batch. Called by a thread that has nothing else to do. */
   private void tellAll(Batch batch) {
     boolean more = true;
     while (more) {
@@ -375,7 +413,7 @@ public final class SharedReader
     }
   }
 
-  /** Has every guest read on by itself. */
+  /** Returns every connection to its own thread. */
   @Override
   public void close() {
     if (closed.getAndSet(true)) {
@@ -391,7 +429,7 @@ public final class SharedReader
 
   @Override
   public void over() {
-    close(); // nobody reads for its guests any more, whatever has ended the thread
+    close(); // No thread serves the connections any more, whatever caused the last thread to exit.
     try {
       selector.close();
     } catch (IOException e) {
@@ -400,12 +438,15 @@ public final class SharedReader
   }
 
   /**
-   * Counts the connections that are busy at a time.
+   * Counts the connections that are busy concurrently.
    *
-   * <p>Threading: any thread, except for {@link #look}.
+   * <p>Threading: thread-safe, except for {@link #look}.
    */
   private static final class Crowd {
-    /** Connections that had a request in such a time are busy together. */
+    /**
+     * Connections that have a request within the same interval of this length count as busy
+     * concurrently.
+     */
     private static final long SPELL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
     private final AtomicInteger spell = new AtomicInteger(1);
@@ -414,9 +455,10 @@ public final class SharedReader
     private long began;
 
     /**
-     * A connection has had a request.
+     * Records a request of a connection.
      *
-     * @param before what this returned for its last one; at first 0
+     * @param before the value that this method returned for the connection's previous request;
+     *     initially 0
      */
     int count(int before) {
       int now = spell.get();
@@ -426,12 +468,15 @@ public final class SharedReader
       return now;
     }
 
-    /** How many were busy a moment ago. */
+    /** Returns the number of connections that were busy in the previous interval. */
     int size() {
       return size;
     }
 
-    /** Asked by one thread, at regular times: nanoseconds by the ticker. */
+    /**
+     * Starts a new interval when one is due. Called periodically by a single thread, with the
+     * ticker time in nanoseconds.
+     */
     void look(long now) {
       if (now - began >= SPELL_NANOS) {
         began = now;

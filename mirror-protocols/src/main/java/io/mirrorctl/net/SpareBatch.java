@@ -6,10 +6,10 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An empty batch, kept for the next thread that fills one; a thread that is blocked while it
- * submits keeps its own.
+ * A cache of one empty batch for the next thread that needs a batch. A thread that blocks while
+ * submitting keeps its own batch.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class SpareBatch {
   private final AtomicReference<@Nullable Batch> spare = new AtomicReference<>();
@@ -22,12 +22,12 @@ final class SpareBatch {
           : Submissions.ofProcess()
               .map(Submissions::batchThatMayWait)
               .orElseGet(Batch::withoutFiles);
-    } catch (OutOfMemoryError e) { // files are served by threads meanwhile
+    } catch (OutOfMemoryError e) { // Requests to files are executed on threads in the meantime.
       return Batch.withoutFiles();
     }
   }
 
-  /** Gives one back that is empty. */
+  /** Returns an empty batch to the cache. */
   void give(Batch batch) {
     spare.set(batch);
   }

@@ -21,19 +21,19 @@ import javax.net.ssl.TrustManagerFactory;
 import javax.net.ssl.X509ExtendedTrustManager;
 import org.jspecify.annotations.Nullable;
 
-/** Makes TLS contexts from PEM files. */
+/** Factory methods that create TLS contexts from PEM files. */
 public final class TlsContexts {
-  /** Key stores want a password even where they live in memory for a moment. */
+  /** Key stores require a password even if they exist only briefly in memory. */
   private static final char[] NO_PASSWORD = new char[0];
 
   private TlsContexts() {}
 
   /**
-   * For the side that is connected to; for the other one, too, if both need a certificate.
+   * Creates a context for a server. It also serves for a client if both sides need a certificate.
    *
-   * @param clientAuthority the authority that vouches for clients; empty if they need no
+   * @param clientAuthority the authority that signs client certificates; empty if clients need no
    *     certificate
-   * @throws IOException naming the file and what is wrong with it
+   * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public static SSLContext server(Path certificates, Path key, Optional<Path> clientAuthority)
       throws IOException {
@@ -45,16 +45,19 @@ public final class TlsContexts {
               : new TrustManager[0];
       return of(identity, trust);
     } catch (GeneralSecurityException e) {
-      throw new IOException("TLS with %s and %s: %s".formatted(certificates, key, e), e);
+      throw new IOException(
+          "cannot set up TLS with %s and %s: %s".formatted(certificates, key, e), e);
     }
   }
 
   /**
-   * For the side that connects.
+   * Creates a context for a client.
    *
-   * @param certificates empty if it shows none; then the key is empty too
-   * @param authorities that vouch for servers; empty for those of the Java runtime
-   * @throws IOException naming the file and what is wrong with it
+   * @param certificates the client's certificate chain; empty if the client presents none, in which
+   *     case the key is empty too
+   * @param authorities the authorities that sign server certificates; if empty, the Java runtime's
+   *     trusted authorities are used
+   * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public static SSLContext client(
       Optional<Path> certificates, Optional<Path> key, Optional<Path> authorities)
@@ -71,9 +74,9 @@ public final class TlsContexts {
   }
 
   /**
-   * For any side.
+   * Creates a context for either side.
    *
-   * @param trust null for the authorities of the Java runtime
+   * @param trust the trust managers, or null to use the Java runtime's trusted authorities
    */
   public static SSLContext of(KeyManager[] identity, TrustManager @Nullable [] trust)
       throws GeneralSecurityException {
@@ -85,17 +88,18 @@ public final class TlsContexts {
   }
 
   /**
-   * The first certificate of a file, which is its owner's.
+   * Returns the first certificate in a file, which identifies the file's owner.
    *
-   * @throws IOException naming the file and what is wrong with it
+   * @throws IOException if the file is unusable; the message names the file and the problem
    */
   public static X509Certificate certificate(Path file) throws IOException {
     return Pem.certificates(file).getFirst();
   }
 
   /**
-   * Returns when a file stops being usable. A chain expires with its first certificate to expire. A
-   * list of authorities may keep retired ones, so it expires with its last.
+   * Returns when a file stops being usable. A chain expires as soon as any of its certificates
+   * does. A list of authorities may contain retired authorities, so it expires only when all of
+   * them have.
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);
@@ -103,7 +107,7 @@ public final class TlsContexts {
     return all.getFirst().getBasicConstraints() < 0 ? ends.getFirst() : ends.getLast();
   }
 
-  /** Shows this certificate chain to the peer. */
+  /** Returns key managers that present the given certificate chain to the peer. */
   public static KeyManager[] identity(Path certificates, Path key)
       throws IOException, GeneralSecurityException {
     List<X509Certificate> chain = Pem.certificates(certificates);
@@ -120,7 +124,10 @@ public final class TlsContexts {
     return factory.getKeyManagers();
   }
 
-  /** Trusts peers whose certificates these authorities have signed. */
+  /**
+   * Returns trust managers that accept peers whose certificates are signed by the authorities in
+   * the file.
+   */
   public static TrustManager[] authorities(Path file) throws IOException, GeneralSecurityException {
     KeyStore store = KeyStore.getInstance("PKCS12");
     store.load(null, null);
@@ -135,11 +142,13 @@ public final class TlsContexts {
   }
 
   /**
-   * Checks clients' certificates, without sending clients the list of accepted authorities.
+   * A trust manager that verifies client certificates without sending clients the list of accepted
+   * authorities.
    *
-   * <p>The list is a hint that TLS does not demand, and it does harm: a client with GnuTLS (libnbd,
-   * QEMU) that gets one looks for a certificate whose key suits the signature schemes offered
-   * beside it, does not count RSA-PSS as a scheme for its RSA key, and sends no certificate at all.
+   * <p>The list is an optional hint in TLS, and it causes failures. A GnuTLS client (libnbd, QEMU)
+   * that receives the list searches for a certificate whose key matches the signature schemes
+   * offered with it. The client does not consider RSA-PSS a match for its RSA key, and so sends no
+   * certificate at all.
    */
   private static final class ClientTrust extends X509ExtendedTrustManager {
     private final X509ExtendedTrustManager rules;
@@ -148,7 +157,7 @@ public final class TlsContexts {
       this.rules = rules;
     }
 
-    /** Checks as these do. */
+    /** Wraps the given trust managers, which perform the actual checks. */
     static TrustManager[] by(TrustManager[] rules) {
       return Arrays.stream(rules)
           .map(one -> new ClientTrust((X509ExtendedTrustManager) one))

@@ -3,11 +3,12 @@ package io.mirrorctl.net;
 import java.security.Security;
 
 /**
- * Has the keys of TLS 1.3 last as long as their connection, as those of TLS 1.2 do.
+ * A setting that makes TLS 1.3 keys last as long as their connection, as TLS 1.2 keys do.
  *
- * <p>Else Java asks the peer for new ones after 128 GiB, with every record until they come. GnuTLS,
- * which NBD servers and clients use, ends a connection on which it is asked more than eight times a
- * second, and can garble the data that it is sending or receiving at that moment.
+ * <p>By default, Java requests a key update from the peer after 128 GiB, and repeats the request
+ * with every record until the update arrives. GnuTLS, which other NBD servers and clients use,
+ * closes a connection on which it receives more than eight such requests per second, and can
+ * corrupt the data that it is transferring at that moment.
  */
 public final class TlsKeys {
   private static final String NEVER = "KeyUpdate 2^62";
@@ -15,8 +16,9 @@ public final class TlsKeys {
   private TlsKeys() {}
 
   /**
-   * To be called before this process uses TLS at all, as Java reads the setting once. A node calls
-   * it when it starts, which is too late in a program that has used TLS before.
+   * Disables key updates. Must be called before this process uses TLS at all, because Java reads
+   * the setting only once. A node calls this method when it starts, which is too late in a program
+   * that has already used TLS.
    */
   public static void keep() {
     Security.setProperty(

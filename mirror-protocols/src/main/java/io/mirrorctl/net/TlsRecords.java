@@ -6,55 +6,59 @@ import java.nio.channels.ByteChannel;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A line as TLS uses it: one record at a time. Here one call to the kernel moves many. A read takes
- * up all that has arrived, and hands over a record of it; what is written leaves when it is {@link
- * #flush flushed}.
+ * A buffered channel between TLS and a socket. TLS reads and writes one record at a time, while
+ * this channel transfers many records per system call. A read fetches all data that has arrived and
+ * returns one record of it. Written data is sent when it is {@link #flush flushed}.
  *
- * <p>Threading: one thread reads, one flushes; TLS lets one write at a time.
+ * <p>Threading: one thread reads and one thread flushes. TLS ensures that one thread at a time
+ * writes.
  */
 final class TlsRecords implements ByteChannel {
   static final int BUFFER_BYTES = 64 << 10;
 
-  /** Of a record: its type, and in the last two bytes the length of what follows. */
+  /**
+   * The size of a record header, which starts with the record type and ends with the two-byte
+   * length of the body.
+   */
   private static final int HEADER_BYTES = 5;
 
-  /** The type of records that belong to a handshake. */
+  /** The record type of handshake messages. */
   private static final int HANDSHAKE = 22;
 
-  /** What a reader does when no whole record is here. */
+  /** What a reader does when no complete record is buffered. */
   enum Reading {
-    /** Waits for one. */
+    /** Waits for a record. */
     WAIT,
-    /** Looks once whether more has arrived. */
+    /** Checks once, without waiting, whether more data has arrived. */
     LOOK,
-    /** Goes without. */
+    /** Returns without a record. */
     LEAVE
   }
 
   private final Line line;
   private volatile boolean shaken;
 
-  // of the reader
+  // State of the reading thread.
   private ByteBuffer arrived = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
   private Reading reading = Reading.WAIT;
 
-  /** What is still to be handed over of a record. */
+  /** The number of bytes of the current record that have not been returned yet. */
   private int left;
 
-  // of the thread that flushes
+  // State of the flushing thread.
   private ByteBuffer sending = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
 
-  /** Guards what follows; never held while the peer is waited for. */
+  /** Guards the following field. Never held while waiting for the peer. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** What was written and follows what is being sent. */
+  /** Written data that is queued behind the data being sent. */
   private ByteBuffer leaving = ByteBuffer.allocateDirect(BUFFER_BYTES);
 
   TlsRecords(Line line) {
     this.line = line;
   }
 
-  /** Goes on with larger buffers; nothing has been written since the handshake. */
+  /** Switches to larger buffers. Nothing may have been written since the handshake. */
   void widen(int bytes) {
     arrived = ByteBuffer.allocateDirect(bytes).put(arrived).flip();
     sending = ByteBuffer.allocateDirect(bytes).limit(0);
@@ -65,12 +69,15 @@ final class TlsRecords implements ByteChannel {
     reading = value;
   }
 
-  /** Whether {@link #read} has something to hand over. */
+  /** Returns whether {@link #read} has data to return. */
   boolean hasRecord() throws IOException {
     return left > 0 || nextRecord() > 0;
   }
 
-  /** Returns 0 if there is nothing and it is not to wait. */
+  /**
+   * Reads from the current record. Returns 0 if no record is available and the reader must not
+   * wait.
+   */
   @Override
   public int read(ByteBuffer into) throws IOException {
     int found = left > 0 ? left : nextRecord();
@@ -84,7 +91,10 @@ final class TlsRecords implements ByteChannel {
     return count;
   }
 
-  /** Goes on to the next record; returns its length, 0 if there is none yet, -1 at the end. */
+  /**
+   * Advances to the next record. Returns its length, 0 if no record is available yet, or -1 at the
+   * end of the stream.
+   */
   private int nextRecord() throws IOException {
     for (left = wholeRecord(); left == 0; left = wholeRecord()) {
       int count = fill();
@@ -95,17 +105,17 @@ final class TlsRecords implements ByteChannel {
     return left;
   }
 
-  /** The length of the next record, 0 if it is not all here. */
+  /** Returns the length of the next record, or 0 if it has not fully arrived. */
   private int wholeRecord() throws ProtocolViolation {
     if (arrived.remaining() < HEADER_BYTES) {
       return 0;
     }
     if (shaken && arrived.get(arrived.position()) == HANDSHAKE) {
-      // TLS would wait for its end in the middle of a read, and writers for TLS
-      throw new ProtocolViolation("TLS: a second handshake");
+      // TLS would wait inside a read for the handshake to finish, and writers would wait for TLS.
+      throw new ProtocolViolation("TLS: the peer started a second handshake");
     }
     int length = Short.toUnsignedInt(arrived.getShort(arrived.position() + HEADER_BYTES - 2));
-    // one too long for the buffer is none, which TLS will say
+    // A record that is too long for the buffer is invalid, which TLS will report.
     int record = Math.min(HEADER_BYTES + length, BUFFER_BYTES);
     return arrived.remaining() < record ? 0 : record;
   }
@@ -127,16 +137,16 @@ final class TlsRecords implements ByteChannel {
   }
 
   /**
-   * Hands are shaken: from now on, what is written waits for {@link #flush}, and another handshake
-   * is refused.
+   * Records that the handshake is complete. From now on, written data waits for {@link #flush}, and
+   * another handshake is rejected.
    */
   void shaken() {
     shaken = true;
   }
 
   /**
-   * Waits for nobody once hands are {@link #shaken}: the reader comes here too, with what TLS
-   * answers by itself.
+   * Writes data. Never blocks once the handshake is {@link #shaken complete}, because the reading
+   * thread also calls this method, for responses that TLS generates automatically.
    */
   @Override
   public int write(ByteBuffer from) throws IOException {
@@ -147,7 +157,8 @@ final class TlsRecords implements ByteChannel {
     try {
       int count = from.remaining();
       if (count > leaving.remaining()) {
-        throw new ProtocolViolation("TLS: it asks for new keys, and does not take them");
+        throw new ProtocolViolation(
+            "TLS: the peer requests new keys but does not read the responses");
       }
       leaving.put(from);
       return count;
@@ -156,14 +167,14 @@ final class TlsRecords implements ByteChannel {
     }
   }
 
-  /** Sends all that was written. */
+  /** Sends all written data. */
   void flush() throws IOException {
     while (sending.hasRemaining() || takeUp()) {
       line.write(sending);
     }
   }
 
-  /** Sends what can leave without waiting; whether that was all. */
+  /** Sends as much as possible without waiting, and returns whether all data was sent. */
   boolean flushNow() throws IOException {
     boolean taken = true;
     while (taken && (sending.hasRemaining() || takeUp())) {
@@ -172,7 +183,7 @@ final class TlsRecords implements ByteChannel {
     return taken;
   }
 
-  /** Goes on to what was written since the last time; whether that is anything. */
+  /** Swaps in the data written since the previous call, and returns whether there is any. */
   private boolean takeUp() {
     lock.lock();
     try {

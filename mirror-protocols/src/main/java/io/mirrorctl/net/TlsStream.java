@@ -15,21 +15,21 @@ import tlschannel.TlsChannel;
 import tlschannel.TlsChannelBuilder;
 
 /**
- * A transport through TLS, many records at a time.
+ * A transport that encrypts with TLS and transfers many records per system call.
  *
- * <p>Threading: one thread reads, one writes.
+ * <p>Threading: one thread reads and one thread writes.
  */
 public final class TlsStream extends Transport {
-  /** Room among the records for their overhead, and for what TLS answers by itself. */
+  /** Extra buffer space for record overhead and for responses that TLS generates automatically. */
   private static final int SPARE_BYTES = 16 << 10;
 
   private final TlsRecords records;
   private final TlsChannel tls;
 
-  /** What is encrypted before it is sent. */
+  /** The maximum number of bytes that are encrypted before they are sent. */
   private int mostAtOnce = TlsRecords.BUFFER_BYTES - SPARE_BYTES;
 
-  /** Whether the last read filled its buffer: only then can TLS hold the rest of a record. */
+  /** Whether the last read filled its buffer. Only then can TLS be holding the rest of a record. */
   private boolean wasFull;
 
   private TlsStream(Line line, TlsRecords records, TlsChannel tls) {
@@ -40,11 +40,11 @@ public final class TlsStream extends Transport {
   }
 
   /**
-   * As the side that was connected to.
+   * Performs the handshake as the server.
    *
-   * @param context that the engine is of
-   * @throws SSLException if it does not come to an agreement; the peer has been sent the reason, as
-   *     far as TLS can express it
+   * @param context the context that created the engine
+   * @throws SSLException if the handshake fails; the peer has been sent the reason, as far as TLS
+   *     can express it
    */
   public static TlsStream accept(Line line, SSLContext context, SSLEngine engine)
       throws IOException {
@@ -54,14 +54,17 @@ public final class TlsStream extends Transport {
     return shakeHands(line, engine, records, onHeap(builder).build());
   }
 
-  /** As the side that has connected; see {@link #accept}. */
+  /** Performs the handshake as the client; see {@link #accept}. */
   public static TlsStream connect(Line line, SSLEngine engine) throws IOException {
     var records = new TlsRecords(line);
     ClientTlsChannel.Builder builder = ClientTlsChannel.newBuilder(records, engine);
     return shakeHands(line, engine, records, onHeap(builder).build());
   }
 
-  /** What the library would free by itself could still be in use elsewhere. */
+  /**
+   * Selects heap buffers, because a direct buffer that the library frees automatically could still
+   * be in use elsewhere.
+   */
   private static <T extends TlsChannelBuilder<T>> T onHeap(T builder) {
     return builder
         .withEncryptedBufferAllocator(new HeapBufferAllocator())
@@ -89,13 +92,13 @@ public final class TlsStream extends Transport {
         line.write(alert);
       }
     } catch (IOException e) {
-      // it will see the connection closed
+      // The peer will see the connection close instead.
     }
   }
 
   /**
-   * Lets so many bytes leave by one {@link #writeNow}, and arrive by one read. To be called right
-   * after the handshake.
+   * Enlarges the buffers so that one {@link #writeNow} can send, and one read can receive, the
+   * given number of bytes. Must be called immediately after the handshake.
    */
   public void widen(int bytes) {
     records.widen(bytes + SPARE_BYTES);
@@ -123,7 +126,8 @@ public final class TlsStream extends Transport {
     records.setReading(reading);
     try {
       while (into.hasRemaining() && (wasFull || records.hasRecord()) && readRecord(into) >= 0) {
-        // the next record; asking TLS for one that is not there would cost an exception
+        // Continue with the next record. Asking TLS for a record that has not arrived would cost an
+        // exception.
       }
     } catch (NeedsReadException e) {
       wasFull = false;
@@ -157,18 +161,19 @@ public final class TlsStream extends Transport {
     write(new ByteBuffer[] {from}, 1);
   }
 
-  /** Also writes what is left of earlier buffers. */
+  /** Writes the buffers, after any data that is left over from earlier writes. */
   @Override
   public void write(ByteBuffer[] from, int count) throws IOException {
     records.flush();
     int first = 0;
     while (first < count) {
       first = encrypt(from, first, count);
-      records.flush(); // here, as the reader cannot go on while TLS waits in a write
+      // Flush outside TLS, because the reader cannot proceed while TLS is blocked in a write.
+      records.flush();
     }
   }
 
-  /** Encrypts as much as is sent at once; returns the buffer with which to go on. */
+  /** Encrypts one batch of data, and returns the index of the buffer with which to continue. */
   private int encrypt(ByteBuffer[] from, int first, int count) throws IOException {
     int end = first;
     int bytes = 0;
@@ -181,7 +186,7 @@ public final class TlsStream extends Transport {
     last.limit(limit - excess);
     try {
       if (tls.write(from, first, end - first) < bytes - excess) {
-        // the peer has ended the stream, which up to TLS 1.2 ends this side too
+        // The peer has closed the stream, which up to TLS 1.2 closes this side too.
         throw new ClosedChannelException();
       }
     } finally {
@@ -190,7 +195,7 @@ public final class TlsStream extends Transport {
     return excess > 0 ? end - 1 : end;
   }
 
-  /** Notifies the peer; blocks if the peer is slow. */
+  /** Notifies the peer and closes the stream. Blocks if the peer is slow. */
   @Override
   public void close() {
     try {

@@ -7,13 +7,13 @@ import org.jspecify.annotations.Nullable;
 /**
  * A blocking byte stream to a peer, in plain text unless it is a {@link TlsStream}.
  *
- * <p>Threading: one thread may read while another writes. {@link #abort} may be called at any time
- * from anywhere, never blocks, and makes threads inside a read or write leave with an exception.
+ * <p>Threading: one thread may read while another writes. Any thread may call {@link #abort} at any
+ * time. That call never blocks, and makes a read or write in progress throw an exception.
  */
 public class Transport {
   private final @Nullable Line line;
 
-  /** For simulations, which override how bytes come and go. */
+  /** Creates a transport for simulations, which override the read and write methods. */
   protected Transport() {
     this(null);
   }
@@ -34,22 +34,25 @@ public class Transport {
     return false;
   }
 
-  /** Reads at least one byte; -1 at the end of the stream. */
+  /** Reads at least one byte. Returns -1 at the end of the stream. */
   public int read(ByteBuffer into) throws IOException {
     return line.read(into);
   }
 
-  /** Reads what has arrived, without waiting: 0 if that is nothing, or cannot be known. */
+  /**
+   * Reads the available data without waiting. Returns 0 if there is none, or if that cannot be
+   * determined.
+   */
   public int readNow(ByteBuffer into) throws IOException {
     return line.readNow(into);
   }
 
-  /** Writes what can be written without waiting; whether that was all. */
+  /** Writes as much as possible without waiting, and returns whether all data was written. */
   public boolean writeNow(ByteBuffer[] from, int count) throws IOException {
     return line.writeNow(from, count);
   }
 
-  /** Writes all that remains in these buffers. */
+  /** Writes all remaining bytes of the buffers. */
   public void write(ByteBuffer[] from, int count) throws IOException {
     int first = 0;
     while (first < count) {
@@ -61,19 +64,19 @@ public class Transport {
     }
   }
 
-  /** Writes all that remains in this buffer. */
+  /** Writes all remaining bytes of the buffer. */
   public void write(ByteBuffer from) throws IOException {
     while (from.hasRemaining()) {
       line.write(from);
     }
   }
 
-  /** Drops the connection at once. */
+  /** Closes the connection immediately. */
   public void abort() {
     line.abort();
   }
 
-  /** Ends the stream in order. */
+  /** Closes the stream cleanly. */
   public void close() {
     line.abort();
   }

@@ -1,6 +1,7 @@
 /**
- * What servers of block devices have in common, whatever protocol they speak: sockets, the threads,
- * memory and time of their connections, and the way of requests to a device and back.
+ * Infrastructure shared by the block device servers, regardless of protocol: sockets, the threads,
+ * memory limits and timeouts of connections, and the dispatch of requests to a device and of
+ * replies back.
  *
  * <p>API: {@link Endpoint}, {@link AddressRange} and {@link TlsKeys}. The rest may change in any
  * release.

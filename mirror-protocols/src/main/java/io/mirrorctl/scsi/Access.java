@@ -2,34 +2,48 @@ package io.mirrorctl.scsi;
 
 import io.mirrorctl.scsi.protocol.AccessState;
 
-/** What a command needs of its unit, by which reservations and states of the unit let it pass. */
+/**
+ * The kind of access that a command needs to its logical unit. It determines which reservations and
+ * unit states allow the command.
+ */
 enum Access {
-  /** INQUIRY, REPORT LUNS, REQUEST SENSE: always, and unit attentions stay for the next command. */
+  /**
+   * INQUIRY, REPORT LUNS and REQUEST SENSE, which are always allowed and leave unit attentions
+   * pending for the next command.
+   */
   IDENTITY,
-  /** Reports on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
+  /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
   NONE,
-  /** Takes the medium out or loads it: START STOP UNIT, which looks at reservations itself. */
+  /** Ejects or loads the medium: START STOP UNIT, which checks reservations itself. */
   REMOVAL,
-  /** Needs a medium, whatever it holds: TEST UNIT READY, READ CAPACITY. */
+  /** Needs a medium, regardless of its content: TEST UNIT READY, READ CAPACITY. */
   MEDIUM,
   /** Reads settings: MODE SENSE. */
   READ_SETTINGS,
-  /** Changes how others see the unit, or keeps them from it: MODE SELECT, STOP, PREVENT. */
+  /**
+   * Changes how other initiators see the unit, or restricts their access: MODE SELECT, STOP,
+   * PREVENT.
+   */
   WRITE_SETTINGS,
-  /** Depends on what the medium holds, and leaves it as it is. */
+  /** Depends on the content of the medium, and does not change it. */
   READ,
-  /** Makes durable what was written. */
+  /** Makes earlier writes durable. */
   FLUSH,
-  /** Changes what the medium holds. */
+  /** Changes the content of the medium. */
   WRITE,
-  /** Wipes the medium, also after that has failed before. */
+  /** Erases the medium, and is allowed even after a failed sanitize operation. */
   SANITIZE,
-  /** Has other units read and written, which judge that by their own records: EXTENDED COPY. */
+  /**
+   * Reads and writes other units, which check the access against their own records: EXTENDED COPY.
+   */
   COPY,
-  /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have rules of their own. */
+  /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have their own rules. */
   REGISTRATION;
 
-  /** The last state in which port groups take it, unless its row says otherwise. */
+  /**
+   * Returns the most restrictive access state in which a port group accepts the command, unless the
+   * command's table entry overrides it.
+   */
   AccessState takenIn() {
     return switch (this) {
       case IDENTITY -> AccessState.TRANSITIONING;
@@ -38,7 +52,7 @@ enum Access {
     };
   }
 
-  /** Whether it changes something that outlives the command. */
+  /** Returns whether the command changes state that outlives it. */
   boolean changes() {
     return writes()
         || this == REMOVAL
@@ -47,7 +61,7 @@ enum Access {
         || this == REGISTRATION;
   }
 
-  /** Whether write protection keeps it out. */
+  /** Returns whether write protection blocks the command. */
   boolean writes() {
     return this == WRITE || this == SANITIZE;
   }
@@ -56,12 +70,12 @@ enum Access {
     return this == MEDIUM || this == READ || this == FLUSH || writes();
   }
 
-  /** Whether a reservation that lets others read lets this pass. */
+  /** Returns whether a reservation that lets other initiators read allows the command. */
   boolean onlyReads() {
     return this == READ || this == READ_SETTINGS;
   }
 
-  /** Whether no persistent reservation keeps it out. */
+  /** Returns whether the command is allowed under every persistent reservation. */
   boolean passesReservations() {
     return this == IDENTITY
         || this == NONE

@@ -11,7 +11,10 @@ import io.mirrorctl.scsi.state.Reservations;
 import io.mirrorctl.scsi.state.Sanitizing;
 import java.util.Optional;
 
-/** Whether a command may run, by the record of its unit and what its nexus has yet to hear. */
+/**
+ * The checks that decide whether a command may run, based on the record of its unit and the pending
+ * unit attentions of its nexus.
+ */
 final class Admission {
   private static final Sense NO_MEDIUM = new Sense(0x2, 0x3a00);
   private static final Sense SOFTWARE_WRITE_PROTECTED = new Sense(0x7, 0x2702);
@@ -19,10 +22,11 @@ final class Admission {
   private Admission() {}
 
   /**
-   * Returns if the command may run. Of several reasons to refuse it the initiator hears the first:
-   * a reset, a reservation, another unit attention, then the state of the unit.
+   * Returns normally if the command may run. If there are several reasons to refuse it, the first
+   * in this order is reported: a reset, a reservation conflict, another unit attention, the state
+   * of the unit.
    *
-   * @param readOnly whether the unit is write-protected whatever its record says
+   * @param readOnly whether the unit is write-protected regardless of its record
    */
   static void check(
       LunRecord record,
@@ -42,7 +46,7 @@ final class Admission {
     checkState(record, access, readOnly);
   }
 
-  /** Whether a reservation keeps this command out. */
+  /** Returns whether a reservation blocks the command. */
   static boolean conflicts(LunRecord record, Access access, NexusSession who) {
     Optional<NexusSession> reserved = record.holds().reserved();
     if (reserved.isPresent()) {
@@ -63,7 +67,10 @@ final class Admission {
         : !reservations.isHolder(who.registrant());
   }
 
-  /** What keeps everybody from the medium; no sense if nothing does. */
+  /**
+   * Returns the sense for a condition that makes the medium inaccessible to all initiators, or NO
+   * SENSE if there is none.
+   */
   static Sense state(LunRecord record) {
     try {
       checkState(record, Access.MEDIUM, false);

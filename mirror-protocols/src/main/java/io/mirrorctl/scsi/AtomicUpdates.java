@@ -19,9 +19,9 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * Commands that change blocks in one step. COMPARE AND WRITE and ORWRITE go by what the blocks
- * hold, while no other initiator, node or NBD client writes there. Of a WRITE ATOMIC all blocks are
- * there or none, whatever happens.
+ * The commands that change blocks atomically. COMPARE AND WRITE and ORWRITE read and update the
+ * blocks while no other initiator, node or NBD client can write to them. WRITE ATOMIC writes either
+ * all of its blocks or none, regardless of failures.
  */
 final class AtomicUpdates {
   static final List<Opcode> COMMANDS =
@@ -87,9 +87,10 @@ final class AtomicUpdates {
       }
       return ScsiResult.GOOD;
     } catch (ClientLease.OverException e) {
-      throw e; // nothing was written
+      throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
-      if (difference[0] < 0) { // perhaps it was: repeated, it would miss what it has replaced
+      if (difference[0]
+          < 0) { // The data may have been written, and a retry would then miscompare against it.
         throw new CheckCondition(DeviceErrors.FINAL);
       }
       throw e;
@@ -118,7 +119,7 @@ final class AtomicUpdates {
     }
   }
 
-  /** True if there is nothing to do. */
+  /** Applies the update to the command's blocks. Returns true if the command has no blocks. */
   private static boolean update(ScsiTask task, BlockDevice.Update update) throws IOException {
     int length = (int) task.bytes();
     return length == 0
@@ -144,7 +145,8 @@ final class AtomicUpdates {
       try {
         task.unit().device().writeAtomically(task.offset(), task.data());
       } catch (DeviceException e) {
-        if (e.failure() == IoFailure.NOT_SUPPORTED) { // it was taken away from the array
+        if (e.failure()
+            == IoFailure.NOT_SUPPORTED) { // Atomic writes have been disabled on the array.
           throw new CheckCondition(Opcodes.INVALID_OPCODE);
         }
         throw e;

@@ -8,7 +8,7 @@ import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.util.List;
 
-/** SYNCHRONIZE CACHE and PRE-FETCH. */
+/** The SYNCHRONIZE CACHE and PRE-FETCH commands. */
 final class Caching {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -27,13 +27,15 @@ final class Caching {
 
   private Caching() {}
 
-  /** Makes all durable, whichever blocks are named. */
+  /** Makes all earlier writes durable, regardless of the blocks that the command specifies. */
   private static ScsiResult flush(ScsiTask task) throws IOException {
     task.unitNexus().flush();
     return ScsiResult.GOOD;
   }
 
-  /** GOOD says that the cache has no room for the blocks: a mirror keeps none. */
+  /**
+   * Returns GOOD, which indicates that the cache has no room for the blocks. A mirror has no cache.
+   */
   private static ScsiResult fetch(ScsiTask task) {
     return ScsiResult.GOOD;
   }

@@ -8,11 +8,11 @@ import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.protocol.Sense;
 import java.io.IOException;
 
-/** How a device's errors are reported to initiators. */
+/** The mapping from block device errors to the status and sense data that initiators receive. */
 final class DeviceErrors {
   /**
-   * Internal target failure: initiators do not repeat the command, by this path or another. A flush
-   * that has reported a loss would be GOOD the next time.
+   * Internal target failure, after which initiators do not retry the command on any path. This
+   * matters because a flush that has reported data loss would return GOOD when retried.
    */
   static final Sense FINAL = Sense.INTERNAL_FAILURE;
 
@@ -23,33 +23,37 @@ final class DeviceErrors {
 
   static Refusal refusal(IOException e, ScsiTask task) {
     if (e instanceof ElsewhereException && task.unit().hasHeads()) {
-      return task.unit().notReady(); // initiators need not wait for this head
+      return task.unit().notReady(); // Initiators need not wait for this head.
     }
     return switch (DeviceException.kindOf(e)) {
       case MEDIUM -> medium(task, -1);
       case NO_SPACE -> new CheckCondition(new Sense(0x7, 0x2707));
       case READ_ONLY -> new CheckCondition(Sense.WRITE_PROTECTED);
-      // this node does not use the device now: another path, or the same one soon, may
+      // This node is not using the device now. Another path may work, or this path may work again
+      // soon.
       case CLOSED, BUSY -> new Refusal(ScsiStatus.BUSY);
       case GONE, TIMEOUT -> task.unit().notReady();
       case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, OTHER -> new CheckCondition(FINAL);
     };
   }
 
-  /** The device has no blocks to be asked for now; any request reports why. */
+  /**
+   * Returns the refusal for a device that currently has no blocks. Any request to the device
+   * reveals the reason.
+   */
   static Refusal away(ScsiTask task) {
     try {
       task.unit().device().extents(0, task.unit().blockSize());
-      return new Refusal(ScsiStatus.BUSY); // it has come in the meantime
+      return new Refusal(ScsiStatus.BUSY); // The device has become available in the meantime.
     } catch (IOException e) {
       return refusal(e, task);
     }
   }
 
   /**
-   * The medium has failed.
+   * Returns a medium error.
    *
-   * @param block the first that is bad, -1 if that is not known
+   * @param block the first bad block, or -1 if it is unknown
    */
   static CheckCondition medium(ScsiTask task, long block) {
     boolean write = task.opcode().access() == Access.WRITE;

@@ -21,8 +21,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Copies blocks between units, or inside one, without the initiator's help: between those that its
- * nexus sees, and no others.
+ * The EXTENDED COPY commands, which copy blocks between units or within one unit without
+ * transferring them through the initiator. Only the units that the initiator's nexus can see are
+ * accessible.
  */
 final class ExtendedCopy {
   static final List<Opcode> COMMANDS =
@@ -50,18 +51,23 @@ final class ExtendedCopy {
   private static final int LENGTH_AT = 10;
   private static final int LIST_ID_AT = 2;
 
-  /** Longer lists are too long, whatever they say. */
+  /**
+   * The maximum length of a parameter list. Longer lists are rejected regardless of their content.
+   */
   private static final int LONGEST_LIST = 64 << 10;
 
   private static final int PIECE_BYTES = 1 << 20;
 
   /**
-   * COPY ABORTED: this initiator does not see a unit or a block, or this head does not serve it
-   * now.
+   * COPY ABORTED, because this initiator cannot see a unit or a block, or this head does not
+   * currently serve the unit.
    */
   private static final Sense NOT_REACHABLE = new Sense(0xa, 0x0d02);
 
-  /** COPY ABORTED: from the beginning again, it could copy what it has copied before. */
+  /**
+   * COPY ABORTED, because a retry from the beginning could read blocks that the copy has already
+   * overwritten.
+   */
   private static final Sense GIVEN_UP = new Sense(0xa, 0x0000);
 
   private ExtendedCopy() {}
@@ -74,10 +80,10 @@ final class ExtendedCopy {
     return length;
   }
 
-  /** A run of bytes to copy. */
+  /** A contiguous range of bytes to copy. */
   private record Run(LogicalUnit from, long fromAt, LogicalUnit to, long toAt, long length) {
 
-    /** Whether it would write over what it has not read yet if it began at the beginning. */
+    /** Returns whether a forward copy would overwrite data that it has not read yet. */
     boolean isBackwards() {
       return from == to && toAt > fromAt && toAt < fromAt + length;
     }
@@ -104,7 +110,9 @@ final class ExtendedCopy {
       done = true;
     } catch (CheckCondition e) {
       throw e;
-    } catch (Refusal | ClientLease.OverException | OutOfMemoryError e) { // it would come again
+    } catch (Refusal
+        | ClientLease.OverException
+        | OutOfMemoryError e) { // These failures would cause the command to be retried.
       if (result.hasBegun()) {
         throw new CheckCondition(GIVEN_UP);
       }
@@ -182,7 +190,7 @@ final class ExtendedCopy {
     }
   }
 
-  /** What is not there in a thin unit is not there in its copy. */
+  /** Writes a piece of the copy. On a thin unit, a piece of zeroes is left unallocated. */
   private static void write(LogicalUnit to, long offset, ByteBuffer data) throws IOException {
     if (to.shape().thin() && WriteSame.isZeroes(data)) {
       to.device().writeZeroes(offset, data.limit(), WriteOption.NONE);
@@ -204,23 +212,24 @@ final class ExtendedCopy {
     byte[] types = {CopyList.BLOCK_TO_BLOCK, (byte) CopyList.IDENTIFICATION};
     ByteBuffer data = ByteBuffer.allocate(44 + types.length);
     data.putInt(0, data.limit() - Integer.BYTES);
-    data.put(4, (byte) 1); // SNLID: a list needs no identifier
+    data.put(4, (byte) 1); // SNLID: a list needs no identifier.
     data.putShort(8, (short) CopyList.MOST_UNITS).putShort(10, (short) CopyList.MOST_SEGMENTS);
     data.putInt(12, CopyList.MOST_BYTES);
-    data.putInt(16, 0xffff * task.unit().blockSize()); // of a segment
-    data.putShort(34, (short) CopyResults.MOST).put(36, (byte) CopyResults.MOST); // at once
+    data.putInt(16, 0xffff * task.unit().blockSize()); // Maximum segment length
+    // Maximum number of concurrent copies
+    data.putShort(34, (short) CopyResults.MOST).put(36, (byte) CopyResults.MOST);
     data.put(37, (byte) Integer.numberOfTrailingZeros(task.unit().blockSize()));
     data.put(43, (byte) types.length).put(44, types);
     return ScsiResult.of(data, task.cdb().u32(LENGTH_AT));
   }
 
   /**
-   * The two units that a copy is about, which may be one. Each piece of the copy enters both, in
-   * the order that all commands follow when they enter several units, and is judged by their
-   * records as a read of the one and a write of the other.
+   * The source and destination units of a copy, which may be the same unit. Each piece of the copy
+   * enters both units, in the order that all commands follow when they enter several units. It is
+   * checked against their records as a read of the source and a write of the destination.
    */
   private static final class CopyUnits {
-    /** COPY ABORTED: a unit has refused or failed its part. */
+    /** COPY ABORTED, because a unit has refused or failed its part. */
     private static final Sense TARGET_FAILED = new Sense(0xa, 0x0d01);
 
     private static final UnitAttentions NOT_TOLD = new UnitAttentions();
@@ -235,16 +244,16 @@ final class ExtendedCopy {
       this.to = to;
     }
 
-    /** A part of the copy. */
+    /** One piece of the copy. */
     @FunctionalInterface
     interface Piece {
       void run() throws IOException;
     }
 
     /**
-     * Runs a piece while neither record changes.
+     * Runs a piece while neither record can change.
      *
-     * @throws CheckCondition if a unit does not let it happen
+     * @throws CheckCondition if a unit refuses the access
      */
     void run(Piece piece) throws Refusal, IOException {
       boolean fromFirst = from.shape().identity().compareTo(to.shape().identity()) <= 0;

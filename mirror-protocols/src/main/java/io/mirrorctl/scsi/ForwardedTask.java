@@ -12,23 +12,28 @@ import java.nio.ByteBuffer;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
-/** A command on its way to the master of its unit. */
+/** A command that is being forwarded to the master of its unit. */
 class ForwardedTask implements MasterPath.ForwardedCommand {
   private final ScsiTask task;
 
   /**
-   * @param task which this head has let pass
+   * Creates a forwarded command.
+   *
+   * @param task a command that this head has admitted
    */
   ForwardedTask(ScsiTask task) {
     this.task = task;
   }
 
-  /** Has the master carry it out, as by {@link MasterPath#start}. */
+  /** Forwards the command to the master without blocking; see {@link MasterPath#start}. */
   final boolean start(MasterPath master, Batch batch) {
     return !task.opcode().isOnce() && isCountedOn() && master.start(batch, this);
   }
 
-  /** Has the master carry it out; null if its initiator has to show anew that it counts on it. */
+  /**
+   * Forwards the command to the master and waits for the result. Returns null if the initiator must
+   * confirm again that it is still waiting for the command.
+   */
   final @Nullable ScsiResult execute(MasterPath master) throws Refusal, IOException {
     if (!isCountedOn()) {
       return null;
@@ -43,7 +48,10 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
     }
   }
 
-  /** By this look it does not begin: only the master's is the last one before a change. */
+  /**
+   * Returns whether the initiator is still waiting for the command. This check does not start the
+   * command; only the master performs the final check before a modification.
+   */
   private boolean isCountedOn() {
     return !modifies() || (!isAborted() && task.mayGo() && countsFor() > 0);
   }

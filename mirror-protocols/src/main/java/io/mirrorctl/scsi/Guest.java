@@ -4,10 +4,11 @@ import java.io.Closeable;
 import java.util.UUID;
 
 /**
- * A session of another head, which has this one carry out its commands. The other head notifies the
- * initiator about its units; here the session's commands are judged by the records alone.
+ * A session of another head, whose commands this head executes. The other head reports unit
+ * attentions to the initiator; this head checks the session's commands only against the LUN
+ * records.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class Guest implements Closeable {
   private final TargetNexus nexus;
@@ -18,29 +19,32 @@ public final class Guest implements Closeable {
   }
 
   /**
-   * Takes a command, as by {@link Nexus#take}.
+   * Accepts a command; see {@link Nexus#take}.
    *
-   * @param unit {@link UnitShape#identity} of its unit
-   * @param version of the record by which the other head has let it pass; 0 if that head is of an
-   *     earlier release. If commands have been aborted since, it changes nothing, and its result is
-   *     null: only the other head knows whether it was among them
+   * @param unit the {@link UnitShape#identity} of the command's unit
+   * @param version the version of the record under which the other head admitted the command, or 0
+   *     if that head runs an earlier release. If commands have been aborted since that version, the
+   *     command changes nothing and its result is null, because only the other head knows whether
+   *     it was among them.
    */
   public ScsiCommand take(UUID unit, byte[] cdb, long version) {
     ScsiCommand taken = nexus.take(unit, cdb, version);
     if (closed) {
-      nexus.close(); // again, as the unit has just got to know it anew
+      // Close the nexus again, because it has just been registered with the unit again.
+      nexus.close();
     }
     return taken;
   }
 
-  /** How many blocks a unit has now; 0 if it is not there. */
+  /** Returns the current number of blocks of a unit, or 0 if the unit is unavailable. */
   public long blocks(UUID unit) {
     return nexus.unit(unit).map(LogicalUnit::blocks).orElse(0L);
   }
 
   /**
-   * It sends no more; what it has sent may still be taken. What the session holds stays, as it goes
-   * on at its head.
+   * Records that the session sends no more commands. Commands that it has already sent may still be
+   * accepted. Its reservations and other holds remain, because the session continues at its own
+   * head.
    */
   @Override
   public void close() {

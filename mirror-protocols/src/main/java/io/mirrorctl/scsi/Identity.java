@@ -13,7 +13,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.Set;
 
-/** What a unit says of itself, its state and its size, and which units there are. */
+/** The commands that report a unit's identity, state and capacity, and the list of units. */
 final class Identity {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -29,7 +29,7 @@ final class Identity {
           Opcode.of(
               "REPORT LUNS", "a0 00 ff 000000 ffffffff 00 00", IDENTITY, Identity::reportLuns));
 
-  /** Vendor, product and revision: 8, 16 and 4 characters. */
+  /** The vendor, product and revision, of 8, 16 and 4 characters. */
   private static final String PRODUCT = "MIRRORCTMirrored disk   1   ";
 
   /** SAM-5, iSCSI, SPC-4, SBC-3. */
@@ -37,7 +37,7 @@ final class Identity {
 
   private static final int STANDARDS_AT = 58;
 
-  /** Qualifier and type of a device that is not there. */
+  /** The peripheral qualifier and device type for a unit that does not exist. */
   private static final int NO_UNIT = 0x7f;
 
   private static final int WELL_KNOWN_ONLY = 1;
@@ -45,7 +45,10 @@ final class Identity {
 
   private Identity() {}
 
-  /** Reports the state of the unit, as each sense goes with the command that it is about. */
+  /**
+   * Reports the state of the unit. No sense data is ever pending, because it is always returned
+   * with the command that caused it.
+   */
   private static ScsiResult requestSense(ScsiTask task) {
     Sense sense = task.hasUnit() ? state(task) : Sense.NO_UNIT;
     return ScsiResult.of(sense.encode(task.cdb().has(1, 1)), task.cdb().u8(4));
@@ -113,7 +116,7 @@ final class Identity {
     return ScsiResult.of(data.clear(), task.cdb().u32(10));
   }
 
-  /** Answered by every number, also where there is no unit. */
+  /** Reports the LUNs. The command is accepted at every LUN, even one without a unit. */
   private static ScsiResult reportLuns(ScsiTask task) throws CheckCondition {
     int select = task.cdb().u8(2);
     if (select > ALL_LUNS) {

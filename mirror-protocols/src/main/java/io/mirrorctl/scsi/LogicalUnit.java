@@ -28,9 +28,10 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A block device as a SCSI disk, for all nexuses of all targets that it is mapped in.
+ * A block device presented as a SCSI disk. One instance serves all nexuses of all targets in which
+ * the unit is mapped.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class LogicalUnit {
   private static final ImmutableSet<LunRecord.Cause> ABORTING =
@@ -45,10 +46,15 @@ public final class LogicalUnit {
   private final MasterWish masterWish;
   private final Sanitizer sanitizer;
 
-  /** As last seen while the device was there, or heard from the master. */
+  /**
+   * The number of blocks as last seen while the device was available, or as reported by the master.
+   */
   private final AtomicLong blocks;
 
-  /** Nexuses that joined while the unit had no size, and may have made a disk without one. */
+  /**
+   * The nexuses that joined while the unit had no size, whose initiators may have created a disk
+   * without a capacity.
+   */
   private final Set<UnitNexus> withoutSize = ConcurrentHashMap.newKeySet();
 
   private final Set<UnitNexus> nexuses = ConcurrentHashMap.newKeySet();
@@ -58,16 +64,18 @@ public final class LogicalUnit {
   /** The last version of the record that may have aborted commands. */
   private volatile long lastAbort;
 
-  /** A unit that has one head. */
+  /** Creates a unit that is served by a single head. */
   public LogicalUnit(BlockDevice device, UnitShape shape, LunState state, Env env) {
     this(device, shape, state, PortGroups.ONE_HEAD, env);
   }
 
   /**
-   * @param device is closed by its owner when the unit is not mapped any more; while its size is 0
-   *     the unit is not ready
-   * @param state by which commands are judged
-   * @param groups of the heads that serve it
+   * Creates a unit.
+   *
+   * @param device the backing device, which its owner closes when the unit is no longer mapped; the
+   *     unit is not ready while the device's size is 0
+   * @param state the state against which commands are checked
+   * @param groups the port groups of the heads that serve the unit
    */
   public LogicalUnit(
       BlockDevice device, UnitShape shape, LunState state, PortGroups groups, Env env) {
@@ -91,7 +99,10 @@ public final class LogicalUnit {
     sanitizer.goOn();
   }
 
-  /** Queues a unit attention for each nexus of a target or, if null, of all targets. */
+  /**
+   * Queues a unit attention for each nexus of the given target, or of all targets if the target is
+   * null.
+   */
   void tell(int attention, @Nullable ScsiTarget by) {
     for (UnitNexus one : nexuses) {
       if (by == null || one.nexus().target() == by) {
@@ -100,7 +111,10 @@ public final class LogicalUnit {
     }
   }
 
-  /** Queues a unit attention for each nexus, except that of a session's ports. */
+  /**
+   * Queues a unit attention for each nexus, except the nexus between the ports of the given
+   * session.
+   */
   void tellAllBut(Optional<NexusSession> but, int attention) {
     for (UnitNexus one : nexuses) {
       Registrant who = one.nexus().session().registrant();
@@ -115,10 +129,11 @@ public final class LogicalUnit {
       lastAbort = now.version();
     }
     masterWish.heard(now.change());
-    shownGroups.look(old, Optional.empty()); // what has nothing to do with this change
+    // First report the differences that are unrelated to this change.
+    shownGroups.look(old, Optional.empty());
     shownGroups.look(now, now.change().by());
     if (now.sanitizing().isPresent()) {
-      sanitizer.goOn(); // this head may be the master since
+      sanitizer.goOn(); // This head may have become the master.
     }
     for (UnitNexus one : nexuses) {
       NexusSession session = one.nexus().session();
@@ -137,8 +152,9 @@ public final class LogicalUnit {
   }
 
   /**
-   * Whether another head has been asked for a reset, which has ended the commands there alone. The
-   * head of each session ends those of its guests.
+   * Returns whether the change is a reset that was requested at another head and has aborted only
+   * the commands there. The head of each session aborts the commands that the session has
+   * forwarded.
    */
   private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -147,8 +163,8 @@ public final class LogicalUnit {
   }
 
   /**
-   * Whether commands may have been aborted since a version of the record. A higher one than today's
-   * is of a record that was lost.
+   * Returns whether commands may have been aborted since the given version of the record. A version
+   * higher than the current one belongs to a record that was lost.
    */
   boolean hasAbortedSince(long version, LunRecord now) {
     return version < now.version() ? version < lastAbort : version > now.version();
@@ -170,25 +186,27 @@ public final class LogicalUnit {
     return groups;
   }
 
-  /** Whether another head alone uses the medium, by a record. */
+  /** Returns whether, according to the record, another head has exclusive use of the medium. */
   boolean isElsewhere(LunRecord record) {
     return groups.proxy() != null && !groups.isMaster(record);
   }
 
-  /** Whether several heads can serve it, however many there are now. */
+  /** Returns whether several heads can serve the unit, regardless of how many do so now. */
   boolean hasHeads() {
     return !groups.equals(PortGroups.ONE_HEAD);
   }
 
-  /** What initiators get when this head does not reach the medium. */
+  /** Returns the refusal that initiators receive when this head cannot reach the medium. */
   Refusal notReady() {
-    if (groups.proxy() != null) { // another head is about to be the master, and will be asked
+    if (groups.proxy()
+        != null) { // Another head is about to become the master, and the retry will be forwarded to
+                   // it.
       return new Refusal(ScsiStatus.BUSY);
     }
     return new CheckCondition(hasHeads() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);
   }
 
-  /** The ports of all heads by which a target shows it. */
+  /** Returns the ports of all heads through which a target exposes the unit. */
   List<TargetPort> ports(String target) {
     return groups.by(state.record()).stream()
         .flatMap(group -> group.ports().stream())
@@ -216,14 +234,20 @@ public final class LogicalUnit {
     return shape.blockSize();
   }
 
-  /** How many whole blocks the device has now; all nexuses hear of it if that is news. */
+  /**
+   * Returns the current number of whole blocks of the device, and notifies all nexuses if it has
+   * changed.
+   */
   long blocks() {
     long now = device.sizeBytes() / shape.blockSize();
     knowBlocks(now);
     return now;
   }
 
-  /** The master says how many there are, which counts while this head does not reach the device. */
+  /**
+   * Records the number of blocks that the master reports, which applies while this head cannot
+   * reach the device.
+   */
   void heardBlocks(long now) {
     if (blocks() == 0) {
       knowBlocks(now);
@@ -241,13 +265,14 @@ public final class LogicalUnit {
     }
   }
 
-  /** See {@link UnitNexus#flush}. */
+  /** Returns the tracker for lost unflushed writes; see {@link UnitNexus#flush}. */
   UnflushedLosses losses() {
     return losses;
   }
 
   void joined(UnitNexus nexus) {
-    shownGroups.look(state.record(), Optional.empty()); // what was before is no news to it
+    // Earlier changes must not be reported to the new nexus.
+    shownGroups.look(state.record(), Optional.empty());
     if (device.sizeBytes() == 0 && groups.proxy() == null) {
       withoutSize.add(nexus);
     }
@@ -260,9 +285,10 @@ public final class LogicalUnit {
   }
 
   /**
-   * Ends the commands of all nexuses, and then everything else that a reset ends.
+   * Aborts the commands of all nexuses, and then clears all other state that a reset clears.
    *
-   * @param by the nexus that asked for the reset; it hears nothing more of its own commands
+   * @param by the nexus that requested the reset; it receives no responses to its own aborted
+   *     commands
    */
   Nexus.Ending reset(TargetNexus by) {
     var ending = new ArrayList<TaskSet>();

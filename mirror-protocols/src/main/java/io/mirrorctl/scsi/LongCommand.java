@@ -8,26 +8,31 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A READ, WRITE or VERIFY that moves more than {@code BlockLimits.TRANSFER_BYTES}, as firmware and
- * hypervisors send them without a look at that limit. It carries out the first piece, by a command
- * of its own; {@link #rest} goes on.
+ * A READ, WRITE or VERIFY that transfers more than {@code BlockLimits.TRANSFER_BYTES}. Firmware and
+ * hypervisors send such commands without checking that limit. An instance executes the first piece
+ * as a separate command, and {@link #rest} returns the remainder.
  *
- * <p>Each piece is judged by the record as it is then, so that a reservation that was made
- * meanwhile ends the command. Only the first piece reports pending unit attentions.
+ * <p>Each piece is checked against the record that is current at the time, so a reservation made in
+ * the meantime ends the command. Only the first piece reports pending unit attentions.
  */
 final class LongCommand implements ScsiCommand {
-  /** So much memory it takes, and so long a change of the record has to wait for it. */
+  /**
+   * The size of a piece, which bounds both the memory used and the time for which a change of the
+   * record has to wait.
+   */
   static final int PIECE_BYTES = 4 << 20;
 
   private final ScsiTask whole;
   private final LongWrites.Place place;
   private final TaskRunner piece;
 
-  /** Blocks from the piece's first one on. */
+  /** The number of blocks that remain, including those of this piece. */
   private final long left;
 
   /**
-   * @param whole which was refused only as it {@linkplain ScsiTask#isLong is long}
+   * Creates a command that runs in pieces.
+   *
+   * @param whole a command that was refused only because it {@linkplain ScsiTask#isLong is long}
    */
   LongCommand(ScsiTask whole) {
     this(whole, new LongWrites.Place(whole.first(), whole.blocks(), whole.tasks()), whole.blocks());
@@ -88,7 +93,9 @@ final class LongCommand implements ScsiCommand {
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
     ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
-    if (probe != null) { // else a part would be carried out, and the rest refused
+    if (probe
+        != null) { // Check the whole range first. Otherwise one part would be executed and the rest
+                   // refused.
       ScsiResult range = new TaskRunner(probe).execute(null, caller);
       if (range == null || range.status() != ScsiStatus.GOOD) {
         return range;

@@ -10,46 +10,53 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * Where writes to a unit are under way that are carried out in pieces. Between these no other write
- * that this head carries out has its turn in the same place.
+ * The ranges of a unit in which writes that are executed in pieces are in progress. Between those
+ * pieces, no other write that this head executes may run in the same range.
  *
- * <p>Not covered: writes of EXTENDED COPY, through other heads, and of NBD clients.
+ * <p>This does not cover writes by EXTENDED COPY, writes through other heads, or writes by NBD
+ * clients.
  *
- * <p>The initiator may have to send the next piece yet. So a command that waits for the end holds
- * nothing by then that others wait for: it is outside the {@code LunState}, and has no range of the
- * array.
+ * <p>The initiator may still have to send the next piece. A command that waits for a long write to
+ * end therefore holds nothing that other commands wait for: it is outside the {@code LunState} and
+ * holds no range of the array.
  *
- * <p>Threading: safe from any thread. While there are none, a look costs next to nothing.
+ * <p>Threading: safe to call from any thread. While there are no long writes, a check costs almost
+ * nothing.
  */
 final class LongWrites {
-  /** After this long a waiting command checks whether it was aborted. */
+  /** The interval at which a waiting command checks whether it was aborted. */
   private static final long LOOK = TimeUnit.MILLISECONDS.toNanos(200);
 
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
 
-  /** Changed under the lock. */
+  /** The ranges of the long writes in progress. Modified only under the lock. */
   private volatile ImmutableList<Place> places = ImmutableList.of();
 
-  /** Other writes that the master of the unit has: this head does not know when they begin. */
+  /**
+   * Other writes that have been forwarded to the master of the unit. This head does not know when
+   * they start.
+   */
   private final Set<ScsiTask> atMaster = ConcurrentHashMap.newKeySet();
 
-  /** Other writes that have had to wait, until they have had their turn. */
+  /** Other writes that have had to wait. They remain here until they have had their turn. */
   private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
 
   LongWrites(Env env) {
     this.env = env;
   }
 
-  /** The blocks of one long write. */
+  /** The block range of one long write. */
   static final class Place {
     private final long first;
     private final long end;
     private final TaskSet tasks;
 
     /**
-     * @param tasks with which the write is aborted
+     * Creates a range.
+     *
+     * @param tasks the task set with which the write is aborted
      */
     Place(long first, long blocks, TaskSet tasks) {
       this.first = first;
@@ -66,7 +73,7 @@ final class LongWrites {
     }
   }
 
-  /** Whether no other write keeps a command out now. */
+  /** Returns whether no other write currently blocks the command. */
   boolean isFree(ScsiTask task) {
     for (Place place : places) {
       if (place != task.place() && place.overlaps(task)) {
@@ -77,16 +84,18 @@ final class LongWrites {
   }
 
   /**
-   * The master is about to get a write, which has its turn until {@link #cameBack}.
+   * Registers a write that is about to be forwarded to the master. It holds its turn until {@link
+   * #cameBack}.
    *
-   * @return false if another one keeps it out
+   * @return false if another write blocks it
    */
   boolean mayGo(ScsiTask task) {
-    atMaster.add(task); // before the check: a long write begins first, then checks here
+    // Register before checking, because a long write also registers first and then checks this set.
+    atMaster.add(task);
     return isFree(task);
   }
 
-  /** The master does not have it any more. */
+  /** Records that the master is no longer executing the write. */
   void cameBack(ScsiTask task) {
     atMaster.remove(task);
     if (!places.isEmpty()) {
@@ -95,33 +104,35 @@ final class LongWrites {
   }
 
   /**
-   * Waits until no other write keeps a command out, or it was aborted. No new long write begins in
-   * its place until {@link #hadTurn}, which has to follow.
+   * Waits until no other write blocks the command, or the command is aborted. No new long write
+   * starts in the command's range until {@link #hadTurn}, which the caller must call afterwards.
    *
-   * @return false if it may not wait for longer
+   * @return false if the command may not wait any longer
    */
   boolean awaitTurn(ScsiTask task, ScsiCommand.Caller by) {
     queued.add(task);
     return await(() -> isFree(task) || task.state().isOver(), by);
   }
 
-  /** A command that has waited has ended, or given up. */
+  /** Records that a command that had to wait has ended or has stopped waiting. */
   void hadTurn(ScsiTask task) {
     queued.remove(task);
     signal();
   }
 
   /**
-   * Keeps others out of a place until {@link #leave}, once nobody else does; see {@link
-   * #awaitTurn}.
+   * Waits until no other write blocks the range, and then excludes other writes from it until
+   * {@link #leave}. See {@link #awaitTurn}.
    *
-   * @param piece the first of the write
+   * @param piece the first piece of the write
    */
   boolean enter(Place place, ScsiTask piece, ScsiCommand.Caller by) {
     return await(() -> piece.state().isOver() || (isEntered(place) && !isAwaited(place)), by);
   }
 
-  /** The lock is held. */
+  /**
+   * Claims the range if possible, and returns whether it is claimed. The caller must hold the lock.
+   */
   private boolean isEntered(Place place) {
     if (places.contains(place)) {
       return true;
@@ -150,7 +161,7 @@ final class LongWrites {
         env.await(lock, ended, Math.min(left, LOOK));
       }
       return true;
-    } catch (InterruptedException e) { // only the end of a connection interrupts
+    } catch (InterruptedException e) { // Only the end of a connection interrupts the thread.
       Thread.currentThread().interrupt();
       return false;
     } finally {
@@ -158,7 +169,7 @@ final class LongWrites {
     }
   }
 
-  /** The write has ended, or does not go on. */
+  /** Releases the range of a write that has ended or will not continue. */
   void leave(Place place) {
     lock.lock();
     try {

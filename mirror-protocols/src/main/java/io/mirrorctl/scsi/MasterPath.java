@@ -11,94 +11,113 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The way to the master of a unit, by which another head has commands carried out that need the
- * medium: it does not touch that itself.
+ * The path to the master of a unit. Another head uses it to forward the commands that need the
+ * medium, because that head does not access the medium itself.
  */
 public interface MasterPath {
 
-  /** A command that this head has let pass. The master judges it again, by its {@link Guest}. */
+  /**
+   * A command that this head has admitted. The master checks it again through its {@link Guest}.
+   */
   interface ForwardedCommand {
 
-    /** Whose command it is. */
+    /** Returns the session that sent the command. */
     NexusSession session();
 
-    /** {@link UnitShape#identity} of its unit. */
+    /** Returns the {@link UnitShape#identity} of the command's unit. */
     UUID unit();
 
-    /** Its CDB. */
+    /** Returns the command's CDB. */
     byte[] cdb();
 
-    /** {@code LunRecord.version} by which this head has let it pass. */
+    /** Returns the {@code LunRecord.version} under which this head admitted the command. */
     long version();
 
-    /** What the initiator has sent; null for nothing. */
+    /** Returns the data that the initiator has sent, or null if there is none. */
     @Nullable ByteBuffer data();
 
-    /** Bytes that it returns at most; 0 if that is nothing, or little. */
+    /**
+     * Returns the maximum number of bytes that the command returns, or 0 if it returns little or no
+     * data.
+     */
     int gives();
 
-    /** Whether it may change what the medium holds. */
+    /** Returns whether the command may change the content of the medium. */
     boolean modifies();
 
-    /** See {@link ScsiCommand.Caller#countsFor}. */
+    /**
+     * Returns how long the initiator is certain to keep waiting; see {@link
+     * ScsiCommand.Caller#countsFor}.
+     */
     long countsFor();
 
-    /** See {@link ScsiCommand.Caller#mayWaitFor}: the master alone knows when it begins. */
+    /**
+     * Returns how long the command may wait before it starts; see {@link
+     * ScsiCommand.Caller#mayWaitFor}. Only the master knows when it starts.
+     */
     long mayWaitFor();
 
-    /** Whether it is to end as soon as it can. */
+    /** Returns whether the command should end as soon as possible. */
     boolean isAborted();
 
     /**
-     * Whether the other head is to carry it out only if it has the {@linkplain
-     * io.mirrorctl.core.block.SharedRanges ranges} of the command. Else, and whenever it does not
-     * succeed, its result is null.
+     * Returns whether the command is a visit, which the other head executes only if it holds the
+     * command's {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. If that head does not
+     * hold them, or the command does not succeed, the result is null.
      */
     default boolean isVisit() {
       return false;
     }
 
-    /** The other head has carried out this visit, and is to have no more of them there. */
+    /**
+     * Reports that the other head has executed this visit, and should receive no further visits for
+     * that range.
+     */
     default void takeNext() {}
 
-    /** The master has said how many blocks the unit has; 0 if it does not know. */
+    /**
+     * Records the number of blocks that the master has reported for the unit, which is 0 if the
+     * master does not know it.
+     */
     void heard(long blocks);
 
     /**
-     * It was started and has ended, as by {@link MasterPath#execute}. Called once, on a thread that
-     * must not be blocked.
+     * Reports the result of a command that was started without blocking. The result is as for
+     * {@link MasterPath#execute}. Called once, on a thread that must not be blocked.
      */
     void ended(@Nullable ScsiResult result);
 
-    /** The same if that would have thrown this. */
+    /**
+     * Reports the failure of a command that was started without blocking, in the cases in which
+     * {@link MasterPath#execute} would have thrown the exception.
+     */
     void failed(DeviceException cause);
   }
 
   /**
-   * Has a command carried out that is sent with the next submit of the batch, without waiting for
-   * anything.
+   * Forwards a command with the next submit of the batch, without blocking.
    *
-   * @return false, and nothing has happened, if it has to wait for something: {@link #execute} does
-   *     it then
+   * @return false if the command would have to wait, in which case nothing has happened and the
+   *     caller uses {@link #execute} instead
    */
   boolean start(Batch batch, ForwardedCommand forwarded);
 
   /**
-   * Has a command carried out, as long as that takes.
+   * Forwards a command and waits for its result, however long that takes.
    *
-   * @return null if the initiator has to show anew that it counts on the command: nothing is under
-   *     way then
-   * @throws LostException if the master cannot be heard any more
-   * @throws IOException if it could not be asked; nothing has happened then
+   * @return the result, or null if the initiator must confirm again that it is still waiting for
+   *     the command; nothing is in flight in that case
+   * @throws LostException if contact with the master is lost
+   * @throws IOException if the command could not be sent, in which case nothing has happened
    */
   @Nullable ScsiResult execute(ForwardedCommand forwarded) throws IOException;
 
-  /** A session of this head is over, and its commands have ended. */
+  /** Reports that a session of this head has ended and that its commands have completed. */
   void ended(NexusSession session);
 
   /**
-   * Nobody knows whether a command has taken effect. From now on it does not begin to: if it has
-   * its range at the master, newer commands wait for it.
+   * Signals that it is unknown whether a command has taken effect. The command can no longer start;
+   * if it already holds its range at the master, newer commands wait for it.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

@@ -12,9 +12,12 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Set;
 
-/** Reads and writes the blocks of a command, and finds the first one that is bad. */
+/**
+ * The block I/O of one command. It reads and writes the command's blocks and, after a medium error,
+ * locates the first bad block.
+ */
 final class Medium {
-  /** What is read at once by callers that do not keep the data. */
+  /** The size of each read for callers that do not keep the data. */
   private static final int SCRATCH = 1 << 20;
 
   /** Invalid field in command information unit. */
@@ -30,29 +33,31 @@ final class Medium {
     this.blockSize = task.unit().blockSize();
   }
 
-  /** Refuses data that ends within a block; nothing may have been done with it yet. */
+  /**
+   * Refuses data that ends in the middle of a block. Must be called before any of the data is used.
+   */
   static void checkWholeBlocks(ScsiTask task) throws CheckCondition {
     if (task.data().limit() % task.unit().blockSize() != 0) {
       throw new CheckCondition(INVALID_LENGTH);
     }
   }
 
-  /** A part of a long command. */
+  /** One piece of a long command. */
   @FunctionalInterface
   interface Piece {
     /**
-     * Does it.
+     * Executes the piece.
      *
-     * @param at where it begins, in bytes from the beginning of the command's range
+     * @param at the offset of the piece in bytes from the start of the command's range
      */
     void run(long at, int length) throws Refusal, IOException;
   }
 
   /**
-   * Does a long command piece by piece. In between changes of the unit's record and aborts have
-   * their turn, after which the rest may be refused.
+   * Executes a long command piece by piece. Between the pieces, changes to the unit's record and
+   * aborts can take effect, after which the rest may be refused.
    *
-   * @param longest piece, such that it is done in a second
+   * @param longest the maximum size of a piece, chosen so that a piece completes within a second
    */
   static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)
       throws Refusal, IOException {
@@ -68,12 +73,12 @@ final class Medium {
     void run(long offset, ByteBuffer part) throws IOException;
   }
 
-  /** Fills the buffer from the beginning of the command's range. */
+  /** Fills the buffer from the start of the command's range. */
   void read(ByteBuffer into) throws Refusal, IOException {
     all(into, device::read);
   }
 
-  /** Writes the buffer to the beginning of the command's range. */
+  /** Writes the buffer to the start of the command's range. */
   void write(ByteBuffer from, Set<WriteOption> options) throws Refusal, IOException {
     all(from, (offset, part) -> device.write(offset, part, options));
   }
@@ -87,17 +92,20 @@ final class Medium {
         (at, length) -> run(task.offset() + at, parts.clear().position((int) at), length, request));
   }
 
-  /** Looks at what a part of the command's range holds. */
+  /** A callback that inspects the content of a part of the command's range. */
   interface Look {
     /**
-     * Takes a part.
+     * Inspects one part.
      *
-     * @param at where it begins, in bytes from the beginning of the range
+     * @param at the offset of the part in bytes from the start of the range
      */
     void at(int at, ByteBuffer part) throws Refusal;
   }
 
-  /** Reads so many bytes from the beginning of the command's range, however many these are. */
+  /**
+   * Reads the given number of bytes, however large, from the start of the command's range, and
+   * passes them to the callback in parts.
+   */
   void look(long bytes, Look look) throws Refusal, IOException {
     if (bytes == 0) {
       return;
@@ -118,7 +126,10 @@ final class Medium {
     }
   }
 
-  /** Does it for so many bytes from the buffer's position; halves them where some are bad. */
+  /**
+   * Executes the request for the given number of bytes from the buffer's position. After a medium
+   * error, it bisects the range to find the first bad block.
+   */
   private void run(long offset, ByteBuffer buffer, int length, Request request)
       throws Refusal, IOException {
     int from = buffer.position();

@@ -11,9 +11,7 @@ import java.util.Arrays;
 import java.util.Collection;
 import java.util.List;
 
-/**
- * The mode pages of a unit: their bytes as functions of the settings that initiators can change.
- */
+/** The mode pages of a unit, encoded from the settings that initiators can change. */
 final class ModePages {
   private static final int CONTROL = 0x0a;
   private static final int ALL = 0x3f;
@@ -21,21 +19,26 @@ final class ModePages {
   private static final int SAVEABLE = 0x80;
   private static final int HAS_SUBPAGE = 0x40;
 
-  /** Byte and bit of D_SENSE, and of SWP. */
+  /** The byte offsets and bit masks of D_SENSE and SWP. */
   private static final int SENSE_AT = 2;
 
   private static final int DESCRIPTOR_SENSE = 0x04;
   private static final int PROTECTION_AT = 4;
   private static final int SOFTWARE_WRITE_PROTECT = 0x08;
 
-  /** By their codes; the control page is as for {@link ModeSettings#DEFAULT}. */
+  /** The pages by page code. The control page corresponds to {@link ModeSettings#DEFAULT}. */
   private static final ImmutableSortedMap<Integer, byte[]> PAGES =
       ImmutableSortedMap.<Integer, byte[]>naturalOrder()
-          .put(0x01, page(0x01, 10, 0xc0)) // errors are repaired as they are found
-          .put(0x08, page(0x08, 18, 0x04)) // writes are cached
-          // A task set for each nexus, no saved logs; any order; TASK ABORTED; busy for 25 s
+          .put(0x01, page(0x01, 10, 0xc0)) // Errors are repaired as they are found.
+          .put(
+              0x08,
+              page(
+                  0x08, 18,
+                  0x04)) // Writes are cached. The control page that follows specifies: one task set
+                         // per nexus, no saved logs, unrestricted reordering, TASK ABORTED status,
+                         // and a busy timeout of 25 s.
           .put(CONTROL, page(CONTROL, 10, 0x22, 0x10, 0x00, 0x40, 0, 0, 0, 250))
-          .put(0x1c, page(0x1c, 10, 0x08)) // no exceptions are reported
+          .put(0x1c, page(0x1c, 10, 0x08)) // No exceptions are reported.
           .build();
 
   private ModePages() {}
@@ -51,7 +54,7 @@ final class ModePages {
   }
 
   /**
-   * The bytes of a page, or of all.
+   * Returns the bytes of one page or of all pages.
    *
    * @throws CheckCondition if there is no such page
    */
@@ -75,7 +78,9 @@ final class ModePages {
     return page;
   }
 
-  /** The same pages with ones where initiators can change a bit. */
+  /**
+   * Returns the changeable masks of the pages, with ones in the bits that initiators can change.
+   */
   static List<byte[]> changeable(int code, int subpage) throws CheckCondition {
     List<byte[]> unset = read(code, subpage, new ModeSettings(false, false));
     List<byte[]> set = read(code, subpage, new ModeSettings(true, true));
@@ -88,11 +93,12 @@ final class ModePages {
   }
 
   /**
-   * Reads the pages of a MODE SELECT.
+   * Parses the pages of a MODE SELECT and returns the new settings.
    *
-   * @param list from where the first begins to the limit
-   * @param now what they change
-   * @throws CheckCondition if they are cut off, or would change what cannot be changed
+   * @param list the pages, from the buffer's position to its limit
+   * @param now the current settings
+   * @throws CheckCondition if the pages are truncated, or would change a value that is not
+   *     changeable
    */
   static ModeSettings write(ByteBuffer list, ModeSettings now) throws CheckCondition {
     ModeSettings settings = now;

@@ -14,7 +14,10 @@ import io.mirrorctl.scsi.state.ModeSettings;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** MODE SENSE and MODE SELECT, whose lists are a header, perhaps the unit's size, and pages. */
+/**
+ * The MODE SENSE and MODE SELECT commands. Their parameter lists consist of a header, an optional
+ * block descriptor with the unit's size, and mode pages.
+ */
 final class Modes {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -41,7 +44,7 @@ final class Modes {
 
   private static final int WRITE_PROTECTED = 0x80;
 
-  /** DPO and FUA are understood. */
+  /** The DPO and FUA bits are supported. */
   private static final int DPO_FUA = 0x10;
 
   private static final int MOST_BYTES = 256;
@@ -49,9 +52,9 @@ final class Modes {
   private Modes() {}
 
   /**
-   * Returns pages.
+   * Returns the requested mode pages.
    *
-   * @param header its length: 4 or 8
+   * @param header the length of the mode parameter header: 4 or 8
    */
   private static ScsiResult sense(ScsiTask task, int header) throws CheckCondition {
     Cdb cdb = task.cdb();
@@ -107,7 +110,7 @@ final class Modes {
     return ScsiResult.GOOD;
   }
 
-  /** What the settings are after a list. */
+  /** Returns the mode settings that result from applying a MODE SELECT parameter list. */
   static ModeSettings settings(ByteBuffer list, int header, LogicalUnit unit, LunRecord record)
       throws CheckCondition {
     if (list.limit() < header) {
@@ -122,7 +125,7 @@ final class Modes {
     return ModePages.write(list.position(header + descriptor), record.modes());
   }
 
-  /** The size can be stated, but not changed. */
+  /** Checks a block descriptor, which may state the unit's size but must not change it. */
   private static void checkSize(
       ByteBuffer list, int header, int length, LogicalUnit unit, boolean asLong)
       throws CheckCondition {

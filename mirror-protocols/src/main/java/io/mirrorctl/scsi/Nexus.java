@@ -7,49 +7,51 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
 
 /**
- * An initiator port that is connected to a target port (SCSI: I_T nexus), with the logical units
- * that it sees. Made by a login, closed with its session.
+ * An I_T nexus: an initiator port that is connected to a target port, together with the logical
+ * units that it sees. A nexus is created by a login and closed with its session.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 public interface Nexus extends Closeable {
 
-  /** The initiator port that is connected. */
+  /** Returns the connected initiator port. */
   InitiatorPort initiator();
 
   /**
-   * Takes a command and looks at it for the first time, so that what is refused fetches no data.
+   * Accepts a command and performs the initial checks, so that no data is fetched for a rejected
+   * command.
    *
-   * @param lun the eight bytes of the transport
-   * @param cdb 16 bytes, or more if the transport brought more
+   * @param lun the eight-byte LUN field of the transport
+   * @param cdb the CDB: 16 bytes, or more if the transport delivered more
    */
   ScsiCommand take(long lun, byte[] cdb);
 
-  /** Commands that have been ordered to end. */
+  /** A set of commands that are being aborted. */
   @FunctionalInterface
   interface Ending {
     /**
-     * Returns when none of them does anything any more.
+     * Waits until none of the commands is active.
      *
-     * @throws TimeoutException if the device still holds one of them; it is cancelled, yet may take
-     *     effect
+     * @throws TimeoutException if one of the commands is still blocked in the device; it is
+     *     cancelled but may still take effect
      */
     void await() throws InterruptedException, TimeoutException;
   }
 
   /**
-   * Ends all commands of this nexus to a unit (ABORT TASK SET, and CLEAR TASK SET, as each nexus
-   * has a task set of its own). Does not wait, and leaves alone what is taken from now on.
+   * Aborts all commands of this nexus to a unit. This implements ABORT TASK SET and, because each
+   * nexus has its own task set, CLEAR TASK SET. The method does not wait, and it does not affect
+   * commands that are accepted later.
    *
-   * @return empty if there is no such unit
+   * @return the commands being aborted, or empty if there is no such unit
    */
   Optional<Ending> abortTasks(long lun);
 
   /**
-   * Resets a unit (LOGICAL UNIT RESET): ends the commands of all nexuses, as by {@link
-   * #abortTasks}, and then what resets end.
+   * Resets a unit (LOGICAL UNIT RESET). This aborts the commands of all nexuses, like {@link
+   * #abortTasks}, and then clears the state that a reset clears.
    *
-   * @return empty if there is no such unit
+   * @return the commands being aborted, or empty if there is no such unit
    */
   Optional<Ending> reset(long lun);
 
@@ -57,21 +59,21 @@ public interface Nexus extends Closeable {
   Ending resetAll();
 
   /**
-   * Frees what the initiator holds by its connection alone, at all heads: before the initiator is
-   * notified that it is out. Its commands must have ended. What cannot be freed now is free soon
-   * after {@link #close}.
+   * Releases, on all heads, the holds that last only as long as the initiator's connection. Call
+   * this method after the initiator's commands have ended and before it is notified that it is
+   * logged out. Holds that cannot be released now are released soon after {@link #close}.
    */
   void free() throws InterruptedException;
 
   /**
-   * The initiator is gone (SCSI: I_T nexus loss): what it held by its connection alone is free
-   * again, at once or soon. Its commands must have ended.
+   * Handles the loss of the initiator (SCSI: I_T nexus loss). The holds that last only as long as
+   * its connection are released immediately or soon. The initiator's commands must have ended.
    *
-   * @return complete when that is free, at all heads
+   * @return a future that completes when the holds have been released on all heads
    */
   CompletableFuture<Void> leave();
 
-  /** The same for callers that do not need to know when. */
+  /** Calls {@link #leave} without reporting when the holds have been released. */
   @Override
   default void close() {
     CompletableFuture<Void> _ = leave();

@@ -14,8 +14,8 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A row of the table of commands: all that is to be known of one before it runs. It is complete,
- * and stays as it is, once the table is made.
+ * An entry in the table of SCSI commands, which describes everything that must be known about a
+ * command before it runs. An entry does not change once the table has been built.
  */
 final class Opcode {
   private static final int LONGEST = 16;
@@ -26,7 +26,10 @@ final class Opcode {
   private final int length;
   private final int action;
 
-  /** The bits of the first eight bytes that mean nothing, and of the next eight. */
+  /**
+   * The mask of the unsupported bits in the first eight CDB bytes. The next field is the mask for
+   * the following eight.
+   */
   private final long unusedHead;
 
   private final long unusedTail;
@@ -43,15 +46,18 @@ final class Opcode {
   private @Nullable Starter starter;
   private boolean lists;
 
-  /** Bytes that a command moves, by its CDB. */
+  /** Computes the number of bytes that a command transfers from its CDB. */
   @FunctionalInterface
   interface Amount {
     Amount NONE = task -> 0;
 
-    /** All blocks that the CDB names, however many: see {@link LongCommand}. */
+    /** All blocks that the CDB specifies, without a limit; see {@link LongCommand}. */
     Amount BLOCKS = ScsiTask::bytes;
 
-    /** The same where the initiator must not have more to send either. */
+    /**
+     * Returns the same amount with the added requirement that the initiator must not offer more
+     * data.
+     */
     static Amount exactly(Amount amount) {
       return new Amount() {
         @Override
@@ -71,9 +77,9 @@ final class Opcode {
     }
 
     /**
-     * Asked before any data is fetched.
+     * Returns the number of bytes. Called before any data is fetched.
      *
-     * @throws CheckCondition if the CDB is wrong in a way that the table does not know
+     * @throws CheckCondition if the CDB is invalid in a way that the command table cannot detect
      */
     long of(ScsiTask task) throws CheckCondition;
   }
@@ -95,11 +101,11 @@ final class Opcode {
   }
 
   /**
-   * A command without data from the initiator.
+   * Creates an entry for a command that receives no data from the initiator.
    *
-   * @param usage for each byte of the CDB, in hexadecimal, the bits that are looked at; a CDB with
-   *     others set is refused. The first is the opcode; {@code /} in front of the second says that
-   *     its lower five bits are the service action
+   * @param usage the hexadecimal mask of the supported bits in each CDB byte; a CDB with other bits
+   *     set is rejected. The first byte is the opcode. A {@code /} before the second byte means
+   *     that its lower five bits are the service action
    */
   static Opcode of(String name, String usage, Access access, Handler handler) {
     byte[] bits = HexFormat.of().parseHex(usage.replaceAll("[ /]", ""));
@@ -107,61 +113,70 @@ final class Opcode {
     return new Opcode(name, bits, action, access, handler);
   }
 
-  /** Only some units have it. */
+  /** Restricts the command to units whose shape matches the predicate. */
   Opcode where(Predicate<UnitShape> some) {
     units = unit -> some.test(unit.shape());
     return this;
   }
 
-  /** Only units with several heads have it. */
+  /** Restricts the command to units with several heads. */
   Opcode amongHeads() {
     units = LogicalUnit::hasHeads;
     return this;
   }
 
-  /** Port groups take it in this state and in those above. */
+  /** Declares that port groups accept the command in this access state and in all better states. */
   Opcode takenIn(AccessState state) {
     worst = state;
     return this;
   }
 
-  /** It is about the blocks that the CDB names, which must lie inside the unit. */
+  /**
+   * Declares that the command addresses the blocks specified in its CDB, which must be within the
+   * unit.
+   */
   Opcode at(Span blocks) {
     span = blocks;
     return this;
   }
 
-  /** It is about the blocks that its data name, an {@code UnmapList}. */
+  /** Declares that the command addresses the blocks specified in its data, an {@code UnmapList}. */
   Opcode listing() {
     lists = true;
     return this;
   }
 
-  /** The initiator has to send data. */
+  /** Declares that the initiator must send data. */
   Opcode taking(Amount data) {
     takes = data;
     return this;
   }
 
-  /** It returns data, and that can be much. */
+  /** Declares that the command returns data, possibly a large amount. */
   Opcode giving(Amount data) {
     gives = data;
     return this;
   }
 
-  /** Repeated, it could find its own work, and end otherwise. */
+  /**
+   * Declares that the command is not idempotent: a retry could see the effect of the first attempt
+   * and have a different result.
+   */
   Opcode once() {
     once = true;
     return this;
   }
 
-  /** It is about what the master has in memory, or reaches; needless if it needs the medium. */
+  /**
+   * Declares that the master must execute the command, because it concerns state that the master
+   * holds in memory or can access. This is implied for commands that need the medium.
+   */
   Opcode atMaster() {
     atMaster = true;
     return this;
   }
 
-  /** It can begin together with others. */
+  /** Declares that the command can be started in a batch with other commands. */
   Opcode starting(Starter how) {
     starter = how;
     return this;
@@ -175,22 +190,22 @@ final class Opcode {
     return usage.opcode();
   }
 
-  /** Whether its operation code has service actions. */
+  /** Returns whether the operation code has service actions. */
   boolean hasAction() {
     return action >= 0;
   }
 
-  /** The service action; 0 if the opcode has none. */
+  /** Returns the service action, or 0 if the opcode has none. */
   int action() {
     return Math.max(0, action);
   }
 
-  /** The length of its CDB. */
+  /** Returns the length of the CDB. */
   int length() {
     return length;
   }
 
-  /** For each byte of the CDB the bits that are looked at. */
+  /** Returns the mask of the supported bits in each CDB byte. */
   Cdb usage() {
     return usage;
   }
@@ -199,12 +214,12 @@ final class Opcode {
     return access;
   }
 
-  /** Whether port groups in this state take it. */
+  /** Returns whether port groups in the given state accept the command. */
   boolean isTakenIn(AccessState state) {
     return state.compareTo(worst) <= 0;
   }
 
-  /** Whether a unit has it. */
+  /** Returns whether the given unit supports the command. */
   boolean exists(LogicalUnit unit) {
     return units.test(unit);
   }
@@ -213,7 +228,7 @@ final class Opcode {
     return span;
   }
 
-  /** See {@link #listing}. */
+  /** Returns whether the command's data specifies the blocks; see {@link #listing}. */
   boolean lists() {
     return lists;
   }
@@ -226,27 +241,33 @@ final class Opcode {
     return gives;
   }
 
-  /** Whether initiators must not repeat it if nobody knows whether it has taken effect. */
+  /**
+   * Returns whether initiators must not retry the command when it is unknown whether it has taken
+   * effect.
+   */
   boolean isOnce() {
     return once;
   }
 
-  /** Whether the master carries it out where it alone uses the medium. */
+  /** Returns whether the master executes the command if only the master accesses the medium. */
   boolean isForMaster() {
     return atMaster || access.needsMedium();
   }
 
-  /** Does it on a thread. */
+  /** Returns the handler that executes the command on a thread. */
   Handler handler() {
     return handler;
   }
 
-  /** Begins it without a thread; null if it cannot be. */
+  /**
+   * Returns the starter that begins the command without a thread, or null if the command needs a
+   * thread.
+   */
   @Nullable Starter starter() {
     return starter;
   }
 
-  /** Refuses a CDB with a bit set that means nothing. */
+  /** Rejects a CDB in which an unsupported bit is set. */
   void check(Cdb cdb) throws CheckCondition {
     long head = cdb.u64(0) & unusedHead;
     long tail = cdb.u64(8) & unusedTail;
@@ -268,27 +289,29 @@ final class Opcode {
   }
 
   /**
-   * Carries a command out. Its CDB has been held against the {@link Opcode}, and its blocks, if it
-   * has some, lie inside the unit.
+   * Executes a command. The CDB has already been checked against the {@link Opcode}, and the
+   * command's blocks, if any, are within the unit.
    */
   @FunctionalInterface
   interface Handler {
 
     /**
-     * Runs on a thread that may wait.
+     * Executes the command on a thread that may block.
      *
-     * @throws IOException what the device said; the initiator gets the sense that goes with it
+     * @throws IOException if the device fails; the initiator receives the corresponding sense data
      */
     ScsiResult run(ScsiTask task) throws Refusal, IOException;
   }
 
-  /** Begins a command together with others, without a thread that waits for it. */
+  /** Starts a command in a batch with other commands, without a thread that waits for it. */
   @FunctionalInterface
   interface Starter {
     /**
-     * Adds it to the batch; {@link ScsiTask#ended} is called when it has ended.
+     * Adds the command to the batch. {@link ScsiTask#ended} is called when the command has
+     * completed.
      *
-     * @return false, and nothing has happened, if that cannot be: its {@link Handler} does it then
+     * @return false, without any effect, if the command cannot be batched; its {@link Handler} then
+     *     executes it
      */
     boolean start(ScsiTask task, Batch batch);
   }

@@ -11,11 +11,11 @@ import java.util.List;
 import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
-/** The table of all commands there are. Its rows stand beside their handlers. */
+/** The table of all supported SCSI commands. Each entry is defined next to its handler. */
 final class Opcodes {
   static final Sense INVALID_OPCODE = new Sense(0x5, 0x2000);
 
-  /** In the order of operation codes and service actions. */
+  /** All entries, sorted by operation code and service action. */
   static final List<Opcode> ALL =
       Stream.of(
               AtomicUpdates.COMMANDS,
@@ -38,7 +38,7 @@ final class Opcodes {
           .sorted(Comparator.comparingInt(Opcode::code).thenComparingInt(Opcode::action))
           .toList();
 
-  /** For commands that are none of these. */
+  /** The entry for commands that are not in the table. */
   static final Opcode UNKNOWN =
       Opcode.of(
           "unknown command",
@@ -67,9 +67,9 @@ final class Opcodes {
   private Opcodes() {}
 
   /**
-   * The row of a command.
+   * Returns the table entry for a command.
    *
-   * @param unit what is to carry it out; null if there is no unit
+   * @param unit the unit that is to execute the command, or null if there is no unit
    */
   static Opcode of(Cdb cdb, @Nullable LogicalUnit unit) throws CheckCondition {
     Opcode row = row(cdb.opcode(), cdb.serviceAction());
@@ -83,13 +83,13 @@ final class Opcodes {
     return row;
   }
 
-  /** The row of a command that a unit has; null if it has none. */
+  /** Returns the table entry for a command, or null if the unit does not support the command. */
   static @Nullable Opcode find(int opcode, int action, LogicalUnit unit) {
     Opcode row = row(opcode, action);
     return row != null && row.exists(unit) ? row : null;
   }
 
-  /** Whether an operation code that a unit has is one with service actions. */
+  /** Returns whether the unit supports an operation code and that code has service actions. */
   static boolean hasActions(int opcode, LogicalUnit unit) {
     return ALL.stream()
         .anyMatch(row -> row.code() == opcode && row.hasAction() && row.exists(unit));

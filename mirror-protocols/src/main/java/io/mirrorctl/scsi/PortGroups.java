@@ -8,14 +8,14 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The heads by which a unit is reached, as groups of ports (SCSI: asymmetric logical unit access).
- * A command belongs to the group that has the port by which it came.
+ * The heads through which a unit is accessed, represented as target port groups (SCSI: asymmetric
+ * logical unit access). A command belongs to the group of the port through which it arrived.
  *
- * <p>Threading: safe from any thread; nothing here waits.
+ * <p>Threading: thread-safe; no method blocks.
  */
 public interface PortGroups {
 
-  /** One head: initiators hear nothing of groups. */
+  /** The implementation for a single head, which does not report port groups to initiators. */
   PortGroups ONE_HEAD =
       new PortGroups() {
         private static final List<PortGroup> ONLY =
@@ -38,45 +38,48 @@ public interface PortGroups {
       };
 
   /**
-   * All groups, by rising tags, as a record makes them: the same on all heads, except that each may
-   * learn at a different time which heads are away. Called for each command, so it returns the same
-   * list as long as nothing has changed.
+   * Returns all groups that result from a record, in ascending tag order. The result is the same on
+   * all heads, except that each head may learn at a different time which heads are unreachable.
+   * This method is called for each command, so it returns the same list as long as nothing has
+   * changed.
    *
-   * <p>A head that is away keeps its group; one that is new may bring another.
+   * <p>An unreachable head keeps its group; a new head may add a group.
    */
   List<PortGroup> by(LunRecord record);
 
   /**
-   * Whether this head is the master by a record: it goes on with what outlives the command that
-   * asked for it (SANITIZE).
+   * Returns whether this head is the master according to a record. The master continues operations
+   * that outlive the command that requested them (SANITIZE).
    */
   boolean isMaster(LunRecord record);
 
   /**
-   * The way to the master, if the other heads have it carry out what needs the medium; null if each
-   * uses the medium itself. The same one always.
+   * Returns the path to the master if the other heads forward to it the commands that need the
+   * medium, or null if each head accesses the medium itself. Always returns the same object.
    */
   default @Nullable MasterPath proxy() {
     return null;
   }
 
   /**
-   * The way to another head that uses the medium as this one does: it can carry out what this one
-   * would have to wait for, see {@link io.mirrorctl.core.block.SharedRanges}. Null if there is
-   * none. The same one always.
+   * Returns the path to another head that accesses the medium as this head does, or null if there
+   * is none. That head can execute commands for which this head would have to wait; see {@link
+   * io.mirrorctl.core.block.SharedRanges}. Always returns the same object.
    */
   default @Nullable MasterPath neighbour() {
     return null;
   }
 
   /**
-   * What a record becomes when an initiator wants the head of a group to be the master (SET TARGET
-   * PORT GROUPS), as {@link #by} has to show it afterwards. Which head is preferred stays: that is
-   * the operator's choice, and Linux sends the command whenever it changes the path. Called while
-   * no command is inside the unit, on any head; the record counts for all of them at once.
+   * Returns the record that results when an initiator asks for the head of a group to become the
+   * master (SET TARGET PORT GROUPS). {@link #by} must reflect the change afterwards. The preferred
+   * head does not change, because it is the operator's choice and Linux sends the command whenever
+   * it switches paths. This method is called while no command is executing in the unit on any head,
+   * and the new record takes effect on all heads simultaneously.
    *
-   * @param group one of {@link #by}
-   * @return the same record if it is so already; empty if that head cannot be the master now
+   * @param group a group returned by {@link #by}
+   * @return the same record if that head is already the master; empty if it cannot become the
+   *     master now
    */
   Optional<LunRecord> master(LunRecord record, int group);
 }

@@ -17,7 +17,10 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.List;
 
-/** Takes blocks back that initiators do not need any more, and reports which have storage. */
+/**
+ * The thin provisioning commands, which deallocate blocks that initiators no longer need and report
+ * which blocks are allocated.
+ */
 final class Provisioning {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -34,12 +37,17 @@ final class Provisioning {
 
   private static final int ALLOCATION_AT = 10;
 
-  /** Even where the device has to write the zeroes, so much takes less than a second. */
+  /**
+   * The size of one piece, which takes less than a second even if the device has to write the
+   * zeroes.
+   */
   private static final int PIECE_BYTES = 32 << 20;
 
   private Provisioning() {}
 
-  /** The blocks read as zeroes afterwards, whatever the device has a command for. */
+  /**
+   * Executes UNMAP. The blocks read as zeroes afterwards, whichever commands the device supports.
+   */
   private static ScsiResult unmap(ScsiTask task) throws Refusal, IOException {
     LogicalUnit unit = task.unit();
 
@@ -85,20 +93,20 @@ final class Provisioning {
   }
 
   /**
-   * Which blocks have storage, as the parameter data of GET LBA STATUS. A block of which a part is
-   * mapped is mapped.
+   * Builds the parameter data of GET LBA STATUS, which lists the allocated and unallocated blocks.
+   * A partially mapped block counts as mapped.
    */
   static final class BlockRuns {
     private static final int HEADER = 8;
     private static final int DESCRIPTOR = 16;
 
-    /** However much room an initiator has. */
+    /** The maximum number of descriptors, regardless of the initiator's allocation length. */
     private static final int MOST = 1024;
 
     private static final long LONGEST = 0xffffffffL;
     private static final byte DEALLOCATED = 1;
 
-    /** Adjoining blocks of one kind. */
+    /** A range of consecutive blocks with the same provisioning status. */
     private record Run(long first, long end, boolean mapped) {}
 
     private final int blockSize;
@@ -107,8 +115,10 @@ final class Provisioning {
     private long end;
 
     /**
-     * @param first block that is asked about
-     * @param allocation bytes that the initiator has room for
+     * Creates an empty list.
+     *
+     * @param first the first block to report
+     * @param allocation the initiator's allocation length in bytes
      */
     BlockRuns(long first, int blockSize, long allocation) {
       this.end = first;
@@ -116,17 +126,17 @@ final class Provisioning {
       this.room = Math.clamp((allocation - HEADER) / DESCRIPTOR, 1, MOST);
     }
 
-    /** Whether there is room for more, of a unit of so many blocks. */
+    /** Returns whether more runs should be added, for a unit with the given number of blocks. */
     boolean wantMore(long blocks) {
       return end < blocks && runs.size() <= room;
     }
 
-    /** Everything up to this offset that was not added yet is mapped. */
+    /** Records all blocks up to this byte offset that have not been added yet as mapped. */
     void addMapped(long offset) {
       add(offset / blockSize, true);
     }
 
-    /** A hole that reaches from one offset to the other. */
+    /** Adds a hole between two byte offsets. */
     void addHole(long from, long to) {
       add(Math.ceilDiv(from, blockSize), true);
       add(to / blockSize, false);
@@ -146,7 +156,7 @@ final class Provisioning {
       end = upTo;
     }
 
-    /** From position 0 to the limit. */
+    /** Returns the encoded parameter data, from position 0 to the limit. */
     ByteBuffer encode() {
       ByteBuffer data = ByteBuffer.allocate(HEADER + room * DESCRIPTOR).position(HEADER);
       for (Run run : runs) {

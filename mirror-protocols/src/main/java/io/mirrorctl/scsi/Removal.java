@@ -16,7 +16,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 
-/** Takes a removable medium out, loads it again, or keeps it in. */
+/** The commands that eject or load a removable medium, or prevent its removal. */
 final class Removal {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -35,7 +35,10 @@ final class Removal {
 
   private Removal() {}
 
-  /** A mirror neither starts nor stops; it only has a medium or not. */
+  /**
+   * Executes START STOP UNIT. A mirror has nothing to start or stop; its medium is only either
+   * loaded or ejected.
+   */
   private static ScsiResult startOrStop(ScsiTask task) throws Refusal, IOException {
     Cdb cdb = task.cdb();
     boolean start = cdb.has(HOW_AT, START);

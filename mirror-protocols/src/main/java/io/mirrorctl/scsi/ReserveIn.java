@@ -9,7 +9,10 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import java.util.function.Function;
 
-/** PERSISTENT RESERVE IN: reports the unit's registrants and the holder of its reservation. */
+/**
+ * The PERSISTENT RESERVE IN command, which reports the unit's registrants and the holder of its
+ * reservation.
+ */
 final class ReserveIn {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -18,17 +21,17 @@ final class ReserveIn {
           row("REPORT CAPABILITIES", 2, reservations -> capabilities()),
           row("READ FULL STATUS", 3, ReserveIn::fullStatus));
 
-  /** Generation, and length of the rest. */
+  /** The size of the header, which holds the generation and the additional length. */
   private static final int HEADER = 8;
 
   private static final int RESERVATION_BYTES = 16;
 
-  /** Of a registration, in front of the name of its initiator. */
+  /** The size of a full status descriptor, up to the initiator's TransportID. */
   private static final int STATUS_BYTES = 24;
 
   private static final int IS_HOLDER = 0x01;
 
-  /** iSCSI, with the session in the name. */
+  /** The TransportID format: iSCSI, with the session ID in the name. */
   private static final int TRANSPORT = 0x45;
 
   private ReserveIn() {}
@@ -69,9 +72,9 @@ final class ReserveIn {
   private static ByteBuffer capabilities() {
     return ByteBuffer.allocate(8)
         .putShort((short) 8)
-        .put((byte) 0x05) // for all ports; kept without power
-        .put((byte) 0x81) // what follows counts; all are kept now
-        .putShort((short) 0xea01) // all six types
+        .put((byte) 0x05) // ATP_C and PTPL_C: all target ports; persistence through power loss.
+        .put((byte) 0x81) // TMV and PTPL_A: the type mask is valid; persistence is active.
+        .putShort((short) 0xea01) // All six reservation types.
         .clear();
   }
 

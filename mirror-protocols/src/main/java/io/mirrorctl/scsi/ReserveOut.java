@@ -17,7 +17,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
 
-/** Commands by which initiators register and reserve a unit. */
+/** The commands with which initiators register with a unit and reserve it. */
 final class ReserveOut {
   static final List<Opcode> COMMANDS =
       Stream.concat(
@@ -35,7 +35,7 @@ final class ReserveOut {
   /** SPEC_I_PT: the list names other initiators. */
   private static final int FOR_OTHERS = 0x08;
 
-  /** ALL_TG_PT: the initiator registers at all our ports. */
+  /** ALL_TG_PT: the initiator registers with all target ports. */
   private static final int AT_ALL_PORTS = 0x04;
 
   private ReserveOut() {}
@@ -69,7 +69,10 @@ final class ReserveOut {
     return ScsiResult.GOOD;
   }
 
-  /** Of the flags, APTPL says nothing new, as registrations are always kept. */
+  /**
+   * Parses the parameter list. The APTPL flag is ignored, because registrations are always
+   * persistent.
+   */
   static RegistrationRequest read(Action action, ScsiTask task) throws CheckCondition {
     ByteBuffer list = task.data();
     if (list.limit() != LIST_BYTES) {
@@ -109,7 +112,10 @@ final class ReserveOut {
     return ScsiResult.GOOD;
   }
 
-  /** An earlier session of these ports is over, even if its end has not been reported yet. */
+  /**
+   * Returns whether two sessions connect the same ports. An earlier session between these ports has
+   * ended, even if that has not been reported yet.
+   */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());
   }

@@ -12,7 +12,9 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Optional;
 
-/** Starts wipes of a unit, which its {@link Sanitizer} carries out. */
+/**
+ * The SANITIZE commands. They start a wipe of a unit, which the unit's {@link Sanitizer} performs.
+ */
 final class Sanitize {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -40,7 +42,7 @@ final class Sanitize {
   private static final int LIST_LENGTH_AT = 7;
   private static final int LIST_HEADER = 4;
 
-  /** Of an overwrite's parameter list. */
+  /** The INVERT bit in the parameter list of an overwrite. */
   private static final int INVERT = 0x80;
 
   private static final int TEST = 0x60;
@@ -71,7 +73,10 @@ final class Sanitize {
     return begin(task, (how & INVERT) != 0, how & COUNT, HexFormat.of().formatHex(pattern));
   }
 
-  /** There is no key to forget, so a cryptographic erase erases the blocks. */
+  /**
+   * Starts a block erase. A cryptographic erase also erases the blocks, because there is no key to
+   * destroy.
+   */
   private static ScsiResult erase(ScsiTask task) throws Refusal {
     return begin(task, false, 1, "");
   }

@@ -26,34 +26,35 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Wipes a unit as its record says, on a thread of its own: the initiator that asked for it may be
- * gone. It is the only one that uses the device then, as the record keeps all others out, and as of
- * several heads the master does it. What it did is durable before the record counts it, so that
- * another head, or another life of this one, goes on from there.
+ * The background worker that wipes a unit as the LUN record specifies. It has its own thread,
+ * because the initiator that requested the wipe may be gone. It is the only user of the device
+ * during the wipe, because the record excludes all other access and only the master head performs
+ * the wipe. Progress is durable before it is stored in the record, so another head, or a later
+ * incarnation of this head, can resume from there.
  *
- * <p>Limits: blocks that are erased lose their storage and read as zeroes, but disks may keep what
- * they held. Only an overwrite writes over that, and not on a disk that never writes in place.
+ * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
+ * data. Only an overwrite destroys that data, and not on a disk that never writes in place.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 final class Sanitizer {
   private static final System.Logger LOG = System.getLogger(Sanitizer.class.getName());
 
-  /** How a device fails that this node does not use now, or has not used all the time. */
+  /** The failures of a device that this node is not using now, or has not used continuously. */
   private static final Set<IoFailure> AWAY =
       Sets.immutableEnumSet(
           IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
 
-  /** The record is changed after so much work. */
+  /** The interval at which progress is stored in the record. */
   private static final long STEP = TimeUnit.SECONDS.toNanos(2);
 
-  /** No overwrite is over sooner, so that initiators can see that it runs. */
+  /** The minimum duration of an overwrite, so that initiators can observe it in progress. */
   private static final long SHORTEST_OVERWRITE = TimeUnit.SECONDS.toNanos(8);
 
   private static final int WRITTEN_BYTES = 1 << 20;
   private static final int ERASED_BYTES = 32 << 20;
 
-  /** So often a command that waits for the end looks whether it still may. */
+  /** The interval at which a command that waits for the wipe checks whether it has been aborted. */
   private static final long LOOK = TimeUnit.MILLISECONDS.toNanos(100);
 
   private final LogicalUnit unit;
@@ -67,7 +68,10 @@ final class Sanitizer {
     this.env = env;
   }
 
-  /** Goes on with what the record says, if nobody does. */
+  /**
+   * Starts or resumes the wipe that the record specifies, if this head is the master and the wipe
+   * is not already running.
+   */
   void goOn() {
     lock.lock();
     try {
@@ -88,15 +92,15 @@ final class Sanitizer {
     return underWay().isPresent() && unit.groups().isMaster(unit.state().record());
   }
 
-  /** A part of the work; returns how many blocks it has done. */
+  /** One piece of the wipe, which returns the number of blocks that it has processed. */
   @FunctionalInterface
   private interface Piece {
     long run() throws IOException;
   }
 
   /**
-   * Runs a piece inside the unit, so that no other head takes over meanwhile; returns 0, and does
-   * nothing, if one has.
+   * Runs a piece inside the unit's gate, so that no other head can take over meanwhile. Does
+   * nothing and returns 0 if another head has taken over.
    */
   private long inside(Sanitizing now, Piece piece)
       throws IOException, InterruptedException, Refusal {
@@ -110,7 +114,7 @@ final class Sanitizer {
     }
   }
 
-  /** Waits for the end of a wipe, as long as the command that waits for it goes on. */
+  /** Waits until the wipe has ended or the waiting command is aborted. */
   void await(ScsiTask task) throws Refusal {
     lock.lock();
     try {
@@ -133,7 +137,7 @@ final class Sanitizer {
       goesOn = now.isPresent() && step(now.get());
       lock.lock();
       try {
-        // a new one is in the record before it is asked for here
+        // A new wipe is stored in the record before this worker is asked to run it.
         goesOn &= isOurs();
         running = goesOn;
         ended.signalAll();
@@ -143,7 +147,7 @@ final class Sanitizer {
     }
   }
 
-  /** Returns whether it can go on. */
+  /** Performs one step of the wipe and returns whether the wipe can continue. */
   private boolean step(Sanitizing now) {
     try {
       long done = wipe(now);
@@ -153,7 +157,7 @@ final class Sanitizer {
       return false;
     } catch (IOException e) {
       if (AWAY.contains(DeviceException.kindOf(e))) {
-        return false; // the next command asks again
+        return false; // The next command resumes the wipe.
       }
       LOG.log(Level.ERROR, "{0}: SANITIZE has failed: {1}", unit, e.getMessage());
       return keep(now, Optional.of(now.asFailed()));
@@ -177,7 +181,10 @@ final class Sanitizer {
     }
   }
 
-  /** Does a step's work, which is of one pass; returns how many blocks are done in all. */
+  /**
+   * Wipes the blocks of one step, all within one pass. Returns the total number of blocks processed
+   * so far.
+   */
   private long wipe(Sanitizing now) throws IOException, InterruptedException, Refusal {
     long begun = env.ticker().read();
     if (now.done() == 0 && unit.device().features().contains(DeviceFeature.ATOMIC_WRITES)) {
@@ -208,7 +215,10 @@ final class Sanitizer {
     }
   }
 
-  /** Past its last block the device keeps what was last written atomically, until the next one. */
+  /**
+   * Overwrites the copy of the last atomic write, which the device keeps beyond its last block
+   * until the next atomic write.
+   */
   private void wipeLastAtomicWrite() throws IOException {
     int most = BlockLimits.ATOMIC * UnitShape.LARGEST_BLOCK;
     int bytes = (int) Math.min(most, unit.device().sizeBytes());
@@ -220,7 +230,7 @@ final class Sanitizer {
     }
   }
 
-  /** Of many blocks; each begins with the pattern. */
+  /** Returns a buffer of many blocks, each of which begins with the pattern. */
   private ByteBuffer pattern(Sanitizing now) {
     byte[] pattern = HexFormat.of().parseHex(now.pattern());
     boolean inverted = now.invert() && now.done() / now.blocks() % 2 == 1;

@@ -8,103 +8,115 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command that was taken by a {@link Nexus}: it waits for its data, runs once, and ends.
+ * A command that a {@link Nexus} has accepted. It waits for its data, runs once and ends.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 public interface ScsiCommand {
 
   /** The code that has started a command. */
   interface Caller {
     /**
-     * Whether the initiator still counts on the command: asked in the moment before it changes
-     * something, as {@link io.mirrorctl.core.block.Transfer#mayBegin}.
+     * Returns whether the initiator still expects the command to execute. Called immediately before
+     * the command modifies anything, like {@link io.mirrorctl.core.block.Transfer#mayBegin}.
      */
     boolean mayBegin();
 
     /**
-     * For how many nanoseconds the initiator counts on the command yet, if nothing more is heard of
-     * it; not positive if it does not now.
+     * Returns the number of nanoseconds for which the initiator can be assumed to expect the
+     * command if it sends nothing more. The result is zero or negative if that cannot be assumed
+     * now.
      */
     long countsFor();
 
     /**
-     * For how many nanoseconds the command may yet wait before it changes something for the first
-     * time; not positive if it has waited for too long.
+     * Returns the number of nanoseconds that the command may still wait before its first
+     * modification. The result is zero or negative if it has waited too long.
      */
     long mayWaitFor();
 
     /**
-     * It has ended. Called once, on a thread that must not be blocked.
+     * Called once when the command has ended, on a thread that must not be blocked.
      *
-     * @param result null if {@link #execute} has to do it after all, with the same data
+     * @param result the result, or null if the command must be run with {@link #execute} after all,
+     *     using the same data
      */
     void ended(@Nullable ScsiResult result);
   }
 
-  /** Bytes that it wants from the initiator, by its CDB; 0 if it ends without any. */
+  /**
+   * Returns the number of bytes that the command needs from the initiator according to its CDB, or
+   * 0 if it ends without data.
+   */
   long takes();
 
-  /** Whether the initiator is wrong if it has more than that to send. */
+  /** Returns whether it is an error for the initiator to offer more data than {@link #takes}. */
   boolean takesExactly();
 
-  /** Bytes that it returns at most, by its CDB: what the transport may have to hold in memory. */
+  /**
+   * Returns the maximum number of bytes that the command returns according to its CDB. The
+   * transport may have to hold that much in memory.
+   */
   long gives();
 
   /**
-   * Bytes of all these that it moves itself: the transport needs memory for no more. What is left
-   * is for {@link #rest}.
+   * Returns the number of bytes that this piece of the command transfers. The transport needs
+   * memory for no more than that; {@link #rest} transfers the remainder.
    */
   long piece();
 
   /**
-   * What continues this command, with more data, if it has ended with GOOD: to the initiator all
-   * this is one command. Either this is executed next, or the one before is {@linkplain #abort
-   * aborted}: newer writes in the same place wait for that.
+   * Returns the continuation of this command, which transfers more data, if this piece has ended
+   * with GOOD. The initiator sees all pieces as one command. The caller must either execute the
+   * continuation next or {@linkplain #abort abort} the previous piece, because newer overlapping
+   * writes wait until then.
    *
-   * @return null if it was all, as for nearly every command
+   * @return null if nothing remains, as for nearly every command
    */
   @Nullable ScsiCommand rest();
 
-  /** Whether it may change what the device holds. */
+  /** Returns whether the command may modify the contents of the device. */
   boolean modifies();
 
   /**
-   * Another head wants to have it carried out here, if this one has its ranges. From then on it
-   * waits for no long write: {@link #execute} returns null instead.
+   * Attempts to execute the command here on behalf of another head, which is possible if this head
+   * holds the command's ranges. From then on the command does not wait for a long write; {@link
+   * #execute} returns null instead.
    */
   default SharedRanges.Visit visit() {
     return SharedRanges.Visit.REFUSED;
   }
 
   /**
-   * Begins it with the next submit of the batch, without waiting for anything.
+   * Starts the command with the next submit of the batch, without blocking.
    *
-   * @param data what {@link #takes} asked for, from position 0 to the limit, in an aligned buffer;
-   *     the command's until the end is reported; null for none
-   * @param caller is asked, and notified of the end, unless this returns false
-   * @return false, and nothing has happened, if it has to wait for something, or is not one of
-   *     those that begin together: {@link #execute} does it then
+   * @param data the data that {@link #takes} asked for, from position 0 to the limit of an aligned
+   *     buffer, or null if there is none; the command owns the buffer until its end is reported
+   * @param caller consulted, and notified of the end, unless this method returns false
+   * @return false, without any effect, if the command would have to wait or cannot be batched; it
+   *     must then be run with {@link #execute}
    */
   boolean start(Batch batch, @Nullable ByteBuffer data, Caller caller);
 
   /**
-   * Does it, as long as that takes; never throws for what an initiator or a disk did.
+   * Executes the command and blocks until it is done. Errors caused by an initiator or a disk never
+   * result in an exception.
    *
-   * @param data as for {@link #start}; may be shorter, if the initiator sends less than the CDB
-   *     says
-   * @param caller is asked, but never notified
-   * @return null if the caller has said that it may not begin: nothing is under way then, and it
-   *     can be executed again
+   * @param data as for {@link #start}; may be shorter if the initiator sends less than the CDB
+   *     specifies
+   * @param caller consulted, but never notified
+   * @return the result, or null if the caller did not allow the command to begin; in that case
+   *     nothing is in flight and the command can be executed again
    */
   @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller);
 
   /**
-   * Cancels it for good: when this returns, it does nothing any more, and what it had begun at a
-   * device has ended. If it was under way, its result is {@link ScsiResult#UNANSWERED}.
+   * Cancels the command permanently. When this method returns, the command is inactive and its
+   * device requests have ended. If it was in progress, its result is {@link ScsiResult#UNANSWERED}.
    *
-   * @return false if it had ended before
-   * @throws TimeoutException if the device still holds it; it is cancelled, yet may take effect
+   * @return false if the command had already ended
+   * @throws TimeoutException if the command is still blocked in the device; it is cancelled but may
+   *     still take effect
    */
   boolean abort() throws InterruptedException, TimeoutException;
 }

@@ -12,8 +12,8 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * Commands by which disks report their health. That of a mirror is its node's business: it has no
- * defects, no logs, and a self-test that succeeds.
+ * The commands with which disks report their health. The health of a mirror is monitored by its
+ * node, so the unit reports no defects, no logs and a successful self-test.
  */
 final class ScsiDiagnostics {
   static final List<Opcode> COMMANDS =
@@ -44,7 +44,7 @@ final class ScsiDiagnostics {
     return ScsiResult.of(empty, task.cdb().u32(6));
   }
 
-  /** There is one page, which lists the pages. */
+  /** Executes LOG SENSE. The only page is the list of supported pages. */
   private static ScsiResult log(ScsiTask task) throws CheckCondition {
     if ((task.cdb().u8(2) & 0x3f) != 0) {
       throw new CheckCondition(Sense.inCdb(2, 5));

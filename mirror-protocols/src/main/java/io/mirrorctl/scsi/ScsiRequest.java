@@ -13,7 +13,7 @@ import io.mirrorctl.scsi.protocol.UnmapList;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
-/** What an initiator wants, by its CDB: which command, of which unit, about which blocks. */
+/** A decoded SCSI request: the command, the unit and the blocks that its CDB specifies. */
 sealed class ScsiRequest permits ScsiTask {
   static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
 
@@ -26,11 +26,16 @@ sealed class ScsiRequest permits ScsiTask {
   private final long blocks;
   private long unitBlocks;
 
-  /** The blocks that its data name, once these are here; null if its CDB names them. */
+  /**
+   * The blocks that the command's data specifies, once the data has arrived; null if the CDB
+   * specifies them.
+   */
   private volatile @Nullable UnmapList listed;
 
   /**
-   * @param unit null if there is none at this LUN
+   * Decodes a CDB.
+   *
+   * @param unit the addressed unit, or null if there is none at this LUN
    */
   ScsiRequest(TargetNexus nexus, @Nullable UnitNexus unit, Cdb cdb) {
     this.nexus = nexus;
@@ -50,7 +55,7 @@ sealed class ScsiRequest permits ScsiTask {
     this.blocks = row.span().blocks(cdb);
   }
 
-  /** Why the table of commands refuses the CDB; null if it does not. */
+  /** Returns the reason why the command table rejects the CDB, or null if the CDB is valid. */
   @Nullable Refusal malformed() {
     return malformed;
   }
@@ -59,13 +64,14 @@ sealed class ScsiRequest permits ScsiTask {
     return nexus;
   }
 
-  /** Our port by which it came. */
+  /** Returns the target port through which the command arrived. */
   TargetPort port() {
     return nexus.session().registrant().port();
   }
 
   /**
-   * Whether there is a unit at its LUN; of the others only {@link Access#IDENTITY} gets this far.
+   * Returns whether a unit exists at the command's LUN. Without a unit, only {@link
+   * Access#IDENTITY} commands are executed.
    */
   boolean hasUnit() {
     return unit != null;
@@ -88,68 +94,73 @@ sealed class ScsiRequest permits ScsiTask {
     return cdb;
   }
 
-  /** The first block that the CDB names. */
+  /** Returns the first block that the CDB specifies. */
   long first() {
     return first;
   }
 
-  /** How many blocks it names. */
+  /** Returns the number of blocks that the CDB specifies. */
   long blocks() {
     return blocks;
   }
 
-  /** Notes which blocks the data name, if the CDB does not. */
+  /** Records the blocks that the command's data specifies, if the CDB does not specify them. */
   void readList(@Nullable ByteBuffer given) {
     if (opcode.lists()) {
       listed = UnmapList.named(given == null ? NO_DATA : given);
     }
   }
 
-  /** Whether it may be about one of the blocks from {@code from} on and before {@code end}. */
+  /**
+   * Returns whether the command may address a block from {@code from} (inclusive) to {@code end}
+   * (exclusive).
+   */
   boolean overlaps(long from, long end) {
     UnmapList list = listed;
     if (list != null) {
       return list.overlaps(from, end);
     }
-    boolean isOpen = blocks == 0; // up to the unit's end
+    boolean isOpen = blocks == 0; // The range extends to the end of the unit.
     return first < end && (isOpen || from < first + blocks);
   }
 
-  /** How many there are from the first one to the unit's end. */
+  /** Returns the number of blocks from the command's first block to the end of the unit. */
   long blocksToEnd() {
     return unitBlocks - first;
   }
 
-  /** The first of them, as an offset in the device. */
+  /** Returns the byte offset of the first block in the device. */
   long offset() {
     return first * unit().blockSize();
   }
 
-  /** Their bytes. */
+  /** Returns the size of the addressed blocks in bytes. */
   long bytes() {
     return blocks * unit().blockSize();
   }
 
-  /** Looks how large the unit is, and whether the command's range lies inside. */
+  /** Reads the size of the unit and checks that the command's range is within it. */
   void checkRange() throws CheckCondition {
     unitBlocks = unit().blocks();
     boolean inside = first >= 0 && first <= unitBlocks && blocks <= unitBlocks - first;
-    if (unitBlocks > 0 && opcode.span() != Span.NONE && !inside) { // without blocks: not ready
+    if (unitBlocks > 0
+        && opcode.span() != Span.NONE
+        && !inside) { // A unit without blocks is not ready.
       throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
     }
   }
 
-  /** The size of the unit at the last {@link #checkRange}; 0 if it was not known. */
+  /** Returns the size of the unit at the last {@link #checkRange}, or 0 if it was unknown. */
   long unitBlocks() {
     return unitBlocks;
   }
 
-  /** The refusal of the number of blocks in its CDB. */
+  /** Returns the error that rejects the number of blocks in the CDB. */
   CheckCondition wrongLength() {
     return new CheckCondition(Sense.inCdb(opcode.span().blocksAt()));
   }
 
-  /** The command with its nexus and unit, for the log. */
+  /** Returns a description of the command, its nexus and its unit for the log. */
   String describe() {
     return "%s: %s".formatted(unit, this);
   }

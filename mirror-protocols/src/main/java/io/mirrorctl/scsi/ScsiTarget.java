@@ -13,12 +13,15 @@ import java.util.TreeMap;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Units that initiators reach by one name.
+ * A SCSI target: a set of logical units that initiators access under one name.
  *
- * <p>Threading: safe from any thread; units come and go while initiators are connected.
+ * <p>Threading: thread-safe; units can be added and removed while initiators are connected.
  */
 public final class ScsiTarget {
-  /** As what a session holds ends with the head, and there is no other. */
+  /**
+   * The incarnation of a single head. A constant suffices, because a session's holds end with the
+   * head and there is no other head.
+   */
   private static final long ONLY_HEAD = 0;
 
   private final String name;
@@ -27,16 +30,18 @@ public final class ScsiTarget {
   private volatile SortedMap<Integer, LogicalUnit> units = Collections.emptySortedMap();
 
   /**
-   * @param name such as {@code iqn.2026-01.org.example:disks}
+   * Creates a target with a single head.
+   *
+   * @param name the target's name, such as {@code iqn.2026-01.org.example:disks}
    */
   public ScsiTarget(String name) {
     this(name, ONLY_HEAD);
   }
 
   /**
-   * The same at one of several heads.
+   * Creates a target on one of several heads.
    *
-   * @param head its incarnation, as in {@link NexusSession}
+   * @param head the head's incarnation, as in {@link NexusSession}
    */
   public ScsiTarget(String name, long head) {
     this.name = name;
@@ -47,7 +52,7 @@ public final class ScsiTarget {
     return name;
   }
 
-  /** Shows a unit to all initiators, instead of the one that had this number. */
+  /** Exports a unit to all initiators, replacing any unit with the same LUN. */
   public synchronized void map(int lun, LogicalUnit unit) {
     checkArgument(lun >= 0 && lun <= Lun.HIGHEST, "LUN %s", lun);
     var next = new TreeMap<>(units);
@@ -55,7 +60,7 @@ public final class ScsiTarget {
     show(next);
   }
 
-  /** Takes a unit away; commands that have begun go on. */
+  /** Removes a unit. Commands that have already started continue. */
   public synchronized void unmap(int lun) {
     var next = new TreeMap<>(units);
     next.remove(lun);
@@ -67,7 +72,7 @@ public final class ScsiTarget {
     next.values().forEach(unit -> unit.tell(UnitAttentions.LUNS_CHANGED, this));
   }
 
-  /** The units by their numbers, as they are now. */
+  /** Returns the current units by LUN. */
   public SortedMap<Integer, LogicalUnit> units() {
     return units;
   }
@@ -75,7 +80,8 @@ public final class ScsiTarget {
   /**
    * Connects an initiator port.
    *
-   * @param group portal group tag by which it comes: the relative identifier of our port
+   * @param group the portal group tag through which it connects, which is the relative identifier
+   *     of the target port
    */
   public Nexus connect(InitiatorPort initiator, int group) {
     var registrant = new Registrant(initiator, new TargetPort(name, group));
@@ -84,10 +90,11 @@ public final class ScsiTarget {
   }
 
   /**
-   * Carries out commands for another head from now on.
+   * Starts executing commands on behalf of another head.
    *
-   * @param session of an initiator there
-   * @param isKnown whether it has sent commands here before, by a guest that is gone
+   * @param session the session of an initiator on that head
+   * @param isKnown whether the session has sent commands here before, through a guest that no
+   *     longer exists
    */
   public Guest welcome(NexusSession session, boolean isKnown) {
     return new Guest(

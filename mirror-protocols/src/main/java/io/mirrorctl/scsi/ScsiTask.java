@@ -22,12 +22,12 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command of one nexus, as its handler sees it: the request, its data, and whether the record of
- * its unit allows it. {@link TaskRunner} has it carried out.
+ * A command of one nexus, as seen by its handler: the request, its data, and the check whether the
+ * LUN record allows it. {@link TaskRunner} executes it.
  *
- * <p>On its way it is counted in its {@link TaskSet}, so that aborts can wait for it, and then
- * inside the {@link LunState}, so that changes of the record can. It leaves both before its result
- * is reported.
+ * <p>While it runs, the task is counted in its {@link TaskSet}, so that aborts can wait for it, and
+ * then in the {@link LunState}, so that changes of the record can wait for it. It leaves both
+ * before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -40,37 +40,46 @@ final class ScsiTask extends ScsiRequest {
   private final long takes;
   private final long gives;
 
-  /** Whether it moves too much to be carried out whole. */
+  /** Whether the command transfers too much data to be executed in one piece. */
   private final boolean isLong;
 
-  /** What its nexus has yet to hear of the unit. */
+  /** The pending unit attentions of this nexus for the unit. */
   private final UnitAttentions attentions;
 
-  /** Of the long write that this is a piece of; null if it is none. */
+  /**
+   * The position of the long write of which this task is a piece; null if it is not such a piece.
+   */
   private final LongWrites.@Nullable Place place;
 
   private final TaskState state;
 
-  /** Why it does not run, once that is known. */
+  /** The reason why the command is not executed, once that is known. */
   private @Nullable Refusal refusal;
 
   private @Nullable Caller caller;
   private ByteBuffer data = NO_DATA;
 
-  /** Whether the record of the unit stays as it is, for this task. */
+  /** Whether this task is inside the unit's gate, which keeps the LUN record from changing. */
   private boolean inside;
 
-  /** Whether {@link LongWrites} knows that the master may have it. */
+  /**
+   * Whether {@link LongWrites} has recorded that this task may have been forwarded to the master.
+   */
   private boolean isAway;
 
-  /** Of the record by which it was last let in here. */
+  /** The version of the record under which this head last admitted the task. */
   private long version;
 
-  /** The same at the head that has sent it here; 0 if none has, or that is not known. */
+  /**
+   * The version of the record under which the forwarding head admitted the task; 0 if the task was
+   * not forwarded or the version is unknown.
+   */
   private long sentAt;
 
   /**
-   * @param unit null if there is none at this LUN
+   * Creates a task.
+   *
+   * @param unit the addressed unit, or null if there is none at this LUN
    */
   ScsiTask(TargetNexus nexus, @Nullable UnitNexus unit, Cdb cdb) {
     this(
@@ -121,14 +130,16 @@ final class ScsiTask extends ScsiRequest {
     this.isLong = tooMuch;
   }
 
-  /** Whether it is refused as it moves too much at once, and nothing else is wrong with it. */
+  /**
+   * Returns whether the command is refused only because it transfers too much data for one piece.
+   */
   boolean isLong() {
     return isLong;
   }
 
   /**
-   * A command of its own about some of this one's blocks. They end with the same aborts, and only
-   * the first piece reports pending unit attentions.
+   * Returns a separate command for a subset of this command's blocks. The same aborts apply to all
+   * pieces, and only the first piece reports pending unit attentions.
    */
   ScsiTask piece(long from, long count, LongWrites.Place at) {
     UnitAttentions toTell = from == first() ? attentions : NO_ATTENTIONS;
@@ -136,8 +147,9 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * A READ of no blocks at the end of this command's range, which fails if that lies outside the
-   * unit. Null if this head knew the size, and has checked that.
+   * Returns a zero-length READ at the end of this command's range, which fails if the range extends
+   * beyond the unit. Returns null if this head knew the unit's size and has already checked the
+   * range.
    */
   @Nullable ScsiTask rangeProbe() {
     if (unitBlocks() > 0) {
@@ -147,19 +159,25 @@ final class ScsiTask extends ScsiRequest {
     return new ScsiTask(nexus(), unitNexus(), read, tasks, NO_ATTENTIONS, null);
   }
 
-  /** See {@link Guest#take}; to be called before it starts. */
+  /**
+   * Sets the record version of the forwarding head; see {@link Guest#take}. Must be called before
+   * the task starts.
+   */
   void sentAt(long versionThere) {
     sentAt = versionThere;
   }
 
-  // ---- its data
+  // ---- data
 
-  /** What the initiator sent, from position 0 to the limit; may be less than the CDB says. */
+  /**
+   * Returns the data that the initiator sent, from position 0 to the limit. It may be shorter than
+   * the CDB specifies.
+   */
   ByteBuffer data() {
     return data;
   }
 
-  /** The same for a parameter list, which is refused unless all of it is here. */
+  /** Returns the data as a parameter list, and rejects the command if the list is incomplete. */
   ByteBuffer parameters() throws CheckCondition {
     if (data.limit() < takes) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
@@ -182,9 +200,12 @@ final class ScsiTask extends ScsiRequest {
     return refusal == null && opcode().access().changes();
   }
 
-  // ---- the gate of its unit
+  // ---- the unit's gate
 
-  /** Waits until it is inside, where the record stays as it is, and judges it by that. */
+  /**
+   * Waits to enter the unit's gate, inside which the LUN record cannot change, and checks the
+   * command against the record.
+   */
   void enter() throws Refusal {
     enter(attentions);
   }
@@ -205,7 +226,10 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  /** The same without waiting; returns the record, or null if the command cannot begin now. */
+  /**
+   * Like {@link #enter()}, but does not wait. Returns the record, or null if the command cannot
+   * start now.
+   */
   @Nullable LunRecord tryEnter() throws Refusal {
     LunRecord record = unit().state().tryEnter();
     inside = record != null;
@@ -216,17 +240,23 @@ final class ScsiTask extends ScsiRequest {
     return record;
   }
 
-  /** Lets changes of the record and aborts have their turn; the command may be refused then. */
+  /**
+   * Leaves and re-enters the gate, so that record changes and aborts can proceed. The command may
+   * be refused as a result.
+   */
   void enterAgain() throws Refusal {
     leave();
     checkGoesOn();
     enter(NO_ATTENTIONS);
     if (goesToMaster(unit().state().record())) {
-      throw new Refusal(ScsiStatus.BUSY); // the new one does it from the beginning
+      throw new Refusal(ScsiStatus.BUSY); // The new master executes the command from the beginning.
     }
   }
 
-  /** Whether a reset or a preemption may have overtaken it on its way from the other head. */
+  /**
+   * Returns whether a reset or a preemption may have overtaken the command while it was being
+   * forwarded from the other head.
+   */
   private boolean isStale(LunRecord record) {
     return sentAt != 0 && modifies() && unit().hasAbortedSince(sentAt, record);
   }
@@ -234,7 +264,7 @@ final class ScsiTask extends ScsiRequest {
   private void judge(LunRecord record, UnitAttentions attentions) throws Refusal {
     version = record.version();
     if (record.sanitizing().isPresent()) {
-      unit().sanitizer().goOn(); // it stops when its device is away
+      unit().sanitizer().goOn(); // The sanitizer stops while its device is unavailable.
     }
     ShownGroups groups = unit().shownGroups();
     if (inside) {
@@ -244,7 +274,7 @@ final class ScsiTask extends ScsiRequest {
     Admission.check(
         record, opcode().access(), unit().shape().readOnly(), nexus().session(), attentions);
     if (opcode().access().needsMedium() && !goesToMaster(record)) {
-      checkRange(); // again, as the device may have been away before
+      checkRange(); // Check again, because the device may have been unavailable earlier.
       if (unitBlocks() == 0) {
         throw DeviceErrors.away(this);
       }
@@ -252,8 +282,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * What is refused now fetches no data. While the record changes, this head may have an old one:
-   * then the command is judged when it begins.
+   * Checks the command early, so that no data is fetched for a refused command. While the record is
+   * changing, this head's copy may be stale; in that case the command is checked when it starts.
    */
   private void judgeAhead() throws Refusal {
     LunRecord record = unit().state().tryEnter();
@@ -266,16 +296,20 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  /** Whether another head has to carry it out. */
+  /** Returns whether the command must be forwarded to the master. */
   boolean goesToMaster(LunRecord record) throws Refusal {
     boolean goes = opcode().isForMaster() && unit().isElsewhere(record);
     if (goes && nexus().isGuest()) {
-      throw new Refusal(ScsiStatus.BUSY); // it comes from there, or the master has just changed
+      // The command came from the master, or the master has just changed.
+      throw new Refusal(ScsiStatus.BUSY);
     }
     return goes;
   }
 
-  /** Lets the record of its unit change: the command does nothing more that is judged by it. */
+  /**
+   * Leaves the gate, which allows the LUN record to change. The command must do nothing further
+   * that depends on the record.
+   */
   void leave() {
     if (inside) {
       inside = false;
@@ -284,8 +318,8 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Changes the record of the unit, if by the record as it is then the command is still allowed and
-   * the initiator counts on it. The last thing that a command does with the unit.
+   * Changes the LUN record, provided that the record at that time still allows the command and the
+   * initiator still expects it. This must be the command's last operation on the unit.
    */
   LunRecord change(LunRecord.Cause cause, LunState.Transition to) throws Refusal {
     leave();
@@ -313,7 +347,7 @@ final class ScsiTask extends ScsiRequest {
     return version;
   }
 
-  /** The caller does not count on the command now, or may not. */
+  /** Thrown when the caller no longer expects the command to execute, or may not expect it. */
   static final class TooLate extends Refusal {
     private static final long serialVersionUID = 1L;
 
@@ -322,25 +356,27 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  // ---- long writes in the same place
+  // ---- overlapping long writes
 
-  /** Whether it is not to wait for the end of one. */
+  /** Returns whether the command can proceed without waiting for an overlapping long write. */
   boolean hasTurn() {
     return refusal != null || opcode().access() != Access.WRITE || unit().longWrites().isFree(this);
   }
 
-  /** Whether it may go to the master, as far as other writes of this head are concerned. */
+  /**
+   * Returns whether the other writes of this head allow the command to be forwarded to the master.
+   */
   boolean mayGo() {
     isAway = place == null && opcode().access() == Access.WRITE;
     return !isAway || unit().longWrites().mayGo(this);
   }
 
-  /** See {@link #piece}. */
+  /** Returns the position of the long write that this task belongs to; see {@link #piece}. */
   LongWrites.@Nullable Place place() {
     return place;
   }
 
-  // ---- from its beginning to its result
+  // ---- lifecycle
 
   TaskSet tasks() {
     return tasks;
@@ -350,12 +386,14 @@ final class ScsiTask extends ScsiRequest {
     return state;
   }
 
-  /** The code that has begun it. */
+  /** Returns the code that started the task. */
   Caller caller() {
     return requireNonNull(caller, "the task has not begun");
   }
 
-  /** Whether it may do something from now on, until {@link #pause} or {@link #end}. */
+  /**
+   * Activates the task. Returns whether it may run from now until {@link #pause} or {@link #end}.
+   */
   boolean begin(@Nullable ByteBuffer given, Caller by) {
     if (!state.begin()) {
       return false;
@@ -365,30 +403,39 @@ final class ScsiTask extends ScsiRequest {
     return true;
   }
 
-  /** Whether it may still change something; asked when it waits for nobody any more. */
+  /**
+   * Returns whether the command may still modify the unit. Called when the command has nothing left
+   * to wait for.
+   */
   boolean mayChange() {
     return !state.isAborted() && hasTurn() && caller().mayBegin();
   }
 
-  /** Returns unless the command was aborted. */
+  /** Throws a refusal if the command has been aborted. */
   void checkGoesOn() throws Refusal {
     if (state.isAborted()) {
       throw new Refusal(ScsiStatus.UNANSWERED);
     }
   }
 
-  /** It does nothing any more, and can be started again; false if it was aborted meanwhile. */
+  /**
+   * Deactivates the task so that it can be started again. Returns false if it has been aborted
+   * meanwhile.
+   */
   boolean pause() {
     comeBack();
     return state.pause();
   }
 
-  /** Pauses it; null if it can be executed from now on. */
+  /**
+   * Pauses the task. Returns null if it can now be executed, or the result of the abort if it was
+   * aborted.
+   */
   @Nullable ScsiResult pausedOrAborted() {
     return pause() ? null : aborted();
   }
 
-  /** It does nothing any more; returns the result for the initiator. */
+  /** Ends the task and returns the result for the initiator. */
   ScsiResult end(ScsiResult result) {
     comeBack();
     if (state.end()) {
@@ -406,30 +453,30 @@ final class ScsiTask extends ScsiRequest {
     }
   }
 
-  /** A started command has ended; on a thread that must not be kept. */
+  /** Called when a started command has completed, on a thread that must not be blocked. */
   void ended(ScsiResult result) {
     caller().ended(end(result));
   }
 
-  /** A started transfer has ended without success. */
+  /** Called when a started transfer has not succeeded. */
   void ended(Transfer.Outcome outcome) {
     if (outcome instanceof Transfer.Failed(DeviceException cause)
         && cause.failure() != IoFailure.MEDIUM) {
       ended(refused(DeviceErrors.refusal(cause, this)));
-    } else { // a thread finds out more
+    } else { // Executing the command on a thread yields more detail.
       caller().ended(pausedOrAborted());
     }
   }
 
-  /** The result of a command that was aborted. */
+  /** Returns the result of an aborted command. */
   ScsiResult aborted() {
     if (refusal instanceof CheckCondition unheard && unheard.sense().key() == UNIT_ATTENTION) {
-      attentions.add(unheard.sense().code()); // for the next command
+      attentions.add(unheard.sense().code()); // The next command reports it.
     }
     return tasks.isAborted() ? tasks.end() : ScsiResult.UNANSWERED;
   }
 
-  /** It does not run, or not on. */
+  /** Refuses the command, so that it does not start or continue. */
   void refuse(Refusal why) {
     refusal = why;
   }
@@ -438,12 +485,12 @@ final class ScsiTask extends ScsiRequest {
     return refusal != null;
   }
 
-  /** The result of a command that {@link #isRefused}. */
+  /** Returns the result of a command for which {@link #isRefused} is true. */
   ScsiResult refused() {
     return refused(requireNonNull(refusal));
   }
 
-  /** The result for a reason, with sense in the format of the unit. */
+  /** Returns the result for a refusal, with sense data in the unit's format. */
   ScsiResult refused(Refusal why) {
     if (!(why instanceof CheckCondition wrong)) {
       return ScsiResult.of(why.status());

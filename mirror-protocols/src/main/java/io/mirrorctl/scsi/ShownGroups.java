@@ -21,13 +21,17 @@ import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The port groups of a unit as its initiators know them: they hear of each state that changes, and
- * what a group does not take in its state is refused.
+ * Tracks the port group states of a unit that its initiators have been shown. Initiators are
+ * notified of every state change, and commands that a group does not accept in its state are
+ * refused.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 final class ShownGroups {
-  /** So long a group in transition is busy: Linux gives up paths that say what they are in. */
+  /**
+   * How long a transitioning group responds with BUSY, because Linux fails paths that report the
+   * transitioning state.
+   */
   private static final long BUSY_AT_FIRST = TimeUnit.SECONDS.toNanos(2);
 
   private static final Map<AccessState, Sense> REASONS =
@@ -40,7 +44,7 @@ final class ShownGroups {
   private final LogicalUnit unit;
   private final Env env;
 
-  /** The last state of each group that was none of passage. */
+  /** The last state of each group other than transitioning. */
   private final Map<Integer, AccessState> settled = new TreeMap<>();
 
   private volatile Shown shown;
@@ -62,17 +66,18 @@ final class ShownGroups {
   }
 
   /**
-   * Notifies all nexuses of what has changed.
+   * Notifies all nexuses of any state changes.
    *
-   * @param record that cannot change meanwhile
+   * @param record the LUN record, which must not change during the call
    * @param by the session whose command caused the change, and which therefore knows of it
    */
   void look(LunRecord record, Optional<NexusSession> by) {
-    if (groups.by(record).equals(shown.groups)) { // mostly the same list
+    if (groups.by(record).equals(shown.groups)) { // This is usually the same list object.
       return;
     }
     synchronized (settled) {
-      List<PortGroup> now = groups.by(record); // asked again: another thread may have been ahead
+      // Read again, because another thread may have been faster.
+      List<PortGroup> now = groups.by(record);
       Map<Integer, AccessState> before = states(shown.groups);
       Map<Integer, AccessState> after = states(now);
       for (int tag : Sets.union(before.keySet(), after.keySet())) {
@@ -93,7 +98,7 @@ final class ShownGroups {
     return groups.stream().collect(toImmutableMap(PortGroup::tag, PortGroup::state));
   }
 
-  /** The group of a port; none takes more than its worst state does while the record is lost. */
+  /** Returns the group of a port. While the record is lost, every group is unavailable. */
   PortGroup of(LunRecord record, TargetPort port) {
     PortGroup group = find(groups.by(record), port);
     return unit.state().isLost()
@@ -107,11 +112,11 @@ final class ShownGroups {
         return group;
       }
     }
-    // a port that the heads have not agreed on
+    // The heads have not agreed on this port.
     return new PortGroup(port.group(), AccessState.UNAVAILABLE, false, List.of(port.group()));
   }
 
-  /** Refuses a command that the group does not take by which it came. */
+  /** Refuses a command that the group of its target port does not accept in its current state. */
   void check(LunRecord record, Opcode opcode, TargetPort port, UnitAttentions attentions)
       throws Refusal {
     AccessState state = of(record, port).state();
@@ -131,7 +136,10 @@ final class ShownGroups {
         || env.ticker().read() - last.since < BUSY_AT_FIRST;
   }
 
-  /** What keeps an initiator from the medium by this port; empty if nothing does. */
+  /**
+   * Returns the sense that explains why the medium cannot be accessed through this port, or empty
+   * if it can.
+   */
   Optional<Sense> obstacle(LunRecord record, TargetPort port) {
     return Optional.ofNullable(REASONS.get(of(record, port).state()));
   }

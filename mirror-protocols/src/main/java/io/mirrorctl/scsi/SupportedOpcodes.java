@@ -9,7 +9,7 @@ import java.nio.ByteBuffer;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
 
-/** REPORT SUPPORTED OPERATION CODES: reports the table by which commands are accepted. */
+/** The REPORT SUPPORTED OPERATION CODES command, which reports the table of accepted commands. */
 final class SupportedOpcodes {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -84,7 +84,9 @@ final class SupportedOpcodes {
     return data;
   }
 
-  /** Zeroes: no command has a time of its own. */
+  /**
+   * Writes a timeouts descriptor of zeroes, if one is requested. No command specifies a timeout.
+   */
   private static void putTimeouts(ByteBuffer data, boolean wanted) {
     if (wanted) {
       data.putShort((short) (TIMEOUTS_BYTES - 2)).put(new byte[TIMEOUTS_BYTES - 2]);

@@ -15,7 +15,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import org.jspecify.annotations.Nullable;
 
-/** An initiator port at a {@link ScsiTarget}. */
+/** The {@link Nexus} between an initiator port and a {@link ScsiTarget}. */
 final class TargetNexus implements Nexus {
   private static final System.Logger LOG = System.getLogger(TargetNexus.class.getName());
 
@@ -23,18 +23,18 @@ final class TargetNexus implements Nexus {
   private final NexusSession session;
   private final Kind kind;
 
-  /** What this nexus has to do with each unit that it has used. */
+  /** The per-unit state of this nexus, for each unit that it has used. */
   private final Map<LogicalUnit, UnitNexus> used = new ConcurrentHashMap<>();
 
   /** Commands to units that do not exist. */
   private final TaskSet strays = new TaskSet();
 
-  /** Whose session it is. */
+  /** Identifies the head that owns the session. */
   enum Kind {
     OWN,
-    /** Another head's, see {@link Guest}. */
+    /** A session of another head; see {@link Guest}. */
     GUEST,
-    /** The same, if it has written by a guest that is gone. */
+    /** A session of another head that has written through a guest that no longer exists. */
     KNOWN_GUEST
   }
 
@@ -48,7 +48,7 @@ final class TargetNexus implements Nexus {
     return kind;
   }
 
-  /** Whether the session is another head's. */
+  /** Returns whether the session belongs to another head. */
   boolean isGuest() {
     return kind != Kind.OWN;
   }
@@ -136,11 +136,11 @@ final class TargetNexus implements Nexus {
     Throwable failure = null;
     for (LogicalUnit unit : List.copyOf(used.keySet())) {
       UnitNexus one = used.remove(unit);
-      if (one != null) { // else another thread closes it
+      if (one != null) { // Otherwise another thread is closing it.
         try {
           all.add(one.leave());
         } catch (RuntimeException | Error e) {
-          failure = e; // what is held at the other units is freed all the same
+          failure = e; // The holds on the other units are still released.
         }
       }
     }

@@ -20,7 +20,10 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
-/** Reports through which heads a unit is reached, and lets initiators choose its master. */
+/**
+ * The commands that report the heads through which a unit is accessed, and let initiators choose
+ * its master.
+ */
 final class TargetPortGroups {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -42,12 +45,15 @@ final class TargetPortGroups {
 
   private static final int EXTENDED = 1;
 
-  /** In seconds: after that long a new master is there, or initiators need not wait for it. */
+  /**
+   * The implicit transition time in seconds. After this time there is a new master, or initiators
+   * need not wait any longer.
+   */
   private static final int TRANSITION_TIME = 60;
 
   private static final int PREFERRED = 0x80;
 
-  /** All but those that depend on the block, and offline. */
+  /** All access states except logical block dependent and offline. */
   private static final int SUPPORTED_STATES = 0x8f;
 
   private static final int LENGTH_AT = 6;
@@ -89,7 +95,7 @@ final class TargetPortGroups {
     return length;
   }
 
-  /** The state that an initiator wants for a group. */
+  /** The state that an initiator requests for a group. */
   private record Wanted(int tag, AccessState state) {
     boolean isSo(List<PortGroup> groups) {
       return groups.stream().anyMatch(group -> group.tag() == tag && group.state() == state);
@@ -127,7 +133,7 @@ final class TargetPortGroups {
         .orElseThrow(() -> new CheckCondition(Sense.inParameters(at)));
   }
 
-  /** The record with a master that puts all groups in the wanted states. */
+  /** Returns the record with a master that puts all groups into the requested states. */
   private static LunRecord next(LunRecord record, List<Wanted> wanted, ScsiTask task)
       throws Refusal {
     PortGroups groups = task.unit().groups();
@@ -149,14 +155,20 @@ final class TargetPortGroups {
     throw new CheckCondition(isAway ? FAILED : Sense.inParameters(DESCRIPTOR));
   }
 
-  /** Hosts hold back all requests for the disk until this command has ended. */
+  /**
+   * Returns whether the groups that are requested to be optimized are already active. Hosts hold
+   * all requests for the disk until this command has completed.
+   */
   private static boolean serveAlready(List<PortGroup> now, List<Wanted> wanted) {
     return now.stream()
         .filter(group -> isWantedOptimized(group, wanted))
         .allMatch(group -> group.state().isActive());
   }
 
-  /** The group first that is wanted optimized, then those that are it. */
+  /**
+   * Returns the groups in order of preference: first the group that is requested to be optimized,
+   * then the groups that are optimized now.
+   */
   private static List<PortGroup> candidates(List<PortGroup> groups, List<Wanted> wanted) {
     return groups.stream()
         .sorted(
@@ -170,11 +182,11 @@ final class TargetPortGroups {
   }
 
   /**
-   * Which initiator was the last to choose the master of a unit. That holds for a while against
-   * others: two hosts that each reach another head would else move the unit back and forth for
-   * ever.
+   * Records the initiator that last chose the master of a unit. For some time, other initiators
+   * cannot override that choice. Otherwise two hosts that reach different heads would move the unit
+   * back and forth indefinitely.
    *
-   * <p>Threading: safe from any thread.
+   * <p>Threading: thread-safe.
    */
   static final class MasterWish {
     private static final long HOLDS = TimeUnit.SECONDS.toNanos(30);
@@ -188,7 +200,7 @@ final class TargetPortGroups {
       this.env = env;
     }
 
-    /** Takes note of a change; each head hears of all. */
+    /** Records a change of the LUN record. Every head is notified of every change. */
     void heard(LunRecord.Change change) {
       if (change.cause() == LunRecord.Cause.ROLES && change.by().isPresent()) {
         String initiator = change.by().get().registrant().initiator().name();
@@ -196,7 +208,7 @@ final class TargetPortGroups {
       }
     }
 
-    /** Whether an initiator has to wait before it chooses another one. */
+    /** Returns whether an initiator must wait before it chooses another master. */
     boolean holdsAgainst(InitiatorPort initiator) {
       Wish wish = last;
       return wish != null

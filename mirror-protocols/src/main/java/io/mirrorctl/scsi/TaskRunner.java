@@ -18,20 +18,26 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Decides where a {@link ScsiTask} is carried out, and has that done: in a batch by its starter, on
- * a thread by its handler, at the master ({@link ForwardedTask}), or at the head that has its
- * ranges ({@link VisitingTask}).
+ * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there: in a batch
+ * through its starter, on a thread through its handler, at the master ({@link ForwardedTask}), or
+ * at the head that holds its ranges ({@link VisitingTask}).
  */
 final class TaskRunner implements ScsiCommand {
   private static final System.Logger LOG = System.getLogger(TaskRunner.class.getName());
 
-  /** Longer ones are few, and a thread for each costs little beside them. */
+  /**
+   * The maximum size of a command that is started without a thread. Larger commands are rare, and a
+   * thread for each costs little in comparison.
+   */
   private static final long LONGEST_STARTED = 128 << 10;
 
   private final ScsiTask task;
   private final Opcode opcode;
 
-  /** Whether the other head does it itself unless this one can at once. */
+  /**
+   * Whether the command is a visit, which the other head executes itself unless this head can
+   * execute it immediately.
+   */
   private boolean isVisit;
 
   TaskRunner(ScsiTask task) {
@@ -83,7 +89,7 @@ final class TaskRunner implements ScsiCommand {
     return task.toString();
   }
 
-  // ---- without a thread
+  // ---- Execution without a thread
 
   private boolean canStart() {
     return !task.isRefused() && opcode.starter() != null && task.blocks() > 0 && task.hasTurn();
@@ -128,7 +134,7 @@ final class TaskRunner implements ScsiCommand {
               : requireNonNull(opcode.starter()).start(task, batch);
       return started || startAtNeighbour(batch);
     } catch (Refusal e) {
-      task.refuse(e); // reported by execute
+      task.refuse(e); // The refusal is reported by execute.
       return false;
     }
   }
@@ -139,11 +145,11 @@ final class TaskRunner implements ScsiCommand {
   }
 
   private boolean startAtMaster(Batch batch) {
-    task.leave(); // as in enterAndHandle
+    task.leave(); // See enterAndHandle for the reason.
     return new ForwardedTask(task).start(masterPath(), batch);
   }
 
-  /** Another head does it if this one would have to wait until it gets the ranges. */
+  /** Forwards the command to another head if this head would have to wait for the ranges. */
   private boolean startAtNeighbour(Batch batch) {
     MasterPath neighbour = task.unit().groups().neighbour();
     if (neighbour == null || task.nexus().isGuest()) {
@@ -153,11 +159,11 @@ final class TaskRunner implements ScsiCommand {
     if (!ranges.areElsewhere(task.offset(), task.bytes())) {
       return false;
     }
-    task.leave(); // as in enterAndHandle
+    task.leave(); // See enterAndHandle for the reason.
     return new VisitingTask(task, ranges).start(neighbour, batch);
   }
 
-  // ---- on a thread
+  // ---- Execution on a thread
 
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer given, Caller by) {
@@ -177,9 +183,9 @@ final class TaskRunner implements ScsiCommand {
   }
 
   /**
-   * Whether it comes from a head that may have writes of this one. It must not wait for a long
-   * write then: that may wait for a write at the other head, which waits for a long write there,
-   * which waits for this command.
+   * Returns whether the command comes from a head that may be executing writes for this head. Such
+   * a command must not wait for a long write. That write may be waiting for a write at the other
+   * head, which waits for a long write there, which in turn waits for this command.
    */
   private boolean isAwaitedElsewhere() {
     LogicalUnit unit = task.unit();
@@ -194,7 +200,10 @@ final class TaskRunner implements ScsiCommand {
     return result == null ? task.pausedOrAborted() : task.end(result);
   }
 
-  /** Null if the caller has to be asked again before it goes on. */
+  /**
+   * Runs the command. Returns null if the caller must be consulted again before the command
+   * continues.
+   */
   private @Nullable ScsiResult run() {
     try {
       return opcode.access().changes()
@@ -205,7 +214,9 @@ final class TaskRunner implements ScsiCommand {
     } catch (IOException e) {
       LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));
       return task.refused(DeviceErrors.refusal(e, task));
-    } catch (OutOfMemoryError e) { // of buffers: others give theirs back soon
+    } catch (
+        OutOfMemoryError
+            e) { // The buffers are exhausted, but other commands will release theirs soon.
       LOG.log(Level.WARNING, () -> "%s: %s".formatted(task.describe(), e));
       return ScsiResult.of(ScsiStatus.BUSY);
     } catch (RuntimeException | Error e) {
@@ -218,7 +229,8 @@ final class TaskRunner implements ScsiCommand {
     try {
       task.enter();
       if (task.hasUnit() && task.goesToMaster(task.unit().state().record())) {
-        task.leave(); // judged again there: a change of the record must not wait for it here
+        // The master checks the command again, so a change of the record must not wait for it here.
+        task.leave();
         return new ForwardedTask(task).execute(masterPath());
       }
       return opcode.handler().run(task);

@@ -10,13 +10,15 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The commands of one nexus to one unit, as far as they came before the next abort of all.
+ * The commands that one nexus has sent to one unit since the last abort of all its commands.
  *
- * <p>Threading: safe from any thread. A command costs two counts; only a thread that aborts waits.
+ * <p>Threading: safe to call from any thread. A command costs two counter updates; only an aborting
+ * thread waits.
  */
 final class TaskSet {
   /**
-   * How long an abort waits for the device: longer than a mirror keeps a disk that does not answer.
+   * How long an abort waits for the device. This is longer than a mirror takes to fail an
+   * unresponsive disk.
    */
   private static final long PATIENCE = TimeUnit.SECONDS.toNanos(60);
 
@@ -27,17 +29,20 @@ final class TaskSet {
   private final Condition progress = lock.newCondition();
   private volatile boolean somebodyWaits;
 
-  /** Whether all have been aborted: what has not begun does not begin, what runs ends soon. */
+  /**
+   * Returns whether the set has been aborted. Commands that have not started will not start, and
+   * running commands end soon.
+   */
   boolean isAborted() {
     return end.status() != ScsiStatus.GOOD;
   }
 
-  /** What the commands end with, once they are aborted. */
+  /** Returns the result with which the commands end once they are aborted. */
   ScsiResult end() {
     return end;
   }
 
-  /** Counts one in that is about to do something; false if it may not any more. */
+  /** Registers a command that is about to run. Returns false if it may no longer run. */
   boolean enter() {
     running.incrementAndGet();
     if (isAborted()) {
@@ -47,27 +52,27 @@ final class TaskSet {
     return true;
   }
 
-  /** One that {@link #enter} let in does nothing any more. */
+  /** Unregisters a command that {@link #enter} admitted and that has stopped running. */
   void leave() {
     running.decrementAndGet();
     signal();
   }
 
   /**
-   * Lets none begin from now on.
+   * Prevents any further command from starting.
    *
-   * @param with what they end with
+   * @param with the result with which the commands end
    */
   void abort(ScsiResult with) {
     end = with;
   }
 
-  /** Waits until none is under way. */
+  /** Waits until no command is running. */
   void awaitIdle() throws InterruptedException, TimeoutException {
     await(() -> running.get() == 0);
   }
 
-  /** Something that {@link #await} may wait for has happened. */
+  /** Wakes the threads in {@link #await}, because their condition may have changed. */
   void signal() {
     if (somebodyWaits) {
       lock.lock();
@@ -79,11 +84,12 @@ final class TaskSet {
     }
   }
 
-  /** Waits for what {@link #signal} is called after. */
+  /** Waits for a condition whose changes are followed by a call to {@link #signal}. */
   void await(BooleanSupplier condition) throws InterruptedException, TimeoutException {
     lock.lock();
     try {
-      somebodyWaits = true; // for good: sets in which something was aborted are few
+      // The flag is never reset, because few sets ever have an aborted command.
+      somebodyWaits = true;
       long left = PATIENCE;
       while (!condition.getAsBoolean()) {
         if (left <= 0) {

@@ -4,16 +4,16 @@ import java.util.concurrent.TimeoutException;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * Whether a command waits, runs or has ended. While it runs, it is counted in its {@link TaskSet},
- * so that aborts can wait for it.
+ * The execution state of a command: waiting, running or ended. A running command is counted in its
+ * {@link TaskSet}, so that aborts can wait for it.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class TaskState {
   private enum State {
     WAITING,
     RUNNING,
-    /** Running, and to end as soon as it can. */
+    /** The command is running and must end as soon as possible. */
     ABORTING,
     ENDED
   }
@@ -25,7 +25,10 @@ final class TaskState {
     this.tasks = tasks;
   }
 
-  /** Whether the command may do something from now on, until {@link #pause} or {@link #end}. */
+  /**
+   * Marks the command as running until {@link #pause} or {@link #end}. Returns false if it may not
+   * run.
+   */
   boolean begin() {
     if (!tasks.enter()) {
       return false;
@@ -37,7 +40,10 @@ final class TaskState {
     return true;
   }
 
-  /** It does nothing any more, and can begin again; false if it was aborted meanwhile. */
+  /**
+   * Marks the command as waiting, so that it can begin again. Returns false if it was aborted in
+   * the meantime.
+   */
   boolean pause() {
     boolean goesOn = state.compareAndSet(State.RUNNING, State.WAITING);
     if (!goesOn) {
@@ -47,14 +53,14 @@ final class TaskState {
     return goesOn && !tasks.isAborted();
   }
 
-  /** It does nothing any more, for good; false if it was aborted meanwhile. */
+  /** Marks the command as ended. Returns false if it was aborted in the meantime. */
   boolean end() {
     boolean aborted = state.getAndSet(State.ENDED) == State.ABORTING || tasks.isAborted();
     tasks.leave();
     return !aborted;
   }
 
-  /** See {@link ScsiCommand#abort}. */
+  /** Aborts the command; see {@link ScsiCommand#abort}. */
   boolean abort() throws InterruptedException, TimeoutException {
     State before =
         state.getAndUpdate(
@@ -66,12 +72,12 @@ final class TaskState {
     return true;
   }
 
-  /** Whether it was aborted before it began, or has ended. */
+  /** Returns whether the command was aborted before it began, or has ended. */
   boolean isOver() {
     return state.get() == State.ENDED || tasks.isAborted();
   }
 
-  /** Whether a command that has begun is to end as soon as it can. */
+  /** Returns whether a command that has begun must end as soon as possible. */
   boolean isAborted() {
     return state.get() != State.RUNNING || tasks.isAborted();
   }

@@ -14,9 +14,10 @@ import java.util.Deque;
 import java.util.Optional;
 
 /**
- * What one nexus has yet to hear of one unit (SCSI: unit attention conditions), each once.
+ * The pending SCSI unit attention conditions of one nexus for one unit. Each condition is reported
+ * once.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class UnitAttentions {
   static final int NEW_SESSION = 0x2900;
@@ -33,21 +34,23 @@ final class UnitAttentions {
 
   private static final int RESETS = 0x29;
 
-  /** Each kind once, a reset in front. */
+  /** The pending conditions, without duplicates and with any reset first. */
   private final Deque<Integer> pending = new ArrayDeque<>();
 
-  /** Saves a look at the queue, which is nearly always empty. */
+  /**
+   * Whether any condition is pending. This avoids checking the queue, which is nearly always empty.
+   */
   private volatile boolean any;
 
   /**
-   * Has the next command report what a change of the unit's record means to a session, unless that
+   * Queues the conditions that a change of the unit's record causes for a session, unless that
    * session made the change.
    */
   void add(LunRecord old, LunRecord now, NexusSession session) {
     Change change = now.change();
     Registrant who = session.registrant();
     if (change.cause() == Cause.RESET || change.cause() == Cause.START) {
-      add(RESET); // also for the session that asked for it
+      add(RESET); // A reset is also reported to the session that requested it.
     }
     if (change.isBy(session)) {
       return;
@@ -75,7 +78,10 @@ final class UnitAttentions {
     }
   }
 
-  /** Whether the remaining registrants have lost what the old reservation gave them. */
+  /**
+   * Returns whether the remaining registrants have lost the access that the old reservation gave
+   * them.
+   */
   private static boolean isLoss(Optional<Held> old, Optional<Held> now) {
     return old.isPresent()
         && (now.isPresent()
@@ -83,7 +89,10 @@ final class UnitAttentions {
             : old.get().type().forRegistrants());
   }
 
-  /** Has the next command report this; once, however often it happens until then. */
+  /**
+   * Queues a condition for the next command. It is reported once, however often it occurs until
+   * then.
+   */
   synchronized void add(int code) {
     if (code >> 8 == RESETS) {
       pending.removeIf(other -> other >> 8 == RESETS);
@@ -94,14 +103,14 @@ final class UnitAttentions {
     any = true;
   }
 
-  /** Ends a command with the reset that its nexus has not heard of yet, if there was one. */
+  /** Fails the command with the pending reset condition, if there is one. */
   void tellReset() throws CheckCondition {
     if (any) {
       tell(true);
     }
   }
 
-  /** Ends a command with what its nexus has not heard of yet, if there is something. */
+  /** Fails the command with the next pending condition, if there is one. */
   void tellNext() throws CheckCondition {
     if (any) {
       tell(false);

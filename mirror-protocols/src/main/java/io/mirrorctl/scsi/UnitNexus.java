@@ -21,9 +21,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * What one nexus has to do with one unit (SCSI: I_T_L nexus).
+ * The state of one nexus with respect to one unit (in SCSI terms, an I_T_L nexus).
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class UnitNexus {
   private static final System.Logger LOG = System.getLogger(UnitNexus.class.getName());
@@ -36,7 +36,10 @@ final class UnitNexus {
 
   private final LostWrites lost;
 
-  /** Of how many losses the initiator has the answer: it has flushed again since. */
+  /**
+   * The number of losses of which the initiator is known to have been notified, because it has
+   * flushed again since.
+   */
   private volatile long known;
 
   UnitNexus(LogicalUnit unit, TargetNexus nexus) {
@@ -66,16 +69,16 @@ final class UnitNexus {
     return copies;
   }
 
-  /** To which a command belongs that comes now. */
+  /** Returns the task set to which a newly arriving command belongs. */
   TaskSet tasks() {
     return requireNonNull(tasks.get());
   }
 
   /**
-   * Ends all commands that have come so far.
+   * Aborts all commands that have arrived so far.
    *
-   * @param with their results
-   * @return to wait for those that are under way
+   * @param with the result with which they end
+   * @return the aborted task set, with which the caller can wait for the commands in flight
    */
   TaskSet abortTasks(ScsiResult with) {
     TaskSet past = tasks.getAndSet(new TaskSet());
@@ -83,13 +86,13 @@ final class UnitNexus {
     return past;
   }
 
-  /** Makes durable what this nexus has written before; see {@link LostWrites#flush}. */
+  /** Makes the earlier writes of this nexus durable; see {@link LostWrites#flush}. */
   void flush() throws IOException {
     known = lost.heard();
     lost.flush();
   }
 
-  /** See {@link Nexus#free}. */
+  /** Releases whatever the session holds on the unit; see {@link Nexus#free}. */
   void free() throws InterruptedException {
     LunState state = unit.state();
     NexusSession session = nexus.session();
@@ -101,11 +104,11 @@ final class UnitNexus {
       var why = new LunRecord.Change(LunRecord.Cause.HOLD, Optional.of(session));
       var _ = state.change(why, record -> record.without(session));
     } catch (Refusal e) {
-      LOG.log(Level.DEBUG, "{0}: freed later: {1}", this, e.getMessage());
+      LOG.log(Level.DEBUG, "{0}: its holds will be released later: {1}", this, e.getMessage());
     }
   }
 
-  /** The nexus is lost; see {@link Nexus#leave}. */
+  /** Handles the loss of the nexus; see {@link Nexus#leave}. */
   CompletableFuture<Void> leave() {
     unit.left(this);
     unit.losses().left(nexus.session().registrant(), known);
@@ -127,25 +130,26 @@ final class UnitNexus {
   }
 
   /**
-   * The losses of unflushed writes to a unit. Remembers of how many an initiator knew when its
-   * session ended: by the next one it goes on with what it has written.
+   * A tracker for the losses of unflushed writes to a unit. It remembers how many losses an
+   * initiator knew about when its session ended, because the initiator still relies on its earlier
+   * writes in its next session.
    *
-   * <p>Threading: safe from any thread.
+   * <p>Threading: safe to call from any thread.
    */
   static final class UnflushedLosses {
     /**
-     * When more have left, the first of them is forgotten, and counts as new when it comes back.
-     * These are many times more than there are at a time, so that none is forgotten that only
-     * connects anew.
+     * The maximum number of departed initiators that are remembered. Beyond this, the oldest is
+     * forgotten and counts as new when it returns. The limit is many times the number of concurrent
+     * initiators, so an initiator that merely reconnects is not forgotten.
      */
     static final int MOST_GONE = 1024;
 
     private final BlockDevice device;
 
-    /** So many there were before the unit was. */
+    /** The number of losses before the unit was created. */
     private final long first;
 
-    /** The last one to leave is the last. */
+    /** The departed initiators, with the most recent departure last. */
     @GuardedBy("this")
     private final SequencedMap<Registrant, Long> gone = new LinkedHashMap<>();
 
@@ -154,7 +158,9 @@ final class UnitNexus {
       this.first = device.losses();
     }
 
-    /** A nexus ends whose initiator surely knows of so many. */
+    /**
+     * Records the end of a nexus whose initiator certainly knows about the given number of losses.
+     */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
       if (gone.size() > MOST_GONE) {
@@ -163,9 +169,10 @@ final class UnitNexus {
     }
 
     /**
-     * Of how many the initiator of a new nexus need not hear.
+     * Returns the number of losses that need not be reported to the initiator of a new nexus.
      *
-     * @param hasWritten whether it may have written something here, also if it is not known here
+     * @param hasWritten whether the initiator may have written to the unit here, even though it is
+     *     not known here
      */
     long heardBy(Registrant who, boolean hasWritten) {
       long ifUnknown = hasWritten ? first : device.losses();

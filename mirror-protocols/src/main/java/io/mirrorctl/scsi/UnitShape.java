@@ -6,16 +6,16 @@ import io.mirrorctl.core.block.BlockDevice;
 import java.util.UUID;
 
 /**
- * What a unit is, for as long as it exists.
+ * The fixed properties of a logical unit.
  *
- * @param identity distinguishes it from all other units; the same through every path
- * @param name of its array, for people
- * @param blockSize bytes of a block, 512 or 4096
- * @param physicalBlockSize what its storage writes at once, a multiple of the block size
- * @param thin whether initiators can give blocks back
- * @param removable whether its medium can be ejected
+ * @param identity distinguishes the unit from all other units, and is the same on every path
+ * @param name the human-readable name of the unit's array
+ * @param blockSize the logical block size in bytes, 512 or 4096
+ * @param physicalBlockSize the unit in which the storage writes, a multiple of the block size
+ * @param thin whether initiators can deallocate blocks
+ * @param removable whether the medium can be ejected
  * @param readOnly whether writes are refused
- * @param atomic whether its device has {@linkplain BlockDevice#writeAtomically atomic writes}
+ * @param atomic whether the device supports {@linkplain BlockDevice#writeAtomically atomic writes}
  */
 public record UnitShape(
     UUID identity,
@@ -36,7 +36,7 @@ public record UnitShape(
         physicalBlockSize);
   }
 
-  /** Without atomic writes. */
+  /** Creates the properties of a unit without atomic writes. */
   public UnitShape(
       UUID identity,
       String name,

@@ -14,7 +14,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** VERIFY, and WRITE AND VERIFY. */
+/** The VERIFY and WRITE AND VERIFY commands. */
 final class Verification {
   private static final String CDB_10 = " 12 ffffffff 1f ffff 00";
   private static final String CDB_12 = " 12 ffffffff ffffffff 1f 00";
@@ -29,7 +29,7 @@ final class Verification {
           writing("WRITE AND VERIFY(12)", "ae" + CDB_12, Span.TWELVE),
           writing("WRITE AND VERIFY(16)", "8e" + CDB_16, Span.SIXTEEN));
 
-  /** The lower bit of BYTCHK: the initiator sends what has to be there. */
+  /** The lower bit of BYTCHK, which means that the initiator sends the expected data. */
   private static final int COMPARE = 0x02;
 
   private Verification() {}
@@ -61,7 +61,10 @@ final class Verification {
     return ScsiResult.GOOD;
   }
 
-  /** Reads so much of the range, and compares it with the initiator's data if it wants that. */
+  /**
+   * Reads the given number of bytes of the range, and compares them with the initiator's data if
+   * the command requests that.
+   */
   private static void look(ScsiTask task, long bytes) throws Refusal, IOException {
     ByteBuffer data = compares(task) ? task.data().duplicate() : null;
     new Medium(task)

@@ -7,15 +7,18 @@ import io.mirrorctl.scsi.protocol.ScsiResult;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command on its way to a head that has its ranges. This head does it itself whenever the other
- * one does not succeed; what that one had begun has ended then, or is in front of it in the ranges.
+ * A command that is being forwarded to the head that holds its ranges, which is called a visit. If
+ * that head does not succeed, this head executes the command itself. Any work that the other head
+ * had started has ended by then, or precedes the command in the ranges.
  */
 final class VisitingTask extends ForwardedTask {
   private final ScsiTask task;
   private final SharedRanges ranges;
 
   /**
-   * @param ranges of its device, as they were when it was sent
+   * Creates a visit.
+   *
+   * @param ranges the ranges of the command's device at the time when it is sent
    */
   VisitingTask(ScsiTask task, SharedRanges ranges) {
     super(task);
@@ -33,11 +36,14 @@ final class VisitingTask extends ForwardedTask {
     ranges.takeNext(task.offset(), task.bytes());
   }
 
-  /** This head knows the size itself. */
+  /** Ignores the reported size, because this head knows the size itself. */
   @Override
   public void heard(long blocks) {}
 
-  /** The initiator flushes through this head, which therefore has to know of the write. */
+  /**
+   * Ends the command. The initiator flushes through this head, which therefore has to record the
+   * write.
+   */
   @Override
   public void ended(@Nullable ScsiResult result) {
     boolean needsFlush = result != null && modifies() && !Blocks.isDurable(task);

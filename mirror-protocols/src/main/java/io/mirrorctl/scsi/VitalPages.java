@@ -14,7 +14,10 @@ import java.util.Arrays;
 import java.util.HexFormat;
 import java.util.function.BiConsumer;
 
-/** The vital product data that INQUIRY returns: a unit's identity, and what it can do. */
+/**
+ * The vital product data pages that INQUIRY returns, which describe a unit's identity and
+ * capabilities.
+ */
 final class VitalPages {
   private static final ImmutableSortedMap<Integer, BiConsumer<ByteBuffer, ScsiTask>> PAGES =
       ImmutableSortedMap.<Integer, BiConsumer<ByteBuffer, ScsiTask>>naturalOrder()
@@ -22,7 +25,7 @@ final class VitalPages {
           .put(0x80, (page, task) -> page.put(serialNumber(task)))
           .put(0x83, VitalPages::identification)
           .put(0x86, (page, task) -> extended(page))
-          .put(0x87, (page, task) -> page.putInt(0x3fff0000)) // all mode pages are shared
+          .put(0x87, (page, task) -> page.putInt(0x3fff0000)) // All mode pages are shared.
           .put(0x88, VitalPages::ports)
           .put(0x8f, VitalPages::copying)
           .put(0xb0, VitalPages::limits)
@@ -30,12 +33,15 @@ final class VitalPages {
           .put(0xb2, VitalPages::provisioning)
           .build();
 
-  /** Of a page without the ports of other heads. */
+  /** The maximum size of a page, excluding the ports of other heads. */
   private static final int MOST_BYTES = 2048;
 
   private static final int PORT_BYTES = 256;
 
-  /** Bytes after the header, in pages for which the standards set this length. */
+  /**
+   * The number of bytes after the header, for the pages whose length the standards fix at this
+   * value.
+   */
   private static final int LONG_PAGE = 0x3c;
 
   private static final int BINARY = 1;
@@ -49,7 +55,7 @@ final class VitalPages {
   private static final int PORT_GROUP = 5;
   private static final int NAME = 8;
 
-  /** iSCSI, and that this is said. */
+  /** The protocol identifier for iSCSI. The next constant marks that identifier as valid. */
   private static final int PROTOCOL = 0x50;
 
   private static final int PROTOCOL_VALID = 0x80;
@@ -105,7 +111,10 @@ final class VitalPages {
     designator(page, TEXT, type, padded.length).put(padded);
   }
 
-  /** A name as SCSI has them: ended by a zero, and by more until the length is divisible by 4. */
+  /**
+   * Encodes a name in SCSI format: terminated by a zero, and padded with zeroes to a multiple of 4
+   * bytes.
+   */
   static byte[] paddedName(String name) {
     byte[] text = name.getBytes(UTF_8);
     return Arrays.copyOf(text, text.length / 4 * 4 + 4);
@@ -113,8 +122,8 @@ final class VitalPages {
 
   private static void extended(ByteBuffer page) {
     int at = page.position() - 4;
-    page.put(at + 5, (byte) 0x01); // simple tasks
-    page.put(at + 6, (byte) 0x01); // the cache is volatile
+    page.put(at + 5, (byte) 0x01); // Simple tasks are supported.
+    page.put(at + 6, (byte) 0x01); // The cache is volatile.
     skip(page, LONG_PAGE);
   }
 
@@ -132,15 +141,19 @@ final class VitalPages {
     }
   }
 
-  /** Third-party copies; each part has a type, the length of the rest, and its data. */
+  /**
+   * Writes the third-party copy page. Each descriptor consists of a type, the length of the rest,
+   * and its data.
+   */
   private static void copying(ByteBuffer page, ScsiTask task) {
-    page.putInt(0x00010008).putLong(0x07_830100_84020003L); // commands and their service actions
+    // Supported commands and their service actions
+    page.putInt(0x00010008).putLong(0x07_830100_84020003L);
     page.putInt(0x0004001c).putInt(0);
     page.putShort((short) CopyList.MOST_UNITS).putShort((short) CopyList.MOST_SEGMENTS);
     skip(page.putInt(CopyList.MOST_BYTES), 16);
     page.putInt(0x00080004).put((byte) 2);
     page.put((byte) CopyList.BLOCK_TO_BLOCK).put((byte) CopyList.IDENTIFICATION).put((byte) 0);
-    page.putInt(0x000c0004).putInt(0); // no unit has a number of its own
+    page.putInt(0x000c0004).putInt(0); // No unit has a fixed descriptor ID.
     page.putInt(0x80010020).putInt(CopyResults.MOST).putInt(CopyResults.MOST);
     int blockSize = task.unit().blockSize();
     page.putInt(0xffff * blockSize).put((byte) Integer.numberOfTrailingZeros(blockSize));
@@ -158,7 +171,7 @@ final class VitalPages {
       page.putInt(at + 20, BlockLimits.UNMAPPED);
       page.putInt(at + 24, BlockLimits.UNMAP_DESCRIPTORS);
       page.putInt(at + 28, granularity);
-      page.putInt(at + 32, 0x80000000); // aligned to block 0
+      page.putInt(at + 32, 0x80000000); // Aligned to block 0
     }
     page.putLong(at + 36, BlockLimits.WRITTEN_SAME);
     page.putInt(at + 44, shape.atomic() ? BlockLimits.ATOMIC : 0);
@@ -167,15 +180,16 @@ final class VitalPages {
 
   private static void characteristics(ByteBuffer page) {
     int at = page.position() - 4;
-    page.putShort(at + 4, (short) 1); // does not rotate
-    page.put(at + 7, (byte) 0x50); // what SANITIZE has erased can be read
+    page.putShort(at + 4, (short) 1); // Non-rotating medium
+    page.put(at + 7, (byte) 0x50); // Blocks that SANITIZE has erased can be read.
     skip(page, LONG_PAGE);
   }
 
   private static void provisioning(ByteBuffer page, ScsiTask task) {
     boolean thin = task.unit().shape().thin();
-    page.put((byte) 0); // no threshold
-    page.put((byte) (thin ? 0xe4 : 0)); // UNMAP, WRITE SAME(16), (10); reads as zeroes then
+    page.put((byte) 0); // No threshold
+    // UNMAP, WRITE SAME(16) and WRITE SAME(10) deallocate blocks, which then read as zeroes.
+    page.put((byte) (thin ? 0xe4 : 0));
     page.put((byte) (thin ? 2 : 0)).put((byte) 0);
   }
 }

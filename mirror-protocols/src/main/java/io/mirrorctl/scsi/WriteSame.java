@@ -18,7 +18,10 @@ import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
 
-/** Writes one block again and again, or takes the blocks back if it is zeroes. */
+/**
+ * The WRITE SAME commands, which write one block repeatedly, or may deallocate the blocks if that
+ * block is all zeroes.
+ */
 final class WriteSame {
   static final List<Opcode> COMMANDS =
       List.of(
@@ -33,7 +36,7 @@ final class WriteSame {
   private static final int UNMAP = 0x08;
   private static final int UNMAP_BIT = 3;
 
-  /** No data-out buffer: the block is zeroes. */
+  /** The "no data-out buffer" bit, which means that the block is all zeroes. */
   private static final int NDOB = 0x01;
 
   private static final int ZEROED_PIECE_BYTES = 32 << 20;
@@ -41,7 +44,10 @@ final class WriteSame {
 
   private WriteSame() {}
 
-  /** Bytes that it writes: without a number of blocks all up to the last one. */
+  /**
+   * Returns the number of bytes that the command writes. A block count of 0 means all blocks up to
+   * the end of the unit.
+   */
   private static long bytes(ScsiTask task) throws CheckCondition {
     long blocks = task.blocks() > 0 ? task.blocks() : task.blocksToEnd();
     if (blocks > BlockLimits.WRITTEN_SAME) {
@@ -51,7 +57,7 @@ final class WriteSame {
   }
 
   private static long block(ScsiTask task) throws CheckCondition {
-    long _ = bytes(task); // not too many
+    long _ = bytes(task); // Verify that the command does not cover too many blocks.
     if (task.cdb().has(1, UNMAP) && !task.unit().shape().thin()) {
       throw new CheckCondition(Sense.inCdb(1, UNMAP_BIT));
     }
@@ -102,7 +108,7 @@ final class WriteSame {
   }
 
   /**
-   * Whether a buffer holds nothing else.
+   * Returns whether a buffer contains only zeroes.
    *
    * @param block whole blocks, from position 0 to the limit
    */

@@ -34,7 +34,7 @@ class HeadsOverZooKeeperTest {
       LunState atA = a.open(ARRAY);
       LunState atB = b.open(ARRAY);
       LunRecord old = atB.record();
-      var inExclusive = new CountDownLatch(2); // the first look is by the way
+      var inExclusive = new CountDownLatch(2); // The first check is only incidental.
       var over = new CountDownLatch(1);
       var change =
           new FutureTask<>(() ->

@@ -7,7 +7,7 @@ import java.io.IOException;
 import java.util.Map;
 import java.util.UUID;
 
-/** A node with real clocks, threads and servers. */
+/** A head with real clocks, threads and ZooKeeper servers. */
 public final class RealHead implements AutoCloseable {
   private final RealMember member;
   private final HeadGates gates;
@@ -17,18 +17,21 @@ public final class RealHead implements AutoCloseable {
     gates = HeadGates.join(member.node(), member.membership(), Map.of());
   }
 
-  /** Takes part in serving an array as a LUN, which is new if there is none. */
+  /**
+   * Starts serving an array as a LUN together with the other heads, and creates the LUN if it does
+   * not exist.
+   */
   public LunState open(UUID array) throws IOException {
     var _ = new KeptRecord(gates, array).restore(LunRecord.first(1));
     return SharedGate.open(gates, array, 1);
   }
 
-  /** See {@link io.mirrorctl.scsi.state.NexusSession#head}. */
+  /** Returns the incarnation number; see {@link io.mirrorctl.scsi.state.NexusSession#head}. */
   public long incarnation() {
     return gates.incarnation();
   }
 
-  /** As a process that dies. */
+  /** Simulates the death of the process. */
   public void die() {
     member.die();
   }

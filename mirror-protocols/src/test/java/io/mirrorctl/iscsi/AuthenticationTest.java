@@ -32,7 +32,7 @@ class AuthenticationTest {
     return new LoginDialog(TestTargets.offering(Optional.of(chap)));
   }
 
-  /** Goes as far as the challenge. */
+  /** Runs the login up to the challenge. */
   private Map<String, String> challenge(String algorithms) {
     dialog.say(SECURITY_TO_OPERATIONAL, names("AuthMethod=None,CHAP"));
     assertThat(dialog.last().flags()).isEqualTo(SECURITY);
@@ -49,7 +49,7 @@ class AuthenticationTest {
             TextValues.bytes(challenge.get("CHAP_C")).orElseThrow());
   }
 
-  /** By Python's hashlib. */
+  /** The expected values were computed with Python's hashlib. */
   @ParameterizedTest
   @CsvSource({
     "5, b45fbdefcf6034d9cfb0529ba46389fe",
@@ -131,7 +131,7 @@ class AuthenticationTest {
     assertThat(challenges).doesNotHaveDuplicates();
   }
 
-  /** Wrong user, wrong secret, both, neither given: nobody can tell which it was. */
+  /** A wrong user, a wrong secret, both, and missing credentials must be indistinguishable. */
   @Test
   void failuresAreAllAlike() {
     byte[] right = response(challenge("5"), HOST.secret());
@@ -183,7 +183,7 @@ class AuthenticationTest {
         "CHAP_I=" + challenge.get("CHAP_I"),
         "CHAP_C=" + challenge.get("CHAP_C"));
 
-    assertFailed("our own challenge");
+    assertFailed("the target's own challenge");
   }
 
   @Test
@@ -199,7 +199,7 @@ class AuthenticationTest {
     dialog = dialog(new Chap(HOST, Optional.empty()));
     proveAndAsk("CHAP_I=1", "CHAP_C=0x0102");
 
-    assertFailed("we have no secret");
+    assertFailed("the target has no secret");
   }
 
   @ParameterizedTest
@@ -214,7 +214,7 @@ class AuthenticationTest {
   void whoAsksWronglyFails(String question) {
     proveAndAsk(question.split(" ", -1));
 
-    assertFailed("a challenge that is none");
+    assertFailed("an invalid CHAP challenge");
   }
 
   private void proveAndAsk(String... question) {
@@ -254,7 +254,7 @@ class AuthenticationTest {
 
     dialog = dialog(new Chap(HOST, Optional.of(DISKS)));
     dialog.say(SECURITY, names("AuthMethod=KRB5,None"));
-    assertFailed("the target wants CHAP");
+    assertFailed("the target requires CHAP");
   }
 
   @Test

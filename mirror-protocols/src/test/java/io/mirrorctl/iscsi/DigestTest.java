@@ -8,7 +8,7 @@ import java.nio.ByteBuffer;
 import java.util.Arrays;
 import org.junit.jupiter.api.Test;
 
-/** The examples of RFC 7143, appendix A.4, in the order of the wire. */
+/** Tests the examples of RFC 7143, appendix A.4, in wire order. */
 class DigestTest {
   private final Digest digest = new Digest();
 
@@ -20,7 +20,7 @@ class DigestTest {
     for (int i = 0; i < rising.length; i++) {
       rising[i] = (byte) i;
     }
-    // the header of a READ (10)
+    // This is the header of a READ (10).
     String command =
         "01c0000000000000"
             + "0000000000000000"

@@ -21,8 +21,8 @@ import org.junit.jupiter.api.Timeout;
 import org.slf4j.LoggerFactory;
 
 /**
- * Messages from right to rubbish behind a right login: the server neither hangs nor leaks, has no
- * bug to report, and goes on to serve others.
+ * Sends messages that range from valid to garbage after a valid login. The server must not hang,
+ * leak or report a bug, and must continue to serve other initiators.
  */
 @Timeout(GiveUp.SECONDS)
 class HostileInitiatorsTest {
@@ -84,7 +84,7 @@ class HostileInitiatorsTest {
         }
         initiator.sendNoMore();
       } catch (IOException e) {
-        // closed before all was sent, as may be
+        // The server may close the connection before everything is sent.
       }
       initiator.awaitClosed();
     }
@@ -95,7 +95,7 @@ class HostileInitiatorsTest {
     assertThat(errors.list).isEmpty();
   }
 
-  /** Mostly right, so that it gets far. */
+  /** Returns a message that is mostly valid, so that it passes the early checks. */
   private static Sent message(RawInitiator initiator, RandomGenerator random) {
     int opcode = OPCODES[random.nextInt(OPCODES.length)];
     int blocks = random.nextInt(4) == 0 ? random.nextInt(600) : random.nextInt(8);
@@ -119,7 +119,7 @@ class HostileInitiatorsTest {
       message.u8(at, random.nextInt(4) == 0 ? 0xff : random.nextInt(256));
     }
     if (random.nextInt(20) == 0) {
-      message.u8(random.nextInt(8), random.nextInt(256)); // the lengths, too
+      message.u8(random.nextInt(8), random.nextInt(256)); // This includes the length fields.
     }
     return random.nextInt(20) == 0 ? message.withWrongDataDigest() : message;
   }

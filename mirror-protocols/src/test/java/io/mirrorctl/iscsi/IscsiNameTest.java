@@ -38,11 +38,11 @@ class IscsiNameTest {
     assertThat(IscsiName.ofInitiator(qemu + plain)).isEqualTo(qemu + plain);
   }
 
-  /** Different names would become one. */
+  /** Otherwise different names could decode to the same name. */
   @Test
   void aNameThatWasNotUtf8IsRefused() {
     assertThatThrownBy(() -> IscsiName.ofInitiator("iqn.2008-11.org.linux-kvm:b\ufffdro"))
-        .hasMessageContaining("is no iSCSI name");
+        .hasMessageContaining("is not a valid iSCSI name");
   }
 
   @Test

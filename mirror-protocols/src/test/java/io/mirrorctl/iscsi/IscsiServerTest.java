@@ -39,7 +39,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Commands and their data, as they are on the line. */
+/** Tests commands and their data at the wire level. */
 @Timeout(GiveUp.SECONDS)
 class IscsiServerTest {
   private final SimDisk disk = new SimDisk("disk", 16 << 20);
@@ -134,7 +134,7 @@ class IscsiServerTest {
     assertThat(disk.peek(0, data.length)).isEqualTo(data);
   }
 
-  /** One that has other blocks in mind than the unit would write. */
+  /** Such an initiator assumes a different block size than the logical unit would write. */
   @Test
   void whoBringsMoreThanOneBlockToWriteTheSameIsRefused() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
@@ -150,7 +150,7 @@ class IscsiServerTest {
     assertThat(disk.peek(7 * 512, 512)).isEqualTo(block);
   }
 
-  /** Of two messages one has a wrong number or offset. */
+  /** One of two messages has a wrong sequence number or offset. */
   @ParameterizedTest
   @CsvSource({"0, 0, 0, 512", "27, 0, 1, 512", "-1, 0, 0, 512", "1, 512, 0, 0", "0, 0, 1, 0"})
   void aWriteWhoseDataHasAGapFailsAndTheConnectionGoesOn(
@@ -237,7 +237,7 @@ class IscsiServerTest {
     }
   }
 
-  /** One that reads nothing would fill the memory with what it is told. */
+  /** Otherwise the replies to an initiator that reads nothing would fill the memory. */
   @Test
   void damagedDataOfAWriteIsToldOnce() throws Exception {
     String[] keys = {"DataDigest=CRC32C", "InitialR2T=No"};
@@ -296,7 +296,10 @@ class IscsiServerTest {
     }
   }
 
-  /** Each wants 256 KiB, all have 768: those that came first get theirs, the rest waits. */
+  /**
+   * Each command needs 256 KiB of a total of 768 KiB. The first commands get their memory, and the
+   * rest wait.
+   */
   @Test
   void commandsWaitForMemoryAndTheirDataIsRead() throws Exception {
     int commands = 90;
@@ -343,7 +346,10 @@ class IscsiServerTest {
     }
   }
 
-  /** As it is with two heads: a change takes time, and the end of a session waits for none. */
+  /**
+   * Returns a state that behaves as with two heads: a change takes time, and the end of a session
+   * does not wait for it.
+   */
   private static LunState slowToEnd(Env env) throws IOException {
     return endingAs(env, free -> later(free));
   }
@@ -353,7 +359,10 @@ class IscsiServerTest {
         task, CompletableFuture.delayedExecutor(20, TimeUnit.MILLISECONDS));
   }
 
-  /** Ends sessions in a way of the test, which is given what really frees their holds. */
+  /**
+   * Returns a state that ends sessions with the test's function, which receives the action that
+   * releases their holds.
+   */
   private static LunState endingAs(Env env, Function<Runnable, CompletableFuture<Void>> end)
       throws IOException {
     var copy = new RecordCopy(new ForgetfulStore(), 1, env);
@@ -399,7 +408,7 @@ class IscsiServerTest {
     }
   }
 
-  /** Else it is refused for good, and the server never ends. */
+  /** Otherwise the initiator would be refused permanently, and the server would never stop. */
   @Test
   void anInitiatorComesBackAlsoIfWhatItHeldCannotBeFreed() throws Exception {
     Env env = SteadyTime.env();

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** How sessions begin beside and after others, and how they end. */
+/** Tests how sessions start alongside and after other sessions, and how they end. */
 @Timeout(GiveUp.SECONDS)
 class IscsiSessionsTest {
   private final ShiftedClock clock = new ShiftedClock();
@@ -102,7 +102,7 @@ class IscsiSessionsTest {
         assertThat(one.ask(one.read(0, 1)).bytes()).hasSize(512);
       }
       try (RawInitiator again = RawInitiator.login(portal.address(), 1)) {
-        first.awaitClosed(); // who comes back needs no further place
+        first.awaitClosed(); // An initiator that reconnects does not count against the limit again.
         assertThat(again.ask(again.read(0, 1)).bytes()).hasSize(512);
       }
     }
@@ -113,7 +113,7 @@ class IscsiSessionsTest {
     try (RawInitiator silent = RawInitiator.connect(portal.address());
         RawInitiator slow = RawInitiator.connect(portal.address());
         RawInitiator next = RawInitiator.connect(portal.address())) {
-      silent.awaitClosed(); // the oldest one first
+      silent.awaitClosed(); // The oldest connection is closed first.
       assertThat(next.tryLogin(1).u16(36)).isZero();
       clock.forward(Duration.ofMinutes(2));
       slow.awaitClosed();
@@ -167,7 +167,7 @@ class IscsiSessionsTest {
     }
   }
 
-  /** Whoever connects can ask what there is, and needs no permission for that. */
+  /** Any client that connects can run discovery without authorization. */
   @Test
   void whoOnlyLooksForTargetsTakesNoPlaceOfThoseWhoUseThem() throws Exception {
     try (RawInitiator curious = discover(0);
@@ -193,7 +193,7 @@ class IscsiSessionsTest {
     return initiator;
   }
 
-  /** Others could use the memory that it has for them. */
+  /** Other initiators could use the memory that is reserved for those writes. */
   @ParameterizedTest
   @ValueSource(strings = {"InitialR2T=Yes", "InitialR2T=No"})
   void whoDoesNotSendTheDataOfItsWritesIsDisconnected(String unasked) throws Exception {

@@ -12,7 +12,7 @@ import java.nio.ByteBuffer;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** An initiator that says what a test tells it to. */
+/** A scripted initiator that sends the login requests that a test specifies. */
 final class LoginDialog {
   static final long ISID = 0x23d_000001L;
   static final int CID = 3;
@@ -52,13 +52,16 @@ final class LoginDialog {
     return login.initiator();
   }
 
-  /** What the last answer said. */
+  /** Returns the keys of the last response. */
   Map<String, String> keys() {
     assertThat(last.status()).as(last.reason()).isEqualTo(LoginStatus.SUCCESS);
     return keys(last.text());
   }
 
-  /** The same without some: a key, or a key with its value. */
+  /**
+   * Returns the keys of the last response except the given ones, each of which is a key or a key
+   * with its value.
+   */
   Map<String, String> keysBut(String... expected) {
     Map<String, String> keys = keys();
     for (String one : expected) {

@@ -26,12 +26,12 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** Whatever an initiator says before and between its commands has an answer, or ends it. */
+/** Fuzzes login and text requests. Every request must get a response or end the connection. */
 class LoginFuzzTest {
   private static final String OPEN = "iqn.2026-01.com.example:open";
   private static final String SECRET = "secret-of-host";
 
-  /** One target wants a proof, one does not. */
+  /** One target requires authentication, and the other does not. */
   private static final Targets TARGETS =
       new TestTargets()
           .to(
@@ -49,7 +49,7 @@ class LoginFuzzTest {
     return FuzzTests.of(LoginFuzzTest.class);
   }
 
-  /** Requests with a byte 0xff between them, which no text has. */
+  /** Splits the input into requests at the byte 0xff, which does not occur in valid text. */
   private static List<ByteBuffer> requests(byte[] input) {
     List<ByteBuffer> requests = new ArrayList<>();
     int begin = 0;
@@ -62,7 +62,10 @@ class LoginFuzzTest {
     return requests;
   }
 
-  /** Each request is its flags, and text. Nobody gets to a target without what it asks for. */
+  /**
+   * Each request consists of its flags and text. No initiator may reach a target without the
+   * required authentication.
+   */
   static void loginRequests(byte[] input) {
     var login = new Login(TARGETS, Env.seeded(1));
     for (ByteBuffer request : requests(input)) {
@@ -102,7 +105,7 @@ class LoginFuzzTest {
     return new String(input, UTF_8);
   }
 
-  /** The right responses to the challenge that this chance brings, in hex. */
+  /** Returns the correct responses, in hex, to the challenge that this random seed produces. */
   private static List<String> proofs() {
     var random = Env.seeded(1);
     int identifier = random.nextInt(256);
@@ -114,7 +117,7 @@ class LoginFuzzTest {
         .toList();
   }
 
-  /** Each request is its flags, and text; the tag is the one that the target gave. */
+  /** Each request consists of its flags and text. The tag is the one that the target assigned. */
   static void textRequests(byte[] input) {
     Agreed agreed = new OperationalKeys().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
     var reached = new InetSocketAddress(InetAddresses.forString("10.0.0.7"), 3260);

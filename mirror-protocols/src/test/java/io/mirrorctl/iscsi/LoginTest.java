@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Stages, names and text that needs several requests. */
+/** Tests login stages, names, and text that spans several requests. */
 class LoginTest {
   static final int SECURITY = 0x00;
   static final int SECURITY_TO_OPERATIONAL = 0x81;
@@ -31,7 +31,7 @@ class LoginTest {
 
   private final LoginDialog dialog = new LoginDialog(TestTargets.offering(Optional.empty()));
 
-  /** What a first request says of who is there, and more. */
+  /** Returns the names that a first request contains, followed by further keys. */
   static String[] names(String... more) {
     return Stream.concat(
             Stream.of("InitiatorName=" + HOST, "TargetName=" + DISKS), Arrays.stream(more))
@@ -70,7 +70,7 @@ class LoginTest {
     assertThat(dialog.last().flags()).isEqualTo(SECURITY_TO_OPERATIONAL);
     assertThat(dialog.keys()).isEqualTo(Map.of("TargetPortalGroupTag", "7", "AuthMethod", "None"));
 
-    // names once more, as libiscsi says them
+    // The names are repeated, as libiscsi does.
     dialog.say(OPERATIONAL, names("HeaderDigest=CRC32C,None"));
 
     assertThat(dialog.last().flags()).isEqualTo(OPERATIONAL);
@@ -158,7 +158,7 @@ class LoginTest {
           """
           TargetName=iqn.2026-01.com.example:disks                        | 0207 | no InitiatorName
           InitiatorName=iqn.1993-08.org.debian:01:host                    | 0207 | no TargetName
-          InitiatorName=host,TargetName=iqn.2026-01.com.example:disks     | 0200 | no iSCSI name
+          InitiatorName=host,TargetName=iqn.2026-01.com.example:disks     | 0200 | not a valid iSCSI name
           InitiatorName=iqn.1993-08.org.debian:01:host,TargetName=iqn.2026-01.com.example:others | 0203 | no target of that name
           InitiatorName=iqn.1993-08.org.debian:01:host,TargetName=iqn.2026-01.com.example:away | 0301 | does not serve the target now
           InitiatorName=iqn.1993-08.org.debian:01:other,TargetName=iqn.2026-01.com.example:away | 0202 | no target is offered
@@ -176,10 +176,10 @@ class LoginTest {
 
   @ParameterizedTest
   @CsvSource({
-    "0x85, 0200", // to the stage it is in
-    "0x86, 0200", // to none
-    "0xc7, 0200", // on, with text to come
-    "0x8f, 020B", // not a login any more
+    "0x85, 0200", // a transition to the current stage
+    "0x86, 0200", // a transition to an invalid stage
+    "0xc7, 0200", // a transition while text continues
+    "0x8f, 020B", // a stage after the login
     "0x08, 020B"
   })
   void stagesComeInTheirOrder(String flags, String status) {
@@ -265,11 +265,11 @@ class LoginTest {
     assertRefused("0200", "control characters");
   }
 
-  /** It goes into the log, and onto terminals. */
+  /** The name is written to the log and to terminals. */
   @Test
   void aNameThatIsNoneIsToldShortAndPlain() {
     dialog.sayText(OPERATIONAL, "InitiatorName=iqn.x\u202e\u2028y" + "z".repeat(4000) + "\0");
-    assertRefused("0200", "no iSCSI name");
+    assertRefused("0200", "not a valid iSCSI name");
     assertThat(dialog.initiator()).startsWith("iqn.x??yz").hasSize(223);
   }
 

@@ -28,7 +28,10 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Firmware and hypervisors send commands that move more than the limits of the disk say. */
+/**
+ * Tests commands that transfer more than the disk's reported limits, as firmware and hypervisors
+ * send them.
+ */
 @Timeout(GiveUp.SECONDS)
 class LongTransfersTest {
   private static final int MEBIBYTE = 1 << 20;
@@ -45,7 +48,7 @@ class LongTransfersTest {
     portal.close();
   }
 
-  /** Remembers in which order it was written, and how much memory the server had then. */
+  /** A disk that records the order of its writes, and the server's memory use at each write. */
   private final class Disk extends ForwardingDevice {
     private final byte[] content = new byte[64 * MEBIBYTE];
     private final List<String> writes = new CopyOnWriteArrayList<>();
@@ -86,7 +89,7 @@ class LongTransfersTest {
         .u32(20, 512 * blocks);
   }
 
-  /** Sends what was asked for, all of one value. */
+  /** Sends the requested data, filled with one value. */
   private static void send(RawInitiator by, Received ready, int value) throws IOException {
     assertThat(ready.opcode()).isEqualTo(Pdu.READY);
     int from = ready.u32(40);
@@ -101,7 +104,7 @@ class LongTransfersTest {
     }
   }
 
-  /** Answers what is asked for until a command has ended; returns how. */
+  /** Sends all requested data until a command completes, and returns its response. */
   private static Received sendAll(RawInitiator by, int value) throws IOException {
     Received answer = by.answer();
     while (answer.opcode() == Pdu.READY) {
@@ -138,7 +141,7 @@ class LongTransfersTest {
     assertThat(disk.mostMemory).isLessThanOrEqualTo(PIECE);
   }
 
-  /** Sends the data of a long write until so many pieces of it are at the disk. */
+  /** Sends the data of a long write until the given number of pieces have reached the disk. */
   private void sendPieces(RawInitiator by, Sent write, int value, int pieces) throws IOException {
     by.send(write);
     for (int burst = 0; burst < pieces * PIECE / BURST; burst++) {
@@ -155,11 +158,12 @@ class LongTransfersTest {
       sendPieces(one, longWrite(one, 0, mebibytes * BLOCKS), 1, 1);
       byte[] data = new byte[8 * 512];
       Arrays.fill(data, (byte) 2);
-      Sent overlapping = other.write(4 * BLOCKS - 4, 8, data); // the end of one and the next
+      // This write overlaps the end of one piece and the start of the next.
+      Sent overlapping = other.write(4 * BLOCKS - 4, 8, data);
       Sent longer = longWrite(other, 2 * BLOCKS, 17 * BLOCKS);
       other.send(overlapping, longer);
       Received asked = other.answer();
-      if (mebibytes == 20) { // else there is nothing beside it
+      if (mebibytes == 20) { // Otherwise there is no range outside the write.
         assertThat(other.ask(other.write(60 * BLOCKS, 8, data)).u8(3)).isZero();
       }
 
@@ -185,7 +189,7 @@ class LongTransfersTest {
     return by.write(10 * BLOCKS, 1, data);
   }
 
-  /** Its data has to be read while they wait. */
+  /** The data of the long write has to be read while the later writes wait. */
   @Test
   void writesBehindItInTheSameSessionWaitToo() throws Exception {
     try (RawInitiator one = RawInitiator.login(portal.address(), 1, "MaxBurstLength=" + BURST)) {
@@ -214,14 +218,15 @@ class LongTransfersTest {
       other.send(waits);
 
       assertThat(one.ask(one.manage(function, write.tag())).u8(2)).isZero();
-      send(one, asked, 1); // was on its way
+      send(one, asked, 1); // This data was already in flight.
 
       Received written = other.answer();
       if (function == TaskManagement.ABORT_TASK) {
         assertThat(written.u8(3)).isZero();
         assertThat(disk.writes).containsExactly("1 at 0", "1 at 4", "2 at 10");
       }
-      Received _ = one.ask(one.command("00 0000000000")); // hears of the reset
+      // This command receives the unit attention for the reset.
+      Received _ = one.ask(one.command("00 0000000000"));
       assertThat(one.ask(one.read(0, 1)).bytes()).containsOnly(1);
       await().until(() -> portal.server.bytesInFlight() == 0);
     }
@@ -240,7 +245,7 @@ class LongTransfersTest {
     await().until(() -> portal.server.bytesInFlight() == 0);
   }
 
-  /** Else a host that has died would keep others from the place for a minute. */
+  /** Otherwise a host that has died would block the range for other initiators for a minute. */
   @Test
   void anInitiatorThatIsSilentBetweenPiecesIsDisconnected() throws Exception {
     try (RawInitiator silent = login(1)) {
@@ -259,7 +264,9 @@ class LongTransfersTest {
     }
   }
 
-  /** What lay in the network for long does not take effect before its initiator is heard again. */
+  /**
+   * Data that was delayed in the network takes effect only after its initiator has responded again.
+   */
   @Test
   void eachPieceNeedsAnInitiatorThatCountsOnIt() throws Exception {
     try (RawInitiator one = login(1)) {
@@ -279,7 +286,7 @@ class LongTransfersTest {
     }
   }
 
-  /** The CDB names 64 MiB. */
+  /** The CDB specifies 64 MiB. */
   @Test
   void noMoreIsMovedThanTheInitiatorExpects() throws Exception {
     int expected = 18 * MEBIBYTE + 512;
@@ -326,7 +333,8 @@ class LongTransfersTest {
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);
       Received asked = one.answer();
-      one.send(RawInitiator.data(asked, 1, asked.u32(40), new byte[512])); // the first is missing
+      // The first data message is missing.
+      one.send(RawInitiator.data(asked, 1, asked.u32(40), new byte[512]));
       Received failed = sendAll(one, 1);
       assertThat(failed.sense()).isEqualTo("b/4705");
       assertThat(failed.u8(1)).isEqualTo(0x80 | Pdu.UNDERFLOW);

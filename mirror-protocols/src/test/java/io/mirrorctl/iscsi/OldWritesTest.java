@@ -24,8 +24,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * A write that waited somewhere while its initiator gave the connection up does not take effect
- * behind newer ones, which came by another.
+ * Tests that a write that was delayed while its initiator abandoned the connection does not
+ * overwrite newer writes that arrived on another connection.
  */
 @Timeout(GiveUp.SECONDS)
 class OldWritesTest {
@@ -43,7 +43,8 @@ class OldWritesTest {
   }
 
   /**
-   * A device whose writes to the first sector wait for their turn, as an array's do for a range.
+   * A device whose writes to the first sector wait in a queue, as an array's writes wait for a
+   * range lock.
    */
   static final class Queued extends ForwardingDevice {
     final CountDownLatch waiting = new CountDownLatch(1);
@@ -57,7 +58,7 @@ class OldWritesTest {
     @Override
     public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
       if (queues) {
-        queues = false; // those that come later find the range free, by another head
+        queues = false; // Later writes arrive through another head and find the range free.
         waiting.countDown();
         try {
           turn.await();
@@ -76,7 +77,10 @@ class OldWritesTest {
     return data;
   }
 
-  /** Its network is cut, and what the initiator had sent before arrives when it is back. */
+  /**
+   * The initiator's network is cut, and the data that it had sent arrives when the network is
+   * restored.
+   */
   @Test
   void dataThatLayInTheNetworkIsNotWritten() throws Exception {
     try (RawInitiator cut = RawInitiator.login(portal.address(), 1, "ImmediateData=No");
@@ -112,7 +116,10 @@ class OldWritesTest {
     assertThat(disk.peek(0, SECTOR)).containsOnly(2);
   }
 
-  /** It fails its requests 5 s after its connection broke, which was just after a ping. */
+  /**
+   * The initiator fails its requests 5 s after its connection broke, which happened just after a
+   * ping.
+   */
   @Test
   void aWriteDoesNotBeginAnyMoreWhenItsInitiatorIsAboutToTakeAnotherPath() throws Exception {
     queued.queues = true;
@@ -147,14 +154,14 @@ class OldWritesTest {
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(5));
       queued.turn.countDown();
-      Received written = slow.answer(); // and pings are answered
+      Received written = slow.answer(); // Pings are answered in the meantime.
       assertThat(written.tag()).isEqualTo(write.tag());
       assertThat(written.u8(3)).isZero();
     }
     assertThat(disk.peek(0, SECTOR)).containsOnly(1);
   }
 
-  /** Firmware that boots by iSCSI answers no pings. */
+  /** Firmware that boots over iSCSI does not answer pings. */
   @Test
   void dataThatWereAskedForProveAsMuchAsAnAnsweredPing() throws Exception {
     try (RawInitiator firmware = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
@@ -226,7 +233,7 @@ class OldWritesTest {
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
 
-  /** Its connection is pinged for its sake, and it can only be too old to begin. */
+  /** The connection is pinged on behalf of the command, whose age matters only until it starts. */
   @Test
   void aLongCommandGoesOnForAsLongAsItTakes() throws Exception {
     var large = new SimDisk("large", 16 << 20);
@@ -245,7 +252,7 @@ class OldWritesTest {
     assertThat(large.peek((6 << 20) - SECTOR, SECTOR)).containsOnly(7);
   }
 
-  /** Or for as long as a ping may take on a machine that does nothing else. */
+  /** Waits for the length of a lease, or for as long as a ping may take on an idle machine. */
   private static void awaitLease() throws IOException {
     for (int looks = 1000; ; looks--) {
       try {
@@ -260,7 +267,7 @@ class OldWritesTest {
     }
   }
 
-  /** While a write waits for the answer to a ping, its buffer is not the initiator's any more. */
+  /** While a write waits for the answer to a ping, the initiator may no longer fill its buffer. */
   @Test
   void nothingComesBehindTheEndOfUnaskedData() throws Exception {
     try (RawInitiator hasty = RawInitiator.login(portal.address(), 1, "InitialR2T=No")) {
@@ -272,7 +279,7 @@ class OldWritesTest {
       hasty.send(all, nothing);
       assertThatThrownBy(hasty::answer).isInstanceOf(IOException.class);
     }
-    assertThat(portal.lost.take()).contains("nobody has asked for");
+    assertThat(portal.lost.take()).contains("data that was not requested");
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
 
@@ -282,7 +289,7 @@ class OldWritesTest {
       assertThat(idle.ask(idle.read(0, 1)).bytes()).containsOnly(0);
       clock.forward(Duration.ofSeconds(2));
       assertThat(idle.receive().opcode()).describedAs("a ping behind the read").isEqualTo(0x20);
-      clock.forward(Duration.ofMinutes(5)); // in which the ping is left alone
+      clock.forward(Duration.ofMinutes(5)); // The ping is not answered during this time.
       assertThat(idle.ask(idle.write(0, 1, filled(1))).u8(3)).isZero();
     }
   }

@@ -71,7 +71,7 @@ class OperationalKeysTest {
     dialog.say(
         OPERATIONAL_TO_FULL,
         names(
-            "FirstBurstLength=8192", // before the one that limits it
+            "FirstBurstLength=8192", // This key precedes the key that limits it.
             "MaxBurstLength=4096",
             "HeaderDigest=CRC32C",
             "DataDigest=CRC32C,None",

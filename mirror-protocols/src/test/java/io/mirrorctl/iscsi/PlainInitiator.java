@@ -16,9 +16,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import java.util.function.Supplier;
 
-/** An initiator with one session, which uses LUN 0, for tests of what is behind it. */
+/** An initiator with one session to LUN 0, for tests of the layers behind iSCSI. */
 public final class PlainInitiator implements Closeable {
-  /** The target that it logs in to. */
+  /** The target to which the initiator logs in. */
   public static final String TARGET = TestPortal.TARGET;
 
   private static final int ASYNC_MESSAGE = 0x32;
@@ -43,14 +43,17 @@ public final class PlainInitiator implements Closeable {
     return new PlainInitiator(RawInitiator.login(portal, isid));
   }
 
-  /** Tries to log in, and hangs up; returns the status, as 0x0301. */
+  /** Attempts a login and disconnects. Returns the login status, such as 0x0301. */
   public static int loginStatus(Endpoint portal, int isid) throws IOException {
     try (RawInitiator raw = RawInitiator.connect(portal)) {
       return raw.tryLogin(isid).u16(36);
     }
   }
 
-  /** Ends with an exception when the target wants the session to end. */
+  /**
+   * Sends a command and returns the response. Throws an exception if the target requests the end of
+   * the session.
+   */
   private Received ask(Supplier<Sent> command) throws IOException {
     while (true) {
       Sent message = command.get();
@@ -76,27 +79,24 @@ public final class PlainInitiator implements Closeable {
     }
   }
 
-  /**
-   * The same, and sends again what the disk ends with some news (SCSI: unit attention) or as it is
-   * busy.
-   */
+  /** Logs in as an initiator that retries commands that end with a unit attention or BUSY. */
   public static PlainInitiator loginPatiently(Endpoint portal) throws IOException {
     PlainInitiator initiator = login(portal);
     initiator.patient = true;
     return initiator;
   }
 
-  /** Asks whether the disk is ready, of which no disk is asked. */
+  /** Sends TEST UNIT READY, which does not access any disk. */
   public void testReady() throws IOException {
     check(ask(() -> raw.command("00 00000000 00").u8(1, 0x80)));
   }
 
-  /** Fills a block, for good when this returns (FUA). */
+  /** Fills a block durably (FUA). */
   public void write(int block, int content) throws IOException {
     write(block, content, 0x08);
   }
 
-  /** Fills a block, for good after a {@link #flush}. */
+  /** Fills a block, which becomes durable after a {@link #flush}. */
   public void writeCached(int block, int content) throws IOException {
     write(block, content, 0);
   }
@@ -112,19 +112,19 @@ public final class PlainInitiator implements Closeable {
                 .data(data)));
   }
 
-  /** What was written before is there for good (SYNCHRONIZE CACHE). */
+  /** Makes all earlier writes durable (SYNCHRONIZE CACHE). */
   public void flush() throws IOException {
     check(ask(() -> raw.command("35 00 00000000 00 0000 00").u8(1, 0x80)));
   }
 
-  /** The first byte of a block. */
+  /** Returns the first byte of a block. */
   public int read(int block) throws IOException {
     Received answer = ask(() -> raw.read(block, 1));
     check(answer);
     return answer.bytes()[0];
   }
 
-  /** Registers a key, and reserves the disk for those who have. */
+  /** Registers a key, and reserves the disk for the registered initiators. */
   public void reserve(long key) throws IOException {
     register(key);
     check(ask(() -> out(RESERVE, key, 0)));
@@ -141,12 +141,12 @@ public final class PlainInitiator implements Closeable {
         .data(ByteBuffer.allocate(24).putLong(key).putLong(newKey).array());
   }
 
-  /** All registered keys. */
+  /** Returns all registered keys. */
   public List<Long> keys() throws IOException {
     return longs(0);
   }
 
-  /** The key of who has reserved the disk; none if nobody has. */
+  /** Returns the key of the reservation holder, or an empty list if there is no reservation. */
   public List<Long> holder() throws IOException {
     return longs(1).stream().limit(1).toList();
   }

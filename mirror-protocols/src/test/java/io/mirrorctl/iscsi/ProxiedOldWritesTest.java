@@ -33,7 +33,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** {@link OldWritesTest} for writes that another head, the master, carries out. */
+/** The counterpart of {@link OldWritesTest} for writes that another head, the master, executes. */
 @Timeout(GiveUp.SECONDS)
 class ProxiedOldWritesTest {
   private static final int SECTOR = 512;
@@ -41,7 +41,7 @@ class ProxiedOldWritesTest {
 
   @TempDir Path dir;
 
-  /** Of the head that has the session. */
+  /** The clock of the head that has the session. */
   private final ShiftedClock clock = new ShiftedClock();
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
@@ -95,7 +95,7 @@ class ProxiedOldWritesTest {
   }
 
   /**
-   * Its initiator answers pings, but may have given the write up, and sent newer data by the
+   * The initiator answers pings, but may have abandoned the write and sent newer data through the
    * master.
    */
   @Test

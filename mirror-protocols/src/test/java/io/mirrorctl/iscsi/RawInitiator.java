@@ -15,7 +15,10 @@ import java.nio.channels.SocketChannel;
 import java.util.HexFormat;
 import java.util.stream.Stream;
 
-/** An initiator that sends exactly what a test wants, sense or nonsense, and shows what comes. */
+/**
+ * An initiator that sends exactly the bytes that a test specifies, valid or not, and exposes the
+ * responses.
+ */
 final class RawInitiator implements Closeable {
   static final String NAME = "iqn.2026-01.test:host";
 
@@ -30,12 +33,12 @@ final class RawInitiator implements Closeable {
     this.socket = socket;
   }
 
-  /** Connects, and says nothing yet. */
+  /** Connects without sending anything. */
   static RawInitiator connect(Endpoint address) throws IOException {
     return connect("127.0.0.1", address);
   }
 
-  /** The same from another address of this host. */
+  /** Connects from another address of this host. */
   static RawInitiator connect(String from, Endpoint address) throws IOException {
     HostAndPort portal = HostAndPort.fromString(address.toString());
     SocketChannel socket = SocketChannel.open().bind(new InetSocketAddress(from, 0));
@@ -43,7 +46,7 @@ final class RawInitiator implements Closeable {
     return new RawInitiator(socket);
   }
 
-  /** Connects and logs in; an ISID for each session at the same time. */
+  /** Connects and logs in. Each concurrent session needs its own ISID. */
   static RawInitiator login(Endpoint address, int isid, String... keys) throws IOException {
     RawInitiator initiator = connect(address);
     Received answer = initiator.tryLogin(isid, keys);
@@ -62,13 +65,13 @@ final class RawInitiator implements Closeable {
     return initiator;
   }
 
-  /** Sends a login of one request; returns the answer. */
+  /** Sends a login that consists of one request, and returns the response. */
   Received tryLogin(int isid, String... keys) throws IOException {
     String names = "InitiatorName=%s\0TargetName=%s\0".formatted(NAME, TestPortal.TARGET);
     return tryLogin(isid, names + String.join("\0", keys) + "\0");
   }
 
-  /** The same with these names and keys alone. */
+  /** Sends a login request that contains only the given text, and returns the response. */
   Received tryLogin(int isid, String text) throws IOException {
     send(
         new Sent(0x43)
@@ -80,7 +83,7 @@ final class RawInitiator implements Closeable {
     return receive();
   }
 
-  /** A message that is put together. */
+  /** A builder for an outgoing message. */
   static final class Sent {
     private final ByteBuffer header = ByteBuffer.allocate(48);
     private byte[] data = {};
@@ -168,7 +171,7 @@ final class RawInitiator implements Closeable {
     socket.shutdownOutput();
   }
 
-  /** A message that has come. */
+  /** A message that was received. */
   record Received(ByteBuffer header, ByteBuffer data) {
     int opcode() {
       return header.get(0) & 0x3f;
@@ -200,13 +203,13 @@ final class RawInitiator implements Closeable {
       return new String(bytes(), UTF_8);
     }
 
-    /** Sense key and code, such as {@code 5/2400}. */
+    /** Returns the sense key and code, such as {@code 5/2400}. */
     String sense() {
       return "%x/%04x".formatted(data.get(4) & 0xf, data.getShort(14));
     }
   }
 
-  /** The next message; its digests must be right. */
+  /** Returns the next message, whose digests must be correct. */
   Received receive() throws IOException {
     ByteBuffer header = read(48);
     if (headerDigest) {
@@ -230,31 +233,34 @@ final class RawInitiator implements Closeable {
     return into.flip();
   }
 
-  /** Reads on until the connection is closed, which a reset counts as too. */
+  /** Reads until the connection is closed or reset. */
   void awaitClosed() throws IOException {
     ByteBuffer buffer = ByteBuffer.allocate(8192);
     try {
       while (socket.read(buffer.clear()) >= 0) {
-        // answers to what came before
+        // Discard the responses to earlier requests.
       }
     } catch (IOException e) {
       assertThat(e.getMessage()).containsAnyOf("reset", "Broken pipe");
     }
   }
 
-  /** Bytes that may come unasked, as the login has agreed on. */
+  /** Returns the number of unsolicited bytes that the login has negotiated. */
   int firstBurst() {
     return firstBurst;
   }
 
-  // ---- right messages
+  // ---- Valid messages
 
-  /** The number that the next command has to have. */
+  /** Returns the sequence number that the next command must have. */
   int commandNumber() {
     return commandNumber;
   }
 
-  /** A command for LUN 0 that moves nothing, with the next number and a tag of its own. */
+  /**
+   * Returns a command for LUN 0 that transfers no data, with the next sequence number and a new
+   * tag.
+   */
   Sent command(String cdb) {
     return new Sent(0x01).u32(16, tag++).u32(24, commandNumber++).cdb(cdb);
   }
@@ -265,7 +271,7 @@ final class RawInitiator implements Closeable {
         .u32(20, 512 * blocks);
   }
 
-  /** A write whose data comes with it as far as given. */
+  /** Returns a write command with the given immediate data. */
   Sent write(int block, int blocks, byte[] data) {
     return command("2a 00 %08x 00 %04x 00".formatted(block, blocks))
         .u8(1, 0xa0)
@@ -273,7 +279,7 @@ final class RawInitiator implements Closeable {
         .data(data);
   }
 
-  /** Data that was asked for, or is said to be. */
+  /** Returns a data message that is, or claims to be, solicited. */
   static Sent data(Received ready, int number, int offset, byte[] bytes) {
     return new Sent(0x05)
         .u32(16, ready.tag())
@@ -283,7 +289,7 @@ final class RawInitiator implements Closeable {
         .data(bytes);
   }
 
-  /** A task management function; it goes before all commands. */
+  /** Returns a task management request, which is delivered ahead of all commands. */
   Sent manage(int function, int referenced) {
     return new Sent(0x42)
         .u8(1, 0x80 | function)
@@ -293,12 +299,12 @@ final class RawInitiator implements Closeable {
         .u32(32, commandNumber - 1);
   }
 
-  /** The end of the session. */
+  /** Returns a logout request. */
   Sent logout() {
     return new Sent(0x46).u32(16, tag++).u32(24, commandNumber);
   }
 
-  /** Sends one message, and returns the one that answers it; pings in between are answered. */
+  /** Sends one message and returns its response. Answers any pings in between. */
   Received ask(Sent message) throws IOException {
     send(message);
     Received answer = answer();
@@ -306,7 +312,7 @@ final class RawInitiator implements Closeable {
     return answer;
   }
 
-  /** The next message that is no ping; those are answered. */
+  /** Returns the next message that is not a ping, and answers any pings before it. */
   Received answer() throws IOException {
     while (true) {
       Received received = receive();

@@ -21,7 +21,10 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** However much initiators want at a time, its data takes little memory, and nobody is refused. */
+/**
+ * Tests that the data of commands uses little memory however much initiators request concurrently,
+ * and that no command is refused.
+ */
 @Timeout(GiveUp.SECONDS)
 class SessionMemoryTest {
   private static final int MEBIBYTE = 1 << 20;
@@ -63,7 +66,8 @@ class SessionMemoryTest {
   }
 
   /**
-   * PERSISTENT RESERVE OUT, REGISTER AND IGNORE EXISTING KEY: its parameters come when asked for.
+   * Sends PERSISTENT RESERVE OUT, REGISTER AND IGNORE EXISTING KEY, with its parameters as
+   * solicited data.
    */
   private static void register(RawInitiator initiator) throws Exception {
     Sent register =
@@ -71,7 +75,7 @@ class SessionMemoryTest {
     initiator.send(register);
     Received answer = initiator.answer();
     while (answer.tag() != register.tag()) {
-      answer = initiator.answer(); // the data of a write is wanted
+      answer = initiator.answer(); // The target has requested the data of a write.
     }
     assertThat(answer.opcode()).isEqualTo(Pdu.READY);
     byte[] key = new byte[24];
@@ -83,7 +87,7 @@ class SessionMemoryTest {
     assertThat(answer.u8(3)).isZero();
   }
 
-  /** The initiator uses its tag again, and counts on it that nothing comes for the old one. */
+  /** The initiator reuses its tag, and relies on receiving nothing for the old task. */
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
   void aReadThatWaitsForMemoryIsOverWhenItsAbortIsAnswered(int function) throws Exception {
@@ -120,7 +124,7 @@ class SessionMemoryTest {
     }
   }
 
-  /** What they send unasked has a place, too. */
+  /** There is also room for their unsolicited data. */
   @Tag("slow")
   @Test
   void noWriteIsRefusedAsOthersHaveTheMemory() throws Exception {

@@ -7,7 +7,7 @@ import java.time.Duration;
 import java.time.InstantSource;
 import java.util.concurrent.atomic.AtomicLong;
 
-/** A clock that stands still while the process does, and that a test can put forward. */
+/** A clock that stops while the process is paused, and that a test can advance. */
 public final class ShiftedClock {
   private final AtomicLong shift = new AtomicLong();
 

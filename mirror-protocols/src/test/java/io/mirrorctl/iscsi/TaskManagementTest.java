@@ -17,7 +17,10 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Task management: what is ended does nothing any more, and what is not is answered. */
+/**
+ * Tests task management. An aborted task has no further effect, and every other task gets a
+ * response.
+ */
 @Timeout(GiveUp.SECONDS)
 class TaskManagementTest {
   private static final String TEST_UNIT_READY = "00 0000000000";
@@ -56,7 +59,8 @@ class TaskManagementTest {
   }
 
   private void assertAnswers() throws IOException {
-    initiator.ask(initiator.command(TEST_UNIT_READY)); // hears of the reset, if there was one
+    // This command receives the unit attention for the reset, if there was one.
+    initiator.ask(initiator.command(TEST_UNIT_READY));
     assertThat(initiator.ask(initiator.command(TEST_UNIT_READY)).u8(3)).isZero();
   }
 
@@ -78,7 +82,7 @@ class TaskManagementTest {
     assertThat(disk.log()).isNotEmpty();
   }
 
-  /** Whether it was too late for the abort or not, the initiator knows when that is answered. */
+  /** When the abort is answered, the initiator knows whether or not it came too late. */
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
   void nothingIsHeardOfATaskBehindTheAnswerToItsAbort(int function) throws Exception {
@@ -110,7 +114,7 @@ class TaskManagementTest {
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
   }
 
-  /** As initiators do that give up what still waits in their own queue. */
+  /** Initiators do this when they abandon commands that are still in their own queue. */
   @Test
   void commandsThatAreAbortedBeforeTheyWereSentAreNotWaitedFor() throws Exception {
     Sent first = initiator.write(0, 1, new byte[512]);
@@ -118,7 +122,8 @@ class TaskManagementTest {
     assertThat(manage(1, second.tag())).isZero();
     Sent abortFirst = initiator.manage(1, first.tag()).u32(32, initiator.commandNumber() - 2);
     assertThat(initiator.ask(abortFirst).u8(2)).isZero();
-    initiator.send(first); // after all: it counts as received, and is ignored
+    // The command arrives after all. It already counts as received, and is ignored.
+    initiator.send(first);
     Received answer = initiator.ask(initiator.command(TEST_UNIT_READY));
     assertThat(answer.u8(3)).isZero();
     assertThat(answer.u32(28)).isEqualTo(initiator.commandNumber());

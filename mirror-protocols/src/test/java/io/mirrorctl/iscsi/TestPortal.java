@@ -22,7 +22,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.function.UnaryOperator;
 
-/** A server with one target, whose unit 0 is a device of the test. */
+/** A server with one target, whose LUN 0 is a device that the test supplies. */
 final class TestPortal implements Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
@@ -31,7 +31,7 @@ final class TestPortal implements Closeable {
 
   final IscsiServer server;
 
-  /** Why sessions were lost. */
+  /** The reasons why sessions were lost. */
   final BlockingQueue<String> lost = new LinkedBlockingQueue<>();
 
   private TestPortal(ScsiTarget target, UnaryOperator<IscsiConfig> changes, Env env)
@@ -56,7 +56,7 @@ final class TestPortal implements Closeable {
     }
   }
 
-  /** Has another target than one with a device of the test. */
+  /** Creates a server for the given target instead of one with a test device. */
   static TestPortal of(ScsiTarget target, Env env) {
     try {
       return new TestPortal(target, config -> config, env);
@@ -65,7 +65,7 @@ final class TestPortal implements Closeable {
     }
   }
 
-  /** The state of a unit that is new, and kept nowhere. */
+  /** Returns the state of a new logical unit, which is not persisted. */
   static LunState newState(Env env) {
     try {
       return LunState.open(new ForgetfulStore(), 1, env);

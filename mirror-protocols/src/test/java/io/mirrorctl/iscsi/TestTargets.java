@@ -7,14 +7,17 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 
-/** Offers by the names of initiators; nobody gets further than the login. */
+/**
+ * Stub targets that are offered according to the initiator's name. No initiator gets further than
+ * the login.
+ */
 final class TestTargets implements Targets {
   static final String HOST = "iqn.1993-08.org.debian:01:host";
   static final String DISKS = "iqn.2026-01.com.example:disks";
 
   private final Map<String, List<Offer>> offers = new HashMap<>();
 
-  /** What {@link #outage()} answers. */
+  /** The value that {@link #outage()} returns. */
   Optional<String> outage = Optional.empty();
 
   /** Offers a target on one portal. */
@@ -31,7 +34,7 @@ final class TestTargets implements Targets {
     return this;
   }
 
-  /** One that other nodes serve at the moment. */
+  /** The name of a target that other nodes currently serve. */
   static final String AWAY = "iqn.2026-01.com.example:away";
 
   @Override

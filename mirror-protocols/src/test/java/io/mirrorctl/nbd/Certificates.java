@@ -8,11 +8,14 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Authorities and certificates made by openssl, under the file names of GnuTLS servers. */
+/**
+ * Certificate authorities and certificates that are created with openssl, under the file names that
+ * GnuTLS servers use.
+ */
 public final class Certificates {
   private final Path dir;
 
-  /** Makes an authority, and server and client certificates that it has signed. */
+  /** Creates a certificate authority, and server and client certificates that it has signed. */
   public Certificates(Path dir, String serverName) throws IOException, InterruptedException {
     this.dir = Files.createDirectories(dir);
     openssl(
@@ -35,7 +38,7 @@ public final class Certificates {
     sign("client", "rsa", "DNS:client");
   }
 
-  /** Makes another one, in the files {@code NAME-cert.pem} and {@code NAME-key.pem}. */
+  /** Creates another certificate, in the files {@code NAME-cert.pem} and {@code NAME-key.pem}. */
   public void sign(String name, String algorithm, String altName)
       throws IOException, InterruptedException {
     String parameter = algorithm.equals("ec") ? "ec_paramgen_curve:P-256" : "rsa_keygen_bits:2048";
@@ -65,7 +68,7 @@ public final class Certificates {
         name + "-cert.pem");
   }
 
-  /** Makes one that was valid until yesterday. */
+  /** Creates a certificate that expired yesterday. */
   public void signExpired(String name, String altName) throws IOException, InterruptedException {
     openssl(
         "req",
@@ -108,7 +111,7 @@ public final class Certificates {
     return dir.resolve(name);
   }
 
-  /** Trusts this authority. */
+  /** Returns client settings that trust this authority. */
   public NbdClientTls trusting() {
     return NbdClientTls.trusting(file("ca-cert.pem"));
   }

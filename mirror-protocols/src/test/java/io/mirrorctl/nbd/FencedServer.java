@@ -19,7 +19,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 
-/** A disk server in a directory, which can be ended and started again on the same disk. */
+/** A disk server in a directory, which can be stopped and restarted on the same disk. */
 public final class FencedServer implements Closeable {
   public static final UUID CLUSTER = new UUID(1, 2);
   public static final UUID OTHER_CLUSTER = new UUID(3, 4);
@@ -41,7 +41,7 @@ public final class FencedServer implements Closeable {
     addresses.add(address);
   }
 
-  /** Listens there too, at a port of the system's choice. */
+  /** Also listens at the given host, on a port that the system assigns. */
   public FencedServer alsoAt(String host) {
     addresses.add(new Endpoint.Tcp(host, 0));
     return this;
@@ -57,7 +57,7 @@ public final class FencedServer implements Closeable {
     return this;
   }
 
-  /** As after a crash of the host. */
+  /** Sets the storage identity, to simulate a crash of the host. */
   public FencedServer withStorage(UUID value) {
     storage = value;
     return this;
@@ -86,7 +86,7 @@ public final class FencedServer implements Closeable {
     return server.connections();
   }
 
-  /** By TCP. */
+  /** Returns the server's TCP address. */
   public NbdUri remoteUri() {
     return NbdUri.parse("nbd://%s/disk".formatted(server.addresses().getLast()));
   }
@@ -99,7 +99,7 @@ public final class FencedServer implements Closeable {
     return RawClient.greeted(address);
   }
 
-  /** A client in the handshake that has said who it is. */
+  /** Returns a client in the handshake phase that has identified itself. */
   public RawClient identified(NodeIdentity who) throws IOException {
     RawClient client = greeted();
     List<OptionReply> replies = identify(client, who);
@@ -110,7 +110,7 @@ public final class FencedServer implements Closeable {
     return client;
   }
 
-  /** A client in transmission that has said who it is. */
+  /** Returns a client in the transmission phase that has identified itself. */
   public RawClient using(NodeIdentity who) throws IOException {
     RawClient client = identified(who);
     OptionReply last = client.go("disk").getLast();
@@ -125,7 +125,7 @@ public final class FencedServer implements Closeable {
     return client.option(Nbd.OPT_IDENTIFY, bytes(who));
   }
 
-  /** The only reply. */
+  /** Sends a fence request and returns its only reply. */
   public static OptionReply fence(RawClient asker, NodeIdentity victim) throws IOException {
     return asker.option(Nbd.OPT_FENCE, bytes(victim)).getFirst();
   }

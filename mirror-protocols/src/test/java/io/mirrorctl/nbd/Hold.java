@@ -6,17 +6,24 @@ import java.io.InterruptedIOException;
 import java.util.concurrent.Semaphore;
 import java.util.function.Predicate;
 
-/** Holds operations of a disk before they take effect, until the test lets them go. */
+/**
+ * A gate that blocks the operations of a disk before they take effect, until the test releases
+ * them.
+ */
 public final class Hold {
   private final Semaphore arrived = new Semaphore(0);
   private final Semaphore passes = new Semaphore(0);
 
-  /** Operations that can be given up while they are held, as an array's are before submission. */
+  /**
+   * Holds operations so that they can be interrupted, like an array's requests before submission.
+   */
   public static Hold interruptible(SimDisk disk, Predicate<SimOperation> which) {
     return on(disk, which, true);
   }
 
-  /** Operations that run to their end, as those under way in a device do. */
+  /**
+   * Holds operations so that they always complete, like requests that are in flight in a device.
+   */
   public static Hold uninterruptible(SimDisk disk, Predicate<SimOperation> which) {
     return on(disk, which, false);
   }
@@ -41,12 +48,12 @@ public final class Hold {
     return hold;
   }
 
-  /** Waits until so many operations more have come to be held. */
+  /** Waits until the given number of further operations are being held. */
   public void awaitHeld(int operations) throws InterruptedException {
     arrived.acquire(operations);
   }
 
-  /** Lets everything go, now and later. */
+  /** Releases all current and future operations. */
   public void release() {
     passes.release(1 << 20);
   }

@@ -10,14 +10,14 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
 
-/** Runs programs of the host to their end. */
+/** Runs programs of the host and waits for them to exit. */
 public final class HostProgram {
   private static final int LIMIT_SECONDS = GiveUp.SECONDS;
 
   private HostProgram() {}
 
   /**
-   * What a program left.
+   * The result of a program.
    *
    * @param out standard output
    * @param err standard error
@@ -36,7 +36,7 @@ public final class HostProgram {
     return toAnyEnd(command).mustSucceed().out();
   }
 
-  /** Runs a program; arguments are taken as they print. */
+  /** Runs a program, whatever its exit status. The arguments are converted to strings. */
   public static Result toAnyEnd(Object... command) throws Exception {
     List<String> words = Arrays.stream(command).map(Object::toString).toList();
     Path out = Files.createTempFile("nbd", ".out");

@@ -19,8 +19,8 @@ import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.atomic.AtomicInteger;
 
-/** A network of its own behind a cable that can be pulled. */
-@SuppressWarnings("restricted") // calling C is how a thread gets into the network
+/** A separate network namespace that acts as another host, connected by a link that can be cut. */
+@SuppressWarnings("restricted") // A thread can enter the namespace only by calling a C function.
 public final class OtherHost implements Closeable {
   private static final AtomicInteger COUNT = new AtomicInteger();
   private static final int CLONE_NEWNET = 0x40000000;
@@ -51,12 +51,12 @@ public final class OtherHost implements Closeable {
     return host;
   }
 
-  /** The address of this process for the other host. */
+  /** Returns the address at which the other host reaches this process. */
   public String near() {
     return net + "1";
   }
 
-  /** The address of the other host. */
+  /** Returns the address of the other host. */
   public String far() {
     return net + "2";
   }
@@ -69,21 +69,22 @@ public final class OtherHost implements Closeable {
     HostProgram.run("ip", "-n", name, "link", "set", "eth0", "up");
   }
 
-  /** A program that is to run there. */
+  /** Returns a program that will run on the other host. */
   public ProcessBuilder program(String... command) {
     var builder = new ProcessBuilder("ip", "netns", "exec", name);
     builder.command().addAll(List.of(command));
     return builder;
   }
 
-  /** What is done on the other host. */
+  /** A task that runs on the other host. */
   public interface Task<T> {
     T run(Env env) throws Exception;
   }
 
   /**
-   * Runs it by a thread of this process whose sockets are there. Threads that it starts stay there
-   * for ever, so it must take them from its own {@link Env}, not from pools that other tests use.
+   * Runs a task on a thread of this process whose sockets are in the other host's network. Threads
+   * that the task starts stay in that network permanently, so the task must take them from its own
+   * {@link Env}, not from pools that other tests use.
    */
   public <T> T call(Task<T> task) throws Exception {
     ThreadFactory threads = Thread.ofPlatform().name(name + "-", 0).daemon(true).factory();
@@ -108,7 +109,10 @@ public final class OtherHost implements Closeable {
     }
   }
 
-  /** From here on the sockets that the calling thread opens are there. */
+  /**
+   * Moves the calling thread into the other host's network, for all sockets that it opens from now
+   * on.
+   */
   private void enter() throws IOException {
     Linker linker = Linker.nativeLinker();
     SymbolLookup library = linker.defaultLookup();

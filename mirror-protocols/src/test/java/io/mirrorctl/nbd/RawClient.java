@@ -24,7 +24,10 @@ import javax.net.ssl.SSLContext;
 import tlschannel.ClientTlsChannel;
 import tlschannel.TlsChannel;
 
-/** A client that sends exactly what a test wants, sense or nonsense, and shows what comes back. */
+/**
+ * An NBD client that sends exactly the bytes that a test specifies, valid or not, and exposes the
+ * replies.
+ */
 public final class RawClient implements Closeable {
   public static final int BOTH_FLAGS = Nbd.FLAG_C_FIXED_NEWSTYLE | Nbd.FLAG_C_NO_ZEROES;
 
@@ -37,7 +40,7 @@ public final class RawClient implements Closeable {
     this.stream = socket;
   }
 
-  /** Connects, and reads nothing yet. */
+  /** Connects without reading anything. */
   public static RawClient connect(Endpoint address) throws IOException {
     return new RawClient(
         switch (address) {
@@ -55,7 +58,7 @@ public final class RawClient implements Closeable {
     return client;
   }
 
-  /** Connects and goes to transmission. */
+  /** Connects and enters the transmission phase. */
   public static RawClient onExport(Endpoint address, String export, boolean structured)
       throws IOException {
     RawClient client = greeted(address);
@@ -71,18 +74,24 @@ public final class RawClient implements Closeable {
     void write(ByteArrayDataOutput out);
   }
 
-  /** A client that was quicker than the limit of the handshake, which a busy machine can miss. */
+  /**
+   * Returns a client that completed the handshake within its time limit, which a busy machine can
+   * miss.
+   */
   public static RawClient inTime(Callable<RawClient> handshake) throws Exception {
     while (true) {
       try {
         return handshake.call();
       } catch (IOException tooLate) {
-        // the server has closed the connection
+        // The server has closed the connection.
       }
     }
   }
 
-  /** A client that may not have the export yet, as an earlier one may still write to it. */
+  /**
+   * Returns a client that is refused the export for now, because an earlier client may still write
+   * to it.
+   */
   public static RawClient refused(Endpoint address, String export, String why) throws Exception {
     return inTime(() -> {
       RawClient client = greeted(address);
@@ -130,7 +139,7 @@ public final class RawClient implements Closeable {
     return received;
   }
 
-  /** Reads to the end of the stream, which a reset counts as too. */
+  /** Reads until the stream ends or is reset. */
   public byte[] receiveAll() throws IOException {
     var out = ByteStreams.newDataOutput();
     ByteBuffer buffer = ByteBuffer.allocate(8192);
@@ -148,25 +157,25 @@ public final class RawClient implements Closeable {
     assertThat(receiveAll()).isEmpty();
   }
 
-  /** Goes on through TLS, after the server has agreed to that. */
+  /** Performs the TLS handshake, after the server has agreed to TLS. */
   public void shakeHands(SSLContext context) throws IOException {
     tls = ClientTlsChannel.newBuilder(socket, context).build();
     tls.handshake();
     stream = tls;
   }
 
-  /** Begins another handshake with the next bytes, as TLS 1.2 allows. */
+  /** Starts a renegotiation with the next bytes, as TLS 1.2 allows. */
   public void shakeHandsAgain() throws IOException {
     tls.getSslEngine().beginHandshake();
   }
 
-  /** Says that no more will come through TLS; what still comes back is not decrypted. */
+  /** Closes the outgoing TLS stream. Data that still arrives is not decrypted. */
   public void endTls() throws IOException {
     tls.shutdown();
     stream = socket;
   }
 
-  // ---- handshake
+  // ---- Handshake
 
   public void greeting() throws IOException {
     ByteBuffer greeting = receive(18);
@@ -201,7 +210,7 @@ public final class RawClient implements Closeable {
     return new OptionReply(option, type, ByteSource.wrap(receiveBytes(header.getInt())));
   }
 
-  /** All replies to an option, the final one last. */
+  /** Returns all replies to an option, with the final one last. */
   public List<OptionReply> optionReplies(int option) throws IOException {
     List<OptionReply> replies = new ArrayList<>();
     do {
@@ -226,7 +235,7 @@ public final class RawClient implements Closeable {
     return optionReplies(option);
   }
 
-  /** The type of the only reply to an option without data. */
+  /** Sends an option without data, and returns the type of its only reply. */
   public int option(int option) throws IOException {
     List<OptionReply> replies = option(option, new byte[0]);
     assertThat(replies).hasSize(1);
@@ -241,12 +250,12 @@ public final class RawClient implements Closeable {
     });
   }
 
-  /** Asks to go, and for the block sizes. */
+  /** Sends the GO option with a request for the block sizes. */
   public List<OptionReply> go(String export) throws IOException {
     return option(Nbd.OPT_GO, goData(export, Nbd.INFO_BLOCK_SIZE));
   }
 
-  /** The names of the contexts in the replies, with their ids: "1 base:allocation". */
+  /** Returns the IDs and names of the contexts in the replies, such as "1 base:allocation". */
   public List<String> meta(int option, String export, String... queries) throws IOException {
     List<OptionReply> replies =
         option(
@@ -269,7 +278,7 @@ public final class RawClient implements Closeable {
     out.write(bytes);
   }
 
-  // ---- transmission
+  // ---- Transmission
 
   public static byte[] request(int flags, int type, long cookie, long offset, long length) {
     return bytes(out -> {
@@ -282,7 +291,7 @@ public final class RawClient implements Closeable {
     });
   }
 
-  /** The same where extended headers were agreed on. */
+  /** Encodes a request for a session that has negotiated extended headers. */
   public static byte[] extendedRequest(int flags, int type, long cookie, long offset, long length) {
     return bytes(out -> {
       out.writeInt(Nbd.EXTENDED_REQUEST_MAGIC);
@@ -304,7 +313,7 @@ public final class RawClient implements Closeable {
     send(data);
   }
 
-  /** A simple reply without data: its error. */
+  /** Reads a simple reply without data, and returns its error. */
   public int simpleReply(long cookie) throws IOException {
     ByteBuffer reply = receive(Nbd.SIMPLE_REPLY_BYTES);
     assertThat(reply.getInt()).isEqualTo(Nbd.SIMPLE_REPLY_MAGIC);
@@ -313,7 +322,7 @@ public final class RawClient implements Closeable {
     return error;
   }
 
-  /** A chunk, or a simple reply as if it were the only chunk. */
+  /** A chunk of a structured reply, or a simple reply represented as the only chunk. */
   public record Chunk(boolean simple, int flags, int type, long cookie, ByteSource data) {
     public boolean isLast() {
       return simple || (flags & Nbd.REPLY_FLAG_DONE) != 0;
@@ -348,7 +357,7 @@ public final class RawClient implements Closeable {
     return new Chunk(false, flags, type, cookie, ByteSource.wrap(receiveBytes(header.getInt())));
   }
 
-  /** A chunk where extended headers were agreed on; it has to repeat the request's offset. */
+  /** Reads a chunk with an extended header, which must repeat the request's offset. */
   public Chunk extendedChunk(long offset) throws IOException {
     ByteBuffer header = receive(Nbd.EXTENDED_REPLY_BYTES);
     assertThat(header.getInt()).isEqualTo(Nbd.EXTENDED_REPLY_MAGIC);
@@ -360,7 +369,7 @@ public final class RawClient implements Closeable {
     return new Chunk(false, flags, type, cookie, ByteSource.wrap(data));
   }
 
-  /** The error of a request, whatever the form of its one-piece reply; 0 if it was served. */
+  /** Returns the error of a request from its single reply, in any format, or 0 on success. */
   public int error(long cookie) throws IOException {
     Chunk chunk = chunk();
     assertThat(chunk.cookie()).isEqualTo(cookie);
@@ -368,7 +377,10 @@ public final class RawClient implements Closeable {
     return chunk.error();
   }
 
-  /** All chunks of the reply to a read, put together; the request is the only one in flight. */
+  /**
+   * Performs a read, and assembles all chunks of its reply. The request must be the only one in
+   * flight.
+   */
   public byte[] structuredRead(long offset, int length) throws IOException {
     sendRequest(0, Nbd.CMD_READ, 77, offset, length);
     byte[] data = new byte[length];

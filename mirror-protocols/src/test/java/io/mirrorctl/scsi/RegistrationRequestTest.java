@@ -188,7 +188,7 @@ class RegistrationRequestTest {
         .map(ILoggingEvent::getFormattedMessage)
         .singleElement()
         .asString()
-        .contains("255 of them are of forgetful", "CLEAR");
+        .contains("255 of them belong to forgetful", "CLEAR");
   }
 
   private static RegistrationRequest register(NexusSession who, long key) {

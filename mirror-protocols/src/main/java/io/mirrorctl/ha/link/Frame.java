@@ -9,31 +9,31 @@ import java.util.Arrays;
 import java.util.Map;
 
 /**
- * The 16 bytes in front of each payload: its length, channel, kind, flags, and the number of what
- * it belongs to.
+ * The 16-byte header that precedes each payload on the interlink. It contains the length, channel,
+ * kind and flags of the payload, and the ID of the operation to which the payload belongs.
  *
- * @param last whether it ends a text or a transfer
+ * @param last whether the frame ends a text or a transfer
  */
 record Frame(Kind kind, boolean last, int length, long id) {
   static final int HEADER_BYTES = 16;
 
-  /** The payload of a message, always. */
+  /** The fixed payload size of a message. */
   static final int MESSAGE_BYTES = 256;
 
-  /** Most bytes of a text or of data in one frame. */
+  /** The maximum number of bytes of text or data in one frame. */
   static final int PIECE_BYTES = 64 << 10;
 
   static final int LONGEST = HEADER_BYTES + MESSAGE_BYTES + PIECE_BYTES;
 
   private static final int LAST = 1;
 
-  /** What payloads look like. */
+  /** The layout of a payload. */
   private enum Form {
     MESSAGE,
-    /** The same, and at least one byte of data after it. */
+    /** A message followed by at least one byte of data. */
     LOADED,
     TEXT,
-    /** The {@link Place} it belongs to, and at least one byte of data. */
+    /** The {@link Place} to which the data belongs, followed by at least one byte of data. */
     PIECE;
 
     boolean allows(int length) {
@@ -46,7 +46,7 @@ record Frame(Kind kind, boolean last, int length, long id) {
     }
   }
 
-  /** What frames say, each with its channel and its number there. */
+  /** The frame types, each with its channel and its number within that channel. */
   enum Kind {
     HELLO(0, 1, Form.TEXT),
     READY(0, 2, Form.MESSAGE),
@@ -55,23 +55,26 @@ record Frame(Kind kind, boolean last, int length, long id) {
     PONG(0, 5, Form.MESSAGE),
     GOODBYE(0, 6, Form.MESSAGE),
     COMMAND(1, 1, Form.MESSAGE),
-    /** A command with all its data, or a result with its; only if the other head takes them. */
+    /**
+     * A command or a result with all its data inline. It is sent only if the other head supports
+     * it.
+     */
     LOADED_COMMAND(1, 2, Form.LOADED),
-    /** Data that their owner sends. */
+    /** Data that its owner sends unsolicited. */
     PUSH(2, 1, Form.PIECE),
-    /** Asks for data, from one place into another. */
+    /** A request to transfer data from one buffer location to another. */
     PULL(2, 2, Form.MESSAGE),
-    /** Data that were asked for. */
+    /** Data that was requested by a pull. */
     PULLED(2, 3, Form.PIECE),
-    /** The end of a push, or of a pull that fails. */
+    /** The completion of a push, or of a pull that has failed. */
     DONE(2, 4, Form.MESSAGE),
-    /** No release sends it; it is ignored. */
+    /** A frame that no release sends. It is ignored. */
     NOTICE(3, 1, Form.MESSAGE);
 
     private static final Map<Integer, Kind> BY_CODE =
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
-    /** Channel and number, as the two bytes are read together. */
+    /** The channel and the number, combined as the two bytes are read together. */
     private final int code;
 
     private final Form form;
@@ -86,16 +89,16 @@ record Frame(Kind kind, boolean last, int length, long id) {
     }
   }
 
-  /** A message, which may have less to say than there is room for. */
+  /** Returns the header of a message. The content may be shorter than the fixed payload size. */
   static Frame message(Kind kind, long id) {
     return new Frame(kind, false, MESSAGE_BYTES, id);
   }
 
   /**
-   * Reads one by relative gets.
+   * Reads a header from the buffer's current position.
    *
-   * @param from in little-endian order
-   * @throws ProtocolViolation if the other side cannot have meant it
+   * @param from a buffer in little-endian order
+   * @throws ProtocolViolation if the header is invalid
    */
   static Frame read(ByteBuffer from) throws ProtocolViolation {
     int length = from.getInt();
@@ -119,9 +122,9 @@ record Frame(Kind kind, boolean last, int length, long id) {
   }
 
   /**
-   * Writes it by relative puts.
+   * Writes this header at the buffer's current position.
    *
-   * @param into in little-endian order
+   * @param into a buffer in little-endian order
    */
   void write(ByteBuffer into) {
     into.putInt(length).putShort((short) kind.code).putShort((short) (last ? LAST : 0)).putLong(id);

@@ -35,13 +35,13 @@ import javax.net.ssl.SSLException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps this head connected to the other one, as long as both have the same terms. The head with
- * the lower node number connects to the other.
+ * The connection manager that keeps this head connected to the other head, as long as both have the
+ * same {@link LinkTerms}. The head with the lower node number initiates the connection.
  *
- * <p>Whether the link is up or down says nothing about which head may execute commands.
+ * <p>The state of the link does not determine which head may execute commands.
  *
- * <p>Threading: safe from any thread. Takes threads of {@link Env#io}: three, and one more while
- * the heads are connected.
+ * <p>Threading: safe to call from any thread. The interlink uses three threads of {@link Env#io},
+ * and one more while the heads are connected.
  */
 public final class Interlink implements Closeable {
   private static final System.Logger LOG = System.getLogger(Interlink.class.getName());
@@ -49,7 +49,10 @@ public final class Interlink implements Closeable {
   private static final Duration HANDSHAKE = Duration.ofSeconds(5);
   private static final int CONNECT_MILLIS = 2_000;
 
-  /** Counts peers of any identity; each has to complete the handshake in time. */
+  /**
+   * The maximum number of incoming connections, from peers of any identity. Each peer must complete
+   * the handshake in time.
+   */
   private static final int MOST_VISITORS = 16;
 
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofSeconds(5));
@@ -65,17 +68,17 @@ public final class Interlink implements Closeable {
   private final ConnectionWatch watch;
   private final Quota visitors = new Quota(MOST_VISITORS);
 
-  /** All sockets there are, to be closed at the end. */
+  /** All open sockets, which are closed on shutdown. */
   private final Set<Closeable> sockets = ConcurrentHashMap.newKeySet();
 
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
 
-  /** The session that the listener is notified of. */
+  /** The session whose events the listener currently receives. */
   @GuardedBy("lock")
   private @Nullable LinkSession current;
 
-  /** The newest one that was agreed on. */
+  /** The most recent session that has completed its handshake. */
   @GuardedBy("lock")
   private @Nullable LinkSession newest;
 
@@ -95,10 +98,10 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * Starts it. The connection comes, and comes back, by itself.
+   * Starts the interlink, which connects and reconnects automatically.
    *
-   * @throws IOException if the address cannot be listened on, or a file cannot be used; then
-   *     nothing was started
+   * @throws IOException if the address cannot be listened on or a file cannot be used, in which
+   *     case nothing was started
    */
   public static Interlink start(LinkConfig config, LinkView view, LinkListener listener, Env env)
       throws IOException {
@@ -117,7 +120,7 @@ public final class Interlink implements Closeable {
     return link;
   }
 
-  /** Where it listens, with the port that the system has chosen. */
+  /** Returns the listen address, with the port that the system assigned. */
   public Endpoint.Tcp address() {
     return (Endpoint.Tcp) door.address();
   }
@@ -126,7 +129,7 @@ public final class Interlink implements Closeable {
     return status;
   }
 
-  // ---- its threads
+  // ---- Threads
 
   private void work(Runnable task) {
     count(1);
@@ -159,9 +162,9 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * Waits for something that {@link #changed} is signalled for; false if it has taken too long.
+   * Waits for a condition for which {@link #changed} is signalled, and returns false on timeout.
    *
-   * @param reached asked with the lock held
+   * @param reached the condition, which is evaluated with the lock held
    */
   private boolean await(BooleanSupplier reached, Duration longest) throws InterruptedException {
     long until = env.ticker().read() + longest.toNanos();
@@ -180,7 +183,7 @@ public final class Interlink implements Closeable {
     }
   }
 
-  // ---- connecting
+  // ---- Connecting
 
   private void connectAgainAndAgain() {
     Duration pause = BACKOFF.first();
@@ -199,7 +202,10 @@ public final class Interlink implements Closeable {
     }
   }
 
-  /** Returns when the connection has ended; whether the heads had come to an agreement. */
+  /**
+   * Connects to the other head and runs the connection until it ends. Returns whether the handshake
+   * succeeded.
+   */
   private boolean connect(LinkPeer other) {
     Endpoint.Tcp to = other.address();
     try (SocketChannel socket = SocketChannel.open()) {
@@ -226,7 +232,10 @@ public final class Interlink implements Closeable {
   private void admit(SocketChannel socket) throws IOException {
     Optional<LinkPeer> other = view.other();
     if (other.isEmpty() || view.self().node() < other.get().node() || !visitors.tryTake()) {
-      LOG.log(Level.DEBUG, "interlink {0}: closed, no head is expected", door.peer(socket));
+      LOG.log(
+          Level.DEBUG,
+          "interlink {0}: closed, no connection from another head is expected",
+          door.peer(socket));
       socket.close();
       return;
     }
@@ -252,7 +261,7 @@ public final class Interlink implements Closeable {
     }
   }
 
-  /** Returns when the connection has ended; whether the heads had come to an agreement. */
+  /** Runs a connection until it ends. Returns whether the handshake succeeded. */
   private boolean serve(SocketChannel socket, boolean dialled, LinkPeer other) throws IOException {
     var line = new Line(socket, env.ticker());
     sockets.add(line);
@@ -290,9 +299,11 @@ public final class Interlink implements Closeable {
           new LinkHandshake(transport, input)
               .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
       line.readPatiently(
-          true); // the reader takes all that is there, so a second read finds nothing
+          true); // The reader consumes all available data, so a second read would find nothing.
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
-    } catch (SSLException e) { // TLS lets the connecting side continue before it is accepted
+    } catch (
+        SSLException
+            e) { // TLS lets the connecting side continue before the other side has accepted it.
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
       throw env.ticker().read() - until > 0
@@ -303,9 +314,9 @@ public final class Interlink implements Closeable {
     }
   }
 
-  // ---- being connected
+  // ---- Established sessions
 
-  /** Runs a session, after the previous one. */
+  /** Runs a session once the previous session has ended. */
   private void run(LinkSession session) {
     if (!takeOver(session)) {
       session.end("a newer connection has replaced it");
@@ -327,19 +338,18 @@ public final class Interlink implements Closeable {
     }
   }
 
-  /** This head may be connected to the one that was the right one before. */
+  /** Ends the session if this head should now be connected to a different head. */
   private void endIfAnotherIsDue(LinkSession session) {
     view.other()
         .filter(other -> other.node() != session.peer().node())
-        .ifPresent(
-            other -> session.end("this head is to be connected to %s now".formatted(other.name())));
+        .ifPresent(other ->
+            session.end("this head must now connect to %s instead".formatted(other.name())));
   }
 
   /**
-   * Waits until the session before this one has ended, which is made to: the other head has given
-   * it up.
+   * Ends the previous session, which the other head has abandoned, and waits until it has stopped.
    *
-   * @return false if this one is not wanted any more either
+   * @return false if the new session is no longer needed either
    */
   private boolean takeOver(LinkSession session) {
     lock.lock();
@@ -367,7 +377,7 @@ public final class Interlink implements Closeable {
     try {
       current = null;
       if (session.equals(newest)) {
-        newest = null; // with the buffers that it has lent
+        newest = null; // Drop the session together with the buffers that it has lent.
       }
       changed.signalAll();
     } finally {
@@ -384,7 +394,7 @@ public final class Interlink implements Closeable {
             status.connections() + (up ? 1 : 0));
   }
 
-  /** Keeps why there is no connection; logged once for each reason. */
+  /** Records why there is no connection. Each reason is logged once. */
   private void note(LinkPeer other, String why) {
     if (closed || status.up()) {
       LOG.log(Level.DEBUG, "interlink to {0}: {1}", other.name(), why);
@@ -397,8 +407,9 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * Says goodbye to the other head and ends. When it returns, the listener gets no more calls, and
-   * all the link's threads have ended; after five seconds it returns in any case.
+   * Notifies the other head and shuts the interlink down. When this method returns, the listener
+   * receives no further calls and all threads of the link have stopped. The method returns after
+   * five seconds in any case.
    */
   @Override
   public void close() throws IOException {
@@ -416,7 +427,8 @@ public final class Interlink implements Closeable {
       last.sayGoodbye();
     }
     try {
-      boolean _ = await(() -> threads.get() <= 1, GOODBYE); // but the watch
+      // Wait for all threads except the connection watch.
+      boolean _ = await(() -> threads.get() <= 1, GOODBYE);
       for (Closeable socket : sockets) {
         socket.close();
       }
@@ -432,27 +444,28 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * What a head knows of itself and the other one. Asked anew for each connection; must not block.
+   * A head's information about itself and the other head. It is queried again for each connection,
+   * and its methods must not block.
    */
   public interface LinkView {
 
-    /** This head. */
+    /** Returns this head. */
     LinkPeer self();
 
-    /** The other one, if the cluster has it in its view. */
+    /** Returns the other head, if it is in the cluster's view. */
     Optional<LinkPeer> other();
 
-    /** What both must have in common. */
+    /** Returns the settings that must be the same on both heads. */
     LinkTerms terms();
   }
 
   /**
-   * How a head is connected to the other one, for operators.
+   * The state of a head's connection to the other head, for display to operators.
    *
-   * @param since when it went up, or down
-   * @param trouble why there was no connection when one was last tried; empty if it is up, or none
-   *     was tried
-   * @param connections that there have been so far
+   * @param since when the link went up or down
+   * @param trouble why the last connection attempt failed; empty if the link is up or no attempt
+   *     has been made
+   * @param connections the number of connections so far
    */
   public record InterlinkStatus(
       boolean up, Instant since, Optional<String> trouble, long connections) {}

@@ -14,10 +14,12 @@ import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Memory of this head that the other one may read or write at the moment. Only here is it touched
- * for the other head, and only while it is lent: once the loan has ended, it is its owner's alone.
+ * The registry of this head's buffers that the other head may currently read or write. All access
+ * on behalf of the other head goes through this class, and is possible only while a buffer is lent.
+ * Once the loan has ended, the buffer belongs exclusively to its owner again.
  *
- * <p>Threading: safe from any thread; nobody waits for longer than a copy of one piece takes.
+ * <p>Threading: safe to call from any thread. No caller blocks for longer than it takes to copy one
+ * piece.
  */
 final class LentBuffers {
   private final int bytes;
@@ -25,8 +27,10 @@ final class LentBuffers {
   private final Queue<Slot> free = new ConcurrentLinkedQueue<>();
 
   /**
-   * @param count how many can be lent at a time
-   * @param bytes how long each may be
+   * Creates an empty registry.
+   *
+   * @param count the maximum number of buffers that can be lent at a time
+   * @param bytes the maximum size of each buffer
    */
   LentBuffers(int count, int bytes) {
     this.bytes = bytes;
@@ -35,9 +39,9 @@ final class LentBuffers {
   }
 
   /**
-   * Lends what remains of a buffer.
+   * Lends the remaining bytes of a buffer.
    *
-   * @return null if too many are lent already
+   * @return the loan, or null if too many buffers are already lent
    */
   @Nullable Loan lend(ByteBuffer memory, Access access) {
     checkArgument(memory.remaining() <= bytes, "%s bytes in one buffer", memory.remaining());
@@ -46,21 +50,27 @@ final class LentBuffers {
   }
 
   /**
-   * Puts what remains of the data into a place.
+   * Writes the remaining bytes of the data to a location in a lent buffer.
    *
-   * @return false if that is not lent any more
-   * @throws ProtocolViolation if it was never lent, or not for this
+   * @return false if the buffer is no longer lent
+   * @throws ProtocolViolation if the buffer was never lent, or was not lent for this access
    */
   boolean write(Place to, ByteBuffer data) throws ProtocolViolation {
     return slot(to).copy(to, Access.WRITE, data);
   }
 
-  /** Adds the bytes of a place to a buffer; see {@link #write}. */
+  /**
+   * Appends the bytes at a location in a lent buffer to another buffer. The result and the
+   * exceptions are those of {@link #write}.
+   */
   boolean read(Place from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);
   }
 
-  /** Checks a place that is to be read later; see {@link #write}. */
+  /**
+   * Validates a location that will be read later. The result and the exceptions are those of {@link
+   * #write}.
+   */
   boolean isReadable(Place from) throws ProtocolViolation {
     return slot(from).holds(from, Access.READ);
   }

@@ -1,17 +1,20 @@
 package io.mirrorctl.ha.link;
 
-/** What becomes of something that was asked of a {@link LinkSession}. */
+/** The outcome of a request to a {@link LinkSession}. */
 public enum LinkAnswer {
-  /** It is on its way; its {@link LinkSession.Completion} is called when it ends. */
+  /** The transfer is in flight, and its {@link LinkSession.Completion} is called when it ends. */
   WAIT,
-  /** Done. A message is in the queue: that it has arrived is known from an answer only. */
+  /**
+   * The request succeeded. For a message, this means only that it is queued; only a response proves
+   * that it has arrived.
+   */
   SUCCESS,
-  /** The other head does not lend that buffer any more. */
+  /** The other head no longer lends the buffer. */
   ERROR,
-  /** The place is not as long as the data, or there are none; nothing was sent. */
+  /** The data is empty or its length differs from that of the remote location. Nothing was sent. */
   INVALID,
-  /** The link is down. What was on its way may or may not have arrived. */
+  /** The link is down. Anything that was in flight may or may not have arrived. */
   DISCONNECTED,
-  /** Too much is on its way already; nothing was sent. */
+  /** Too much is already in flight. Nothing was sent. */
   BUSY
 }

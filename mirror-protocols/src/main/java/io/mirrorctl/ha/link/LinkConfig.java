@@ -5,20 +5,20 @@ import java.io.IOException;
 import java.nio.file.Path;
 
 /**
- * Where a head's interlink listens, and by what the heads know each other. The files are PEM, and
- * read anew for each connection.
+ * The listen address of a head's interlink, and the credentials with which the heads authenticate
+ * each other. The files are in PEM format and are read again for each connection.
  *
- * @param certificate with the node's name among its names (subjectAltName=DNS:NAME), followed by
- *     those between it and its authority
- * @param key the private key of that certificate, PKCS#8 without a password
- * @param authorities certificates of the authorities that may sign those of heads
+ * @param certificate a certificate whose names include the node's name (subjectAltName=DNS:NAME),
+ *     followed by any intermediate certificates
+ * @param key the private key of that certificate, in PKCS#8 format without a password
+ * @param authorities the certificates of the authorities that may sign the certificates of heads
  */
 public record LinkConfig(Endpoint.Tcp address, Path certificate, Path key, Path authorities) {
 
   /**
-   * Finds out early whether a node can use the files.
+   * Checks in advance whether a node can use the files.
    *
-   * @throws IOException naming the file, and what is wrong with it
+   * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public void check(String node) throws IOException {
     new LinkTls(this).check(node);

@@ -23,16 +23,19 @@ import java.util.Objects;
 import java.util.Optional;
 
 /**
- * How two heads find out whether they have all in common. Each says hello, starting with the head
- * that connected; then each says whether it is ready, or in what they differ.
+ * The handshake in which two heads verify that their settings match. Each head sends a hello,
+ * starting with the head that initiated the connection. Each head then reports either that it is
+ * ready or which setting differs.
  *
- * <p>Threading: one thread.
+ * <p>Threading: used by one thread.
  */
 final class LinkHandshake {
   private static final int LONGEST_TEXT = 1 << 20;
   private static final int MOST_SHOWN = 1000;
 
-  /** The content of READY; heads of the first release say 0. */
+  /**
+   * The READY payload that announces support for inline data. Heads of the first release send 0.
+   */
   private static final int TAKES_LOADED = 1;
 
   private final Transport transport;
@@ -44,12 +47,13 @@ final class LinkHandshake {
   }
 
   /**
-   * Comes to an agreement, or not.
+   * Performs the handshake.
    *
-   * @param dialled whether this head has connected to the other one
-   * @param expected what the other one has to say
-   * @return whether the other one takes {@link Kind#LOADED_COMMAND}
-   * @throws IOException naming what they differ in, or how the other one breaks the protocol
+   * @param dialled whether this head initiated the connection
+   * @param expected the hello that the other head must send
+   * @return whether the other head accepts {@link Kind#LOADED_COMMAND}
+   * @throws IOException if the heads differ or the other head violates the protocol; the message
+   *     gives the details
    */
   boolean agree(boolean dialled, Hello own, Hello expected) throws IOException {
     if (dialled) {
@@ -71,12 +75,15 @@ final class LinkHandshake {
     return hearReady();
   }
 
-  /** Closing before the other head has said all could keep it from hearing why. */
+  /**
+   * Reads the other head's reply before closing. Closing earlier could prevent that head from
+   * receiving the reason.
+   */
   private void hearOut() {
     try {
       boolean _ = hearReady();
     } catch (IOException e) {
-      // it may say what it wants
+      // The content of the reply does not matter.
     }
   }
 
@@ -100,7 +107,7 @@ final class LinkHandshake {
     };
   }
 
-  // ---- texts, in frames as long as they may be
+  // ---- Texts, split into frames of the maximum length
 
   private void say(Kind kind, byte[] text) throws IOException {
     int at = 0;
@@ -153,27 +160,28 @@ final class LinkHandshake {
   }
 
   /**
-   * What a head says first: lines of {@code name=value}, the version of the protocol before all
-   * else.
+   * The first message that a head sends. It consists of {@code name=value} lines, starting with the
+   * protocol version.
    *
-   * @param fields in the order of the lines
+   * @param fields the fields in the order of the lines
    */
   record Hello(ImmutableMap<String, String> fields) {
     private static final String VERSION_FIELD = "interlink";
 
     /**
-     * Of the protocol, not of the release: heads with different ones do not connect. So what a head
-     * of an earlier release may lack is better said where that one sends zeroes, as in READY.
+     * The version of the protocol, not of the release. Heads with different versions do not
+     * connect. A feature that earlier releases may lack should therefore be announced in a field in
+     * which those releases send zeroes, as in READY.
      */
     private static final String VERSION = "2";
 
     private static final int MOST_SHOWN = 300;
 
     /**
-     * The first thing in which the heads differ.
+     * The first setting in which the heads differ.
      *
-     * @param here what this head says
-     * @param there what the other one says
+     * @param here the value on this head
+     * @param there the value on the other head
      */
     record Difference(String field, String here, String there) {
       @Override
@@ -191,7 +199,10 @@ final class LinkHandshake {
               value));
     }
 
-    /** What a head says of itself, and is expected to say by the other one. */
+    /**
+     * Returns the hello that a head sends, which is also the hello that the other head expects from
+     * it.
+     */
     static Hello of(LinkPeer head, LinkTerms terms) {
       return new Hello(
           ImmutableMap.<String, String>builder()
@@ -208,9 +219,10 @@ final class LinkHandshake {
     }
 
     /**
-     * What this one, which was expected, has other than the one that came.
+     * Compares this expected hello with the received hello.
      *
-     * @return the first of this one's fields, or else of the other one's
+     * @return the first difference, looking at this hello's fields first and then at those of the
+     *     received hello
      */
     Optional<Difference> from(Hello came) {
       return Sets.union(fields.keySet(), came.fields.keySet()).stream()
@@ -231,9 +243,9 @@ final class LinkHandshake {
     }
 
     /**
-     * Reads what {@link #encode} has written.
+     * Decodes the output of {@link #encode}.
      *
-     * @throws ProtocolViolation if it is not a hello
+     * @throws ProtocolViolation if the bytes are not a valid hello
      */
     static Hello decode(byte[] bytes) throws ProtocolViolation {
       Map<String, String> fields = new LinkedHashMap<>();
@@ -253,7 +265,7 @@ final class LinkHandshake {
       return new Hello(ImmutableMap.copyOf(fields));
     }
 
-    /** Bytes as text, if that is what they are. */
+    /** Decodes the bytes as UTF-8, rejecting malformed input. */
     static String text(byte[] bytes) throws ProtocolViolation {
       try {
         return UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();

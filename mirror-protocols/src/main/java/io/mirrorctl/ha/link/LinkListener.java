@@ -4,29 +4,30 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 
 /**
- * Receives everything that comes over the interlink, in order and on one thread at a time. That
- * thread must not be blocked: while it is, the other head hears nothing.
+ * A listener that receives everything that arrives over the interlink, in order and on one thread
+ * at a time. That thread must not be blocked, because the other head receives no responses while it
+ * is.
  */
 public interface LinkListener {
 
-  /** The heads are connected, and have the same terms. */
+  /** Reports that the heads are connected and that their settings match. */
   void up(LinkSession link);
 
   /**
-   * A message.
+   * Delivers a message.
    *
-   * @param id that its sender gave it
-   * @param message 256 bytes in little-endian order, followed by the data that came along; valid
-   *     during this call
-   * @throws ProtocolViolation if the other head cannot have meant it, which ends the link
+   * @param id the ID that the sender assigned to the message
+   * @param message 256 bytes in little-endian order, followed by any inline data; valid only during
+   *     this call
+   * @throws ProtocolViolation if the message is invalid, which closes the link
    */
   void received(LinkSession link, long id, ByteBuffer message) throws ProtocolViolation;
 
   /**
-   * The heads are not connected any more: all that waited has ended, and no more calls follow for
-   * this link. Says nothing about whether the other head lives.
+   * Reports that the heads are no longer connected. All pending transfers have ended, and no
+   * further calls follow for this link. This does not indicate whether the other head is alive.
    *
-   * @param why for people
+   * @param why a human-readable reason
    */
   void down(LinkSession link, String why);
 }

@@ -3,10 +3,10 @@ package io.mirrorctl.ha.link;
 import io.mirrorctl.net.Endpoint;
 
 /**
- * A head, as the cluster knows it.
+ * The identity and address of a head, as known to the cluster.
  *
- * @param node its number; the lower one of two connects to the other
- * @param name which its certificate must have among its names
- * @param address where its interlink listens
+ * @param node the node number; of two heads, the one with the lower number initiates the connection
+ * @param name the node name, which must be among the names in the head's certificate
+ * @param address the listen address of the head's interlink
  */
 public record LinkPeer(int node, String name, long incarnation, Endpoint.Tcp address) {}

@@ -19,36 +19,51 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What is sent to the other head: messages in their order, between them the pieces of transfers,
- * which take turns.
+ * The send queue of an interlink. Messages are sent in order, interleaved with the pieces of data
+ * transfers, which are served round-robin.
  *
- * <p>Threading: safe from any thread, and nothing here waits.
+ * <p>Threading: safe to call from any thread; no method blocks.
  */
 final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
-  /** Messages of this head's own that may wait. */
+  /** The maximum number of queued messages that this head has initiated. */
   private static final int MOST_MESSAGES = 1024;
 
-  /** With answers, which are sent also beyond that; an honest head does not wait for so many. */
+  /**
+   * The maximum number of queued messages including replies, which are queued even beyond the first
+   * limit. A well-behaved head never has this many replies outstanding.
+   */
   private static final int MOST_WITH_ANSWERS = 4 * MOST_MESSAGES;
 
-  /** What each of the two heads may have in the other's memory at most. */
+  /**
+   * The maximum number of queued transfers, which covers all buffers that each of the two heads can
+   * lend.
+   */
   private static final int MOST_SENDINGS = 2 * LinkSession.BUFFERS;
 
-  /** Pieces that messages may have to wait for. */
+  /** The maximum number of data pieces behind which a message may have to wait. */
   private static final int MOST_PIECES = 2;
 
   private static final int ONE_MESSAGE = Frame.HEADER_BYTES + Frame.MESSAGE_BYTES;
 
-  /** No more is added to a write that has so many bytes: some twenty requests of 4 KiB. */
+  /**
+   * The size at which nothing more is added to a write. It corresponds to about twenty requests of
+   * 4 KiB.
+   */
   private static final int ENOUGH = 96 << 10;
 
-  /** The longest write. If the transport cannot take it without waiting, it costs a thread. */
+  /**
+   * The maximum size of a write. A write that the transport cannot accept without blocking occupies
+   * a thread.
+   */
   static final int WRITE_BYTES = ENOUGH + Frame.LONGEST + ONE_MESSAGE;
 
-  /** The content of a message that says all by its kind; of {@link Kind#DONE}, that it is. */
+  /**
+   * The content of a message whose kind conveys all information. For {@link Kind#DONE}, it means
+   * success.
+   */
   static final Consumer<ByteBuffer> NOTHING = _ -> {};
 
-  /** The content of {@link Kind#DONE} if a buffer is not lent any more. */
+  /** The content of {@link Kind#DONE} if a buffer is no longer lent. */
   static final Consumer<ByteBuffer> FAILED = message -> message.putInt(1);
 
   private final LentBuffers buffers;
@@ -56,10 +71,12 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   private final Outbox<Parcel> outbox;
   private final Runnable writing;
 
-  /** Messages that have not left. */
+  /** The number of messages that have not been sent yet. */
   private final AtomicInteger messages = new AtomicInteger();
 
-  /** Transfers that wait for their turn; guards what is below, too. */
+  /**
+   * The transfers that are waiting for their turn. The queue's monitor also guards the next field.
+   */
   @GuardedBy("itself")
   private final Queue<Sending> sendings = new ArrayDeque<>();
 
@@ -69,8 +86,10 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   private volatile boolean closed;
 
   /**
-   * @param patient runs what has to wait for the other head
-   * @param end called with the reason why nothing more can be sent
+   * Creates an empty queue.
+   *
+   * @param patient the executor for writes that have to wait for the other head
+   * @param end called with the reason when nothing more can be sent
    */
   LinkQueue(Transport transport, LentBuffers buffers, Executor patient, Consumer<String> end) {
     this.buffers = buffers;
@@ -79,11 +98,11 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
     this.writing = outbox::sendWithoutWaiting;
   }
 
-  /** A part of what is sent. */
+  /** An item in the send queue. */
   interface Parcel {
     void writeTo(ByteBuffer out);
 
-    /** It has left, or never will. */
+    /** Reports that the item has been sent or never will be. */
     void gone();
   }
 
@@ -103,22 +122,23 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
     }
   }
 
-  // ---- messages
+  // ---- Messages
 
   /**
-   * Has a message sent, unless too many wait.
+   * Queues a message, unless too many are already queued.
    *
-   * @param content writes what it says, by relative puts; the rest of it is zeroes
+   * @param content writes the content with relative puts; the rest of the message is zeroes
    */
   LinkAnswer send(Kind kind, long id, Consumer<ByteBuffer> content) {
     return send(new Message(encode(kind, id, content), null, messages::decrementAndGet));
   }
 
   /**
-   * The same with data after the message.
+   * Queues a message that is followed by inline data, unless too many messages are already queued.
    *
-   * @param data stays as it is until the end is reported, or the link is down
-   * @param whenGone called unless the message is not sent; must not wait
+   * @param data must remain unchanged until completion is reported or the link is down
+   * @param whenGone the completion callback, which is called only if the message was queued and
+   *     must not block
    */
   LinkAnswer send(
       Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
@@ -145,9 +165,9 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   }
 
   /**
-   * Has a message sent that the other head waits for, however many wait.
+   * Queues a reply that the other head is waiting for, regardless of the normal queue limit.
    *
-   * @throws ProtocolViolation if it asks for more and more, and takes no answers
+   * @throws ProtocolViolation if the other head keeps sending requests without reading the replies
    */
   void answer(Kind kind, long id, Consumer<ByteBuffer> content) throws ProtocolViolation {
     if (messages.get() >= MOST_WITH_ANSWERS) {
@@ -177,13 +197,13 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
     return message.rewind();
   }
 
-  // ---- transfers
+  // ---- Transfers
 
   /**
-   * Has data sent, unless too much is on its way.
+   * Queues a data transfer, unless too many are in flight.
    *
    * @param kind {@link Kind#PUSH} or {@link Kind#PULLED}
-   * @param behind an encoded message that follows them at once; null for none
+   * @param behind an encoded message that immediately follows the data, or null for none
    */
   boolean send(Kind kind, long id, Place from, Place to, @Nullable ByteBuffer behind) {
     synchronized (sendings) {
@@ -206,7 +226,10 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
     Burst.afterwards(writing);
   }
 
-  /** Data on their way, from a buffer that this head has lent into one that the other one has. */
+  /**
+   * A transfer in progress from a buffer that this head has lent to a buffer that the other head
+   * has lent.
+   */
   private final class Sending implements Parcel {
     private final Kind kind;
     private final long id;
@@ -247,7 +270,8 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
       try {
         return buffers.read(from, out);
       } catch (ProtocolViolation e) {
-        throw new IllegalStateException(e); // it was looked at before it was taken in
+        // The location was validated before the transfer was queued.
+        throw new IllegalStateException(e);
       }
     }
 
@@ -263,9 +287,9 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
     }
   }
 
-  // ---- the end
+  // ---- Shutdown
 
-  /** Says goodbye after all messages, and then ends. */
+  /** Sends a goodbye message after all queued messages, and then closes the link. */
   void sayGoodbye() {
     if (!closed) {
       add(
@@ -275,12 +299,12 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
     }
   }
 
-  /** Sends nothing more. */
+  /** Stops sending. */
   void drop() {
     closed = true;
   }
 
-  // ---- how it leaves
+  // ---- Outbox callbacks
 
   @Override
   public void gone(Parcel parcel) {
@@ -288,14 +312,14 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   }
 
   @Override
-  public void writing(long bytes) {} // pings notice when the other head takes nothing
+  public void writing(long bytes) {} // The pings detect when the other head is not reading.
 
   @Override
   public void broken(IOException cause) {
     end.accept(String.valueOf(cause.getMessage()));
   }
 
-  /** What leaves in one write. */
+  /** The data that is sent in one write. */
   private static final class Packed implements Outbox.Packing<Parcel> {
     private final ByteBuffer out = ByteBuffer.allocate(WRITE_BYTES).order(ByteOrder.LITTLE_ENDIAN);
 
@@ -309,7 +333,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
     @Override
     public void add(Parcel parcel) {
-      Invariant.check(!packed, "something is added to what is being sent");
+      Invariant.check(!packed, "an item was added to a write that is already in progress");
       parcel.writeTo(out);
     }
 

@@ -13,28 +13,33 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread that reads an interlink. It also submits the commands that arrive together, so that no
- * other thread has to be woken for them. It does not wait for their completions: that was measured
- * to cost more system calls than it saves.
+ * The reader thread of an interlink. It also submits the commands that arrive together, so that no
+ * other thread has to be woken for them. It does not wait for their completions, because
+ * measurements showed that this costs more system calls than it saves.
  *
- * <p>A disk may block the thread that submits. Then {@link #look} has another thread read on, so
- * that pings are answered.
+ * <p>A disk may block the submitting thread. In that case {@link #look} starts another thread that
+ * continues reading, so that pings are still answered.
  *
- * <p>Threading: safe from any thread; one thread at a time calls {@link #look}.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link #look}.
  */
 final class LinkReader {
-  /** What is read. Only the current reader calls it, except for {@link #failed}. */
+  /**
+   * The source of frames. Only the current reader calls its methods, except for {@link #failed}.
+   */
   interface Source {
-    /** Waits for a frame, and takes later ones that are here already. */
+    /**
+     * Waits for a frame and processes it, together with any further frames that have already
+     * arrived.
+     */
     void read();
 
-    /** Whether nothing more is to be read. */
+    /** Returns whether there is nothing more to read. */
     boolean hasEnded();
 
-    /** Something went wrong: the source has to end. */
+    /** Reports a failure, after which the source must end. */
     void failed(Throwable cause);
 
-    /** Nothing is read any more. Called once. */
+    /** Reports that reading has stopped. Called once. */
     void over();
   }
 
@@ -42,20 +47,20 @@ final class LinkReader {
 
   private final Source source;
 
-  /** The thread inside {@link Source#read}. */
+  /** The thread that is executing {@link Source#read}. */
   private volatile @Nullable Thread reading;
 
-  /** What begins after this read; used by the reader. */
+  /** The commands to start after the current read. Used by the reader thread. */
   private List<Consumer<Batch>> starts = new ArrayList<>();
 
-  /** What the reader is submitting, unless another thread reads on. */
+  /** The commands that the reader is submitting, unless another thread has taken over reading. */
   private final AtomicReference<@Nullable List<Consumer<Batch>>> submitting =
       new AtomicReference<>();
 
-  /** Used by {@link #look}. */
+  /** The submission that was in progress at the previous call of {@link #look}. */
   private @Nullable List<Consumer<Batch>> lastSeen;
 
-  /** Threads that were relieved, and that a disk still blocks. */
+  /** The number of replaced reader threads that a disk is still blocking. */
   private final AtomicInteger held = new AtomicInteger();
 
   LinkReader(Env env, Source source) {
@@ -64,7 +69,7 @@ final class LinkReader {
     this.source = source;
   }
 
-  /** See {@link LinkSession#begin}. */
+  /** Starts an operation; see {@link LinkSession#begin}. */
   void begin(Consumer<Batch> start) {
     if (Thread.currentThread().equals(reading)) {
       starts.add(start);
@@ -73,7 +78,7 @@ final class LinkReader {
     }
   }
 
-  /** Reads in the calling thread, until the source has ended or another thread reads on. */
+  /** Reads on the calling thread until the source has ended or another thread takes over. */
   void run() {
     try {
       while (!source.hasEnded()) {
@@ -98,11 +103,13 @@ final class LinkReader {
     }
   }
 
-  /** Returns whether this thread is still the reader. */
+  /**
+   * Submits the commands that have arrived, and returns whether this thread is still the reader.
+   */
   private boolean submitArrived() {
     List<Consumer<Batch>> arrived = starts;
     starts = new ArrayList<>();
-    if (held.get() > 0) { // what blocks one thread may block the next
+    if (held.get() > 0) { // Whatever blocks one thread may also block the next.
       env.ioWhenPossible(() -> submit(arrived));
       return true;
     }
@@ -111,7 +118,10 @@ final class LinkReader {
     return submitting.compareAndSet(arrived, null);
   }
 
-  /** Throws nothing, as only the current reader may report the end. */
+  /**
+   * Submits a group of commands. This method never throws, because only the current reader may
+   * report the end.
+   */
   private void submit(List<Consumer<Batch>> together) {
     try {
       Batch batch = Submissions.ofThreadThatMayWait();
@@ -130,15 +140,17 @@ final class LinkReader {
     }
   }
 
-  /** Has another thread read on if the reader is in the same submit as at the last call. */
-  @SuppressWarnings("ReferenceEquality") // a busy reader is in another one each time
+  /**
+   * Starts another reader thread if the reader is still in the same submit as at the previous call.
+   */
+  @SuppressWarnings("ReferenceEquality") // A busy reader is submitting a different list each time.
   void look() {
     List<Consumer<Batch>> now = submitting.get();
     if (now != null && now == lastSeen) {
       try {
         env.io().execute(() -> relieve(now));
       } catch (RejectedExecutionException | OutOfMemoryError e) {
-        // the next look tries again
+        // The next check tries again.
       }
     }
     lastSeen = now;

@@ -29,26 +29,30 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One connection between the heads, from the moment at which they have agreed until it ends. The
- * next one is another session, so nothing is ever taken for its predecessor's.
+ * One connection between two heads, from the completion of the handshake until the connection ends.
+ * The next connection is a new session, so its traffic is never mistaken for that of its
+ * predecessor.
  *
- * <p>Threading: safe from any thread, and nothing here waits. One thread at a time reads, and calls
- * the listener and the completions.
+ * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and
+ * calls the listener and the completions.
  */
 public final class LinkSession implements ConnectionWatch.Watched {
   private static final System.Logger LOG = System.getLogger(LinkSession.class.getName());
 
-  /** How many buffers each head can lend to the other at a time. */
+  /** The number of buffers that each head can lend to the other at a time. */
   static final int BUFFERS = 256;
 
-  /** How long each of them may be. */
+  /** The maximum size of a lent buffer. */
   static final int BUFFER_BYTES = AlignedBuffers.LARGEST;
 
-  /** Called once with the outcome of a transfer, if it began with {@link LinkAnswer#WAIT}. */
+  /**
+   * A callback that is called once with the outcome of a transfer that started with {@link
+   * LinkAnswer#WAIT}.
+   */
   @FunctionalInterface
   public interface Completion {
     /**
-     * The memory is the caller's again.
+     * Reports the outcome. The buffer belongs to the caller again.
      *
      * @param how SUCCESS, ERROR or DISCONNECTED
      */
@@ -71,10 +75,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private volatile boolean ended;
   private final CountDownLatch down = new CountDownLatch(1);
 
-  /** Of the last ping that has come. */
+  /** The number of the last ping that was received. */
   private volatile long heard;
 
-  /** Transfers that this head has begun; guards what is below, too. */
+  /**
+   * The transfers that this head has started. The map's monitor also guards the next two fields.
+   */
   @GuardedBy("itself")
   private final Map<Long, Begun> pending = new LinkedHashMap<>();
 
@@ -85,9 +91,11 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private boolean over;
 
   /**
-   * @param input of the transport, positioned after what the heads have agreed on
-   * @param agreed a moment before this head said that it is ready
-   * @param takesLoaded whether the other head takes messages with data
+   * Creates a session on an established transport.
+   *
+   * @param input the input of the transport, positioned after the handshake
+   * @param agreed a moment before this head reported that it is ready
+   * @param takesLoaded whether the other head accepts messages with inline data
    */
   LinkSession(
       Env env,
@@ -108,12 +116,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
     this.reader = new LinkReader(env, new Frames());
   }
 
-  /** A transfer that this head has begun. */
+  /** A transfer that this head has started. */
   private static final class Begun {
     private final Loan memory;
     private final Completion completion;
 
-    /** Bytes that have not come yet; 0 if this head sends them. */
+    /** The number of bytes that have not arrived yet, or 0 if this head is the sender. */
     private int missing;
 
     Begun(Loan memory, int missing, Completion completion) {
@@ -123,71 +131,79 @@ public final class LinkSession implements ConnectionWatch.Watched {
     }
   }
 
-  /** The other head. */
+  /** Returns the other head. */
   public LinkPeer peer() {
     return peer;
   }
 
-  // ---- what this head says
+  // ---- Sending
 
   /**
-   * Sends a message. The other head gets messages in the order in which they were sent.
+   * Sends a message. The other head receives messages in the order in which they were sent.
    *
-   * @param id for the other head's listener
-   * @param content writes up to 256 bytes by relative puts, in little-endian order
+   * @param id the ID that is passed to the other head's listener
+   * @param content writes up to 256 bytes with relative puts, in little-endian order
    * @return SUCCESS, BUSY or DISCONNECTED
    */
   public LinkAnswer send(long id, Consumer<ByteBuffer> content) {
     return queue.send(Kind.COMMAND, id, content);
   }
 
-  /** Whether this may be the data of {@link #sendLoaded}; else they go by {@link #lend}. */
+  /**
+   * Returns whether data of this size can be sent with {@link #sendLoaded}. Otherwise it must be
+   * transferred through {@link #lend}.
+   */
   public boolean takesLoaded(int bytes) {
     return takesLoaded && bytes <= Frame.PIECE_BYTES;
   }
 
   /**
-   * Sends a message followed by data, which {@link #takesLoaded} has allowed.
+   * Sends a message followed by inline data, whose size {@link #takesLoaded} must have allowed.
    *
-   * @param data what remains of it; the link's until the end is reported, or the link is down
-   * @param whenGone called once if this returns SUCCESS; must not wait
-   * @return as {@link #send}
+   * @param data the buffer whose remaining bytes are sent; it belongs to the link until completion
+   *     is reported or the link is down
+   * @param whenGone called once if this method returns SUCCESS; must not block
+   * @return the same results as {@link #send}
    */
   public LinkAnswer sendLoaded(
       long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
     return queue.send(Kind.LOADED_COMMAND, id, content, data, whenGone);
   }
 
-  /** The data that follow a received message; nothing remains if there are none. */
+  /**
+   * Returns the inline data that follows a received message. The buffer has no remaining bytes if
+   * there is no such data.
+   */
   public static ByteBuffer dataBehind(ByteBuffer message) {
     return message.duplicate().position(Frame.MESSAGE_BYTES);
   }
 
   /**
-   * Lends the other head what remains of a buffer: to read it, by {@link #pull}, or to write into
-   * it, by {@link #push}.
+   * Lends the remaining bytes of a buffer to the other head, which can read them with {@link #pull}
+   * or write them with {@link #push}.
    *
-   * @return null if too many buffers are lent
+   * @return the loan, or null if too many buffers are lent
    */
   public @Nullable Loan lend(ByteBuffer memory, Access access) {
     return buffers.lend(memory, access);
   }
 
   /**
-   * Sends what remains of a buffer into one that the other head has lent.
+   * Sends the remaining bytes of a buffer to a buffer that the other head has lent.
    *
-   * @param data the link's until the completion is called
-   * @return WAIT, or why it is not sent
+   * @param data belongs to the link until the completion is called
+   * @return WAIT, or the reason why the data is not sent
    */
   public LinkAnswer push(ByteBuffer data, Place to, Completion completion) {
     return push(data, to, null, completion);
   }
 
   /**
-   * The same with a message that the other head gets when all data are there.
+   * Sends the remaining bytes of a buffer to a buffer that the other head has lent, followed by a
+   * message that the other head receives once all data has arrived.
    *
-   * @param id as for {@link #send}, and so the content
-   * @return WAIT, or why neither is sent
+   * @param id the ID of the message; this parameter and the content are as for {@link #send}
+   * @return WAIT, or the reason why neither the data nor the message is sent
    */
   public LinkAnswer push(
       ByteBuffer data, Place to, long id, Consumer<ByteBuffer> content, Completion completion) {
@@ -206,10 +222,10 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   /**
-   * Fills what remains of a buffer from one that the other head has lent.
+   * Fills the remaining bytes of a buffer from a buffer that the other head has lent.
    *
-   * @param into the link's until the completion is called
-   * @return WAIT, or why that is not asked
+   * @param into belongs to the link until the completion is called
+   * @return WAIT, or the reason why the data is not requested
    */
   public LinkAnswer pull(Place from, ByteBuffer into, Completion completion) {
     return begin(
@@ -257,7 +273,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
       memory.end();
       return LinkAnswer.BUSY;
     }
-    return LinkAnswer.WAIT; // also if the link goes down now: the completion reports that
+    // This holds even if the link goes down now, because the completion reports that.
+    return LinkAnswer.WAIT;
   }
 
   private @Nullable Begun begun(long id) {
@@ -272,21 +289,21 @@ public final class LinkSession implements ConnectionWatch.Watched {
     }
   }
 
-  // ---- the age of what is said
+  // ---- Age of messages
 
   /**
-   * The last ping that has come from the other head. Sent back in a later message, it gives an
-   * upper bound on that message's age, see {@link #nanosSince}.
+   * Returns the number of the last ping received from the other head. When it is sent back in a
+   * later message, it gives an upper bound on that message's age; see {@link #nanosSince}.
    */
   public long heard() {
     return heard;
   }
 
   /**
-   * How long ago something happened at most that the other head did after it had {@link #heard}
-   * this ping.
+   * Returns an upper bound on the age of any action that the other head took after it had {@link
+   * #heard received} the given ping.
    *
-   * @return {@link Long#MAX_VALUE} if nothing can be said
+   * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
   public long nanosSince(long ping) {
     return pings.nanosSince(ping, now());
@@ -296,9 +313,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
     return Moment.now(env.ticker(), env.wallClock());
   }
 
-  /** Asks the other head whether it is there, and ends the link if it does not say so. */
+  /**
+   * Pings the other head when a ping is due, and closes the link if the other head does not
+   * respond.
+   */
   @Override
-  public void look(long ticks) { // which are not all that counts
+  public void look(long ticks) { // The ticks are not used, because the wall clock matters too.
     reader.look();
     Moment now = now();
     if (pings.isSilent(now)) {
@@ -312,9 +332,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
     }
   }
 
-  // ---- its life
+  // ---- Lifecycle
 
-  /** Ends it, unless it has ended for another reason; the listener is notified soon. */
+  /**
+   * Ends the session, unless it has already ended for another reason. The listener is notified
+   * shortly afterwards.
+   */
   public void end(String why) {
     boolean _ = reason.compareAndSet(null, why);
     ended = true;
@@ -322,25 +345,28 @@ public final class LinkSession implements ConnectionWatch.Watched {
     transport.abort();
   }
 
-  /** Ends it when all messages have been sent. */
+  /** Ends the session once all messages have been sent. */
   void sayGoodbye() {
     boolean _ = reason.compareAndSet(null, "closed by this head");
     queue.sayGoodbye();
   }
 
-  /** Why it has ended, for people. */
+  /** Returns the human-readable reason why the session has ended. */
   String reason() {
     return String.valueOf(reason.get());
   }
 
-  /** Has threads read and notify, from link up to link down; then returns. */
+  /**
+   * Runs the session from link up to link down. Other threads read and notify the listener; this
+   * method returns when the link is down.
+   */
   void run() {
     try {
       listener.up(this);
       env.io().execute(reader::run);
       Uninterruptibles.awaitUninterruptibly(down);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
-      end("no thread for it: " + e.getMessage());
+      end("no thread is available for the connection: " + e.getMessage());
       tellDown();
     } catch (RuntimeException | Error e) {
       fail(e);
@@ -354,10 +380,11 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   /**
-   * Begins something that a disk may block, together with all else that has just arrived. Meant for
-   * the thread that calls the listener; any other thread begins it at once.
+   * Starts an operation that a disk may block, together with all other operations that have just
+   * arrived. This method is intended for the thread that calls the listener; on any other thread
+   * the operation starts immediately.
    *
-   * @param start adds it to a batch, which is submitted afterwards; throws nothing
+   * @param start adds the operation to a batch, which is submitted afterwards; must not throw
    */
   public void begin(Consumer<Batch> start) {
     reader.begin(start);
@@ -382,12 +409,12 @@ public final class LinkSession implements ConnectionWatch.Watched {
     one.memory.end();
     try {
       one.completion.ended(how);
-    } catch (RuntimeException | Error e) { // others wait for theirs
+    } catch (RuntimeException | Error e) { // The other transfers still need their completions.
       LOG.log(Level.ERROR, "interlink " + peer, e);
     }
   }
 
-  // ---- what the other head says
+  // ---- Receiving
 
   private final class Frames implements LinkReader.Source {
     @Override
@@ -404,7 +431,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
     private boolean isNextHere() {
       ByteBuffer here = input.bytes();
       int rest = here.remaining() - Frame.HEADER_BYTES;
-      return rest >= 0 && rest >= here.getInt(here.position()); // also if invalid: to be reported
+      // An invalid length also yields true, so that it gets reported.
+      return rest >= 0 && rest >= here.getInt(here.position());
     }
 
     @Override
@@ -459,7 +487,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
         boolean good = payload.getInt() == 0;
         Begun one = begun(frame.id());
         if (one == null || (good && one.missing > 0)) {
-          throw new ProtocolViolation("the end of a transfer that has not ended");
+          throw new ProtocolViolation("received the completion of a transfer that has not ended");
         }
         boolean _ = remove(frame.id()) != null;
         tell(one, good ? LinkAnswer.SUCCESS : LinkAnswer.ERROR);
@@ -469,7 +497,9 @@ public final class LinkSession implements ConnectionWatch.Watched {
     }
   }
 
-  /** Puts a piece where it belongs; false if that is not lent any more. */
+  /**
+   * Copies a piece to its destination. Returns false if the destination buffer is no longer lent.
+   */
   private boolean put(ByteBuffer piece) throws ProtocolViolation {
     Place to = Place.read(piece);
     if (to.length() != piece.remaining()) {
@@ -478,15 +508,16 @@ public final class LinkSession implements ConnectionWatch.Watched {
     return buffers.write(to, piece);
   }
 
-  /** The other head wants data. */
+  /** Handles the other head's request for data. */
   private void pulled(long id, Place from, Place to) throws ProtocolViolation {
     if (from.length() != to.length()) {
-      throw new ProtocolViolation("%s is to fill %s".formatted(from, to));
+      throw new ProtocolViolation(
+          "the lengths of the source %s and the destination %s differ".formatted(from, to));
     }
     if (!buffers.isReadable(from)) {
       queue.answer(Kind.DONE, id, LinkQueue.FAILED);
     } else if (!queue.send(Kind.PULLED, id, from, to, null)) {
-      throw new ProtocolViolation("it pulls more than it has buffers for");
+      throw new ProtocolViolation("the other head pulls more than it has buffers for");
     }
   }
 
@@ -494,7 +525,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     int length = payload.remaining() - Place.BYTES;
     Begun one = begun(frame.id());
     if (one == null || !put(payload)) {
-      throw new ProtocolViolation("data that nobody has asked for");
+      throw new ProtocolViolation("received data that was not requested");
     }
     one.missing -= length;
     if (frame.last()) {

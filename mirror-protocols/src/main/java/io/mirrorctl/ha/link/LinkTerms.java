@@ -11,14 +11,15 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * What both heads must have in common. Heads that differ in any of it are not connected.
+ * The settings that must be the same on both heads. Heads that differ in any of them do not
+ * connect.
  *
- * @param ensemble the cluster that both belong to
- * @param targets names of those that both serve
- * @param mode what the two heads do with a unit
- * @param transfer whether commands and their data go over the interlink
- * @param sessionTimeout after which a silent node counts as dead
- * @param ioMargin that is added for I/O under way
+ * @param ensemble the cluster to which both heads belong
+ * @param targets the names of the targets that both heads serve
+ * @param mode the mode in which the two heads serve a unit
+ * @param transfer whether commands and their data are forwarded over the interlink
+ * @param sessionTimeout the time after which a silent node is considered dead
+ * @param ioMargin the additional time that is allowed for I/O in flight
  */
 public record LinkTerms(
     UUID ensemble,
@@ -31,10 +32,10 @@ public record LinkTerms(
     ImmutableList<Port> ports) {
 
   /**
-   * A unit as initiators see it.
+   * A logical unit as initiators see it.
    *
-   * @param identity its NAA designator
-   * @param flags such as {@code thin removable}, in one order
+   * @param identity the unit's NAA designator
+   * @param flags the unit's flags in a fixed order, such as {@code thin removable}
    */
   public record Unit(
       String target,
@@ -46,14 +47,14 @@ public record LinkTerms(
       String flags) {}
 
   /**
-   * Where initiators find one of the heads.
+   * An address at which initiators reach one of the heads.
    *
-   * @param tag of its portal group
-   * @param address host and port
+   * @param tag the tag of the portal group
+   * @param address the host and port
    */
   public record Port(int tag, String address) {}
 
-  /** Each by its name, in the order in which they are compared. */
+  /** Returns the settings by name, in the order in which they are compared. */
   Map<String, String> fields() {
     var fields = new LinkedHashMap<String, String>();
     fields.put("ensemble", ensemble.toString());

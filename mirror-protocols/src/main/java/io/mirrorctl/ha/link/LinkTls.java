@@ -23,17 +23,18 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * TLS 1.3 between two heads, which show each other certificates with their names.
+ * The TLS 1.3 layer between two heads, which authenticate each other with certificates that contain
+ * their node names.
  *
- * @param files with which they are made
+ * @param files the certificate and key files
  */
 record LinkTls(LinkConfig files) {
   private static final int DNS_NAME = 2;
 
   /**
-   * Finds out early whether the files can be used by this node.
+   * Checks in advance whether this node can use the files.
    *
-   * @throws IOException naming the file, and what is wrong with it
+   * @throws IOException if a file is unusable; the message names the file and the problem
    */
   void check(String node) throws IOException {
     SSLContext _ = context();
@@ -50,11 +51,12 @@ record LinkTls(LinkConfig files) {
   }
 
   /**
-   * Shakes hands.
+   * Performs the TLS handshake.
    *
-   * @param dialled whether this head has connected to the other one
-   * @param node the node expected at the other end
-   * @throws IOException saying what is wrong with it, or with its certificate
+   * @param dialled whether this head initiated the connection
+   * @param node the name of the node that is expected at the other end
+   * @throws IOException if the peer or its certificate is not acceptable; the message gives the
+   *     reason
    */
   TlsStream shakeHands(Line line, boolean dialled, String node) throws IOException {
     SSLContext context = context();
@@ -84,18 +86,21 @@ record LinkTls(LinkConfig files) {
     return transport;
   }
 
-  /** Whether the other side has found the fault. */
+  /** Returns whether the other side detected the failure and sent an alert. */
   private static boolean isTold(SSLException e) {
     return String.valueOf(e.getMessage()).contains("Received fatal alert");
   }
 
-  /** Closing before the other head has closed could keep it from hearing why. */
+  /**
+   * Reads until the other head closes the connection. Closing first could prevent that head from
+   * receiving the reason.
+   */
   private static void hearOut(Line line) {
     ByteBuffer rest = ByteBuffer.allocate(1 << 12);
     try {
       while (line.read(rest.clear()) >= 0) {}
     } catch (IOException e) {
-      // closed, or too late
+      // The connection was closed, or the time limit has passed.
     }
   }
 
@@ -113,7 +118,7 @@ record LinkTls(LinkConfig files) {
     }
   }
 
-  /** What the failure of TLS means, for people. */
+  /** Returns a human-readable explanation of a TLS failure. */
   String explain(SSLException e) {
     Throwable cause = Throwables.getRootCause(e);
     if (cause instanceof CertificateExpiredException

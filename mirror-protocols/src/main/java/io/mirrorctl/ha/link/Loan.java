@@ -4,44 +4,47 @@ import static com.google.common.base.Preconditions.checkArgument;
 
 import java.nio.ByteBuffer;
 
-/** A buffer of this head that the other one can reach, until the loan ends. */
+/** A buffer of this head that the other head can access until the loan ends. */
 public interface Loan {
 
-  /** What the other head may do with it. */
+  /** The access that the other head has to the buffer. */
   enum Access {
     READ,
     WRITE
   }
 
-  /** Where it is, to be sent to the other head. */
+  /** Returns the location of the buffer, to be sent to the other head. */
   Place place();
 
-  /** When this returns, the other head reaches the buffer no more. May be called again. */
+  /**
+   * Ends the loan. When this method returns, the other head can no longer access the buffer. It may
+   * be called more than once.
+   */
   void end();
 
   /**
-   * Bytes in a buffer that a head has lent to the other one. On the wire it takes 16 bytes.
+   * A range of bytes in a buffer that one head has lent to the other. It is encoded in 16 bytes.
    *
-   * @param buffer its number
-   * @param use how often a buffer with this number had been lent then, so that what comes late does
-   *     not reach what lies there now
+   * @param buffer the number of the buffer
+   * @param use how often a buffer with this number had been lent at the time, which prevents a late
+   *     request from reaching the buffer of a later loan
    */
   record Place(int buffer, int use, int offset, int length) {
     public static final int BYTES = 16;
 
-    /** Some of these bytes. */
+    /** Returns a subrange of this range. */
     public Place part(int from, int bytes) {
       checkArgument(
           from >= 0 && bytes >= 0 && bytes <= length - from, "%s+%s of %s", from, bytes, this);
       return new Place(buffer, use, offset + from, bytes);
     }
 
-    /** Reads one by relative gets. Nothing of it has been checked. */
+    /** Reads a range from the buffer's current position, without validating it. */
     public static Place read(ByteBuffer from) {
       return new Place(from.getInt(), from.getInt(), from.getInt(), from.getInt());
     }
 
-    /** Writes it by relative puts. */
+    /** Writes this range at the buffer's current position. */
     public void write(ByteBuffer into) {
       into.putInt(buffer).putInt(use).putInt(offset).putInt(length);
     }

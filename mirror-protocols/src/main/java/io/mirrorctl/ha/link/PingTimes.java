@@ -6,18 +6,21 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.util.concurrent.TimeUnit;
 
 /**
- * When this head has sent which ping. From that follows whether the other one is there, and how old
- * at most is what came from it.
+ * The send times of this head's pings. They determine whether the other head is responsive, and
+ * give an upper bound on the age of its messages.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class PingTimes {
   private static final long EVERY = TimeUnit.MILLISECONDS.toNanos(500);
 
-  /** So long after the last ping that was answered was sent, the link counts as down. */
+  /** The link is considered down this long after the last answered ping was sent. */
   private static final long SILENCE = TimeUnit.SECONDS.toNanos(2);
 
-  /** More than may be on their way: an older one has no answer in time. */
+  /**
+   * The number of send times that are kept. It exceeds the number of pings that can be in flight,
+   * because an older ping has already timed out.
+   */
   private static final int KEPT = 16;
 
   @GuardedBy("this")
@@ -30,21 +33,23 @@ final class PingTimes {
   private long answered;
 
   /**
-   * @param hello before this head said hello, which counts as ping 0 and as answered
+   * Creates the history.
+   *
+   * @param hello a moment before this head sent its hello, which counts as ping 0 and as answered
    */
   PingTimes(Moment hello) {
     sent[0] = hello;
   }
 
-  /** Whether it is time for another one. */
+  /** Returns whether the next ping is due. */
   synchronized boolean isDue(Moment now) {
     return now.nanos() - sentAt(last).nanos() >= EVERY;
   }
 
   /**
-   * Counts a ping that is about to be sent.
+   * Records a ping that is about to be sent.
    *
-   * @return its number
+   * @return the number of the ping
    */
   synchronized long next(Moment now) {
     last++;
@@ -52,23 +57,24 @@ final class PingTimes {
     return last;
   }
 
-  /** An answer has come. */
+  /** Records the response to a ping. */
   synchronized void answered(long number) throws ProtocolViolation {
     if (number <= answered || number > last) {
-      throw new ProtocolViolation("an answer to ping %d, which nobody waits for".formatted(number));
+      throw new ProtocolViolation("received an unexpected answer to ping %d".formatted(number));
     }
     answered = number;
   }
 
-  /** Whether the other head has been silent for too long. */
+  /** Returns whether the other head has been silent for too long. */
   synchronized boolean isSilent(Moment now) {
     return last - answered >= KEPT || now.nanos() - sentAt(answered).nanos() > SILENCE;
   }
 
   /**
-   * How long ago something happened at most that the other head did after it had heard this ping.
+   * Returns an upper bound on the age of any action that the other head took after it had received
+   * the given ping.
    *
-   * @return {@link Long#MAX_VALUE} if nothing can be said
+   * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
   synchronized long nanosSince(long number, Moment now) {
     return number < 0 || number > last || last - number >= KEPT

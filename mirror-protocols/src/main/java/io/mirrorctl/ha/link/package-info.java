@@ -1,6 +1,6 @@
 /**
- * The interlink: an encrypted connection between the two heads of iSCSI targets, over which they
- * send each other messages and data. Its silence says nothing about which head may execute
+ * The interlink: an encrypted connection between two heads of iSCSI targets, over which they
+ * exchange messages and data. An interlink outage does not determine which head may execute
  * commands.
  *
  * <p>Not API: may change in any release.

@@ -22,26 +22,31 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 
 /**
- * One negotiated connection that carries many requests at a time.
+ * A negotiated NBD connection that carries many concurrent requests.
  *
- * <p>Threading: a request is sent by the thread that submits it, unless another is sending, which
- * then takes it along; answers are read by the thread in {@link #run}. So a lone request costs one
- * hand-over between threads, and many at once share system calls. The socket never blocks: what it
- * does not take at once is sent by the reading thread.
+ * <p>Threading: a request is sent by the thread that submits it. If another thread is already
+ * sending, that thread sends the request too. Replies are read by the thread that calls {@link
+ * #run}. A single request therefore costs one hand-off between threads, and concurrent requests
+ * share system calls. The socket never blocks; the reader thread sends any data that the socket
+ * does not accept immediately.
  *
- * <p>Locks: {@code sendLock} is held while bytes are put on the socket, and the one of {@link
- * ConnectionRequests} inside it; neither across anything that waits.
+ * <p>Locks: {@code sendLock} is held while writing to the socket, and the lock of {@link
+ * ConnectionRequests} is acquired inside it. Neither is held across a blocking operation.
  *
- * <p>End: a connection ends once, for whatever reason, and says so to its owner. By then nobody
- * touches the buffers of the requests that are left, see {@link #orphans}.
+ * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. By
+ * then no thread accesses the buffers of the unanswered requests; see {@link #orphans}.
  */
 final class ClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
 
-  /** Rounds of sending after which a caller leaves the rest to the reading thread. */
+  /**
+   * The number of send rounds after which a submitting thread leaves the rest to the reader thread.
+   */
   private static final int CALLER_ROUNDS = 16;
 
-  /** Rounds of reading or sending after which the reading thread looks at its other duties. */
+  /**
+   * The number of read or send rounds after which the reader thread attends to its other duties.
+   */
   private static final int READER_ROUNDS = 64;
 
   private final ClientSocket socket;
@@ -56,32 +61,32 @@ final class ClientConnection implements ReplyReader.Requests {
 
   private final ReentrantLock sendLock = new ReentrantLock();
 
-  /** Used under {@code sendLock}, except for the question what it is sending. */
+  /** Guarded by {@code sendLock}, except for querying which request is being sent. */
   private final RequestStream stream = new RequestStream();
 
   private final ConnectionRequests requests;
 
-  /** What each batch will bring. */
+  /** The requests that each pending batch will submit. */
   private final Map<Batch, SubmitHook> hooks = new ConcurrentHashMap<>();
 
-  /** The socket is full; the reading thread will go on sending. */
+  /** Whether the socket's send buffer is full, in which case the reader thread resumes sending. */
   private volatile boolean blocked;
 
-  /** Why the connection must end; null while it need not. */
+  /** The reason why the connection must end, or null if there is none. */
   private final AtomicReference<IOException> reason = new AtomicReference<>();
 
   private volatile boolean answeredAny;
 
-  /** The cookie of the last request. */
+  /** The cookie to send with the disconnect request. */
   private volatile long goodbye;
 
-  /** When the reading thread last looked for late answers. */
+  /** The time at which the reader thread last checked for overdue replies. */
   private long checkedNanos;
 
-  /** Whether anything has come since. */
+  /** Whether any data has arrived since the last timeout check. */
   private boolean heard;
 
-  /** When it last had, before such a look. */
+  /** The time of the last timeout check that found that data had arrived. */
   private long heardNanos;
 
   /** See {@link #timeLeft}. */
@@ -90,7 +95,9 @@ final class ClientConnection implements ReplyReader.Requests {
   private List<NbdRequest> orphans = List.of();
 
   /**
-   * @param whenEnded called once by the reading thread, as its last act
+   * Creates a connection on a negotiated socket.
+   *
+   * @param whenEnded called once by the reader thread, as its last action
    */
   ClientConnection(
       ClientSocket socket,
@@ -117,9 +124,10 @@ final class ClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Takes a request over, to answer it or to leave it among the {@link #orphans}.
+   * Takes ownership of a request. The connection either completes the request or leaves it among
+   * the {@link #orphans}.
    *
-   * @return false, and nothing was done, if this connection takes no more requests
+   * @return false if this connection no longer accepts requests, in which case nothing was done
    */
   boolean submit(NbdRequest request) {
     if (!requests.add(request)) {
@@ -130,15 +138,17 @@ final class ClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * The same when the batch is submitted, for all requests in it together.
+   * Like {@link #submit(NbdRequest)}, but sends the request together with the others in the batch
+   * when the batch is submitted.
    *
-   * @param otherwise gets the request then if this connection has ended in between
+   * @param otherwise receives the request if this connection has ended by the time the batch is
+   *     submitted
    */
   boolean submit(NbdRequest request, Batch with, Consumer<NbdRequest> otherwise) {
     if (!requests.announce()) {
       return false;
     }
-    SubmitHook hook = hooks.get(with); // a batch is used by one thread at a time
+    SubmitHook hook = hooks.get(with); // Only one thread at a time uses a batch.
     if (hook == null) {
       hook = new SubmitHook(with, otherwise);
       hooks.put(with, hook);
@@ -169,15 +179,15 @@ final class ClientConnection implements ReplyReader.Requests {
     }
   }
 
-  /** Requests that are not answered yet. */
+  /** Returns the number of unanswered requests. */
   int load() {
     return requests.size();
   }
 
   /**
-   * Takes no more requests, and ends in order when those that are there have been answered.
+   * Stops accepting requests, and disconnects cleanly once the pending requests have been answered.
    *
-   * @param cookie of the last request
+   * @param cookie the cookie to send with the disconnect request
    */
   void finish(long cookie) {
     goodbye = cookie;
@@ -186,8 +196,8 @@ final class ClientConnection implements ReplyReader.Requests {
   }
 
   /**
-   * Ends as soon as possible, for this reason unless there is one already. What is submitted from
-   * now on is not sent.
+   * Ends the connection as soon as possible, and records the reason unless one is already recorded.
+   * Requests submitted from now on are not sent.
    */
   void breakOff(IOException why) {
     reason.compareAndSet(null, why);
@@ -195,22 +205,25 @@ final class ClientConnection implements ReplyReader.Requests {
     socket.wakeup();
   }
 
-  /** Why the connection ended; null if it was finished in order. */
+  /** Returns the reason why the connection ended, or null if it was closed cleanly. */
   IOException reason() {
     return reason.get();
   }
 
-  /** Whether the server has answered a request at all. */
+  /** Returns whether the server has replied to at least one request. */
   boolean answeredAny() {
     return answeredAny;
   }
 
-  /** How much of the request timeout was left, if it ended while the server's host was silent. */
+  /**
+   * Returns the remainder of the request timeout, if the connection ended while the server's host
+   * was unresponsive.
+   */
   Duration timeLeft() {
     return timeLeft;
   }
 
-  /** The requests without an answer, oldest first, once the connection has ended. */
+  /** Returns the unanswered requests, oldest first, once the connection has ended. */
   List<NbdRequest> orphans() {
     return orphans;
   }
@@ -218,7 +231,8 @@ final class ClientConnection implements ReplyReader.Requests {
   // ---- sending -----------------------------------------------------------------------------
 
   private void send(int rounds) {
-    // a thread that finds the lock taken may leave: the holder checks again after unlocking
+    // A thread that finds the lock held may return, because the holder checks again after
+    // unlocking.
     while (!blocked && reason.get() == null && requests.anyToSend() && sendLock.tryLock()) {
       try {
         if (!blocked) {
@@ -258,7 +272,7 @@ final class ClientConnection implements ReplyReader.Requests {
     requests.tellForbidden();
   }
 
-  // ---- the reading thread ------------------------------------------------------------------
+  // ---- the reader thread -------------------------------------------------------------------
 
   /** Serves the connection until it ends. */
   void run() {
@@ -282,12 +296,13 @@ final class ClientConnection implements ReplyReader.Requests {
   }
 
   private void serve() throws IOException {
-    // bytes of the first replies may have come in with the end of the TLS handshake
+    // Bytes of the first replies may have arrived with the end of the TLS handshake.
     boolean more = socket.holdsBytesBack();
     boolean quiet = false;
     while (reason.get() == null) {
       int ready = more ? socket.poll() : socket.await(patience(quiet));
-      // nobody has a reason to interrupt this thread, and waiting would no longer work
+      // No code should interrupt this thread. Clear the flag, because the selector would otherwise
+      // stop blocking.
       var _ = Thread.interrupted();
       if ((ready & SelectionKey.OP_WRITE) != 0) {
         sendOn();
@@ -304,17 +319,17 @@ final class ClientConnection implements ReplyReader.Requests {
     }
   }
 
-  /** How long to wait for the socket, in milliseconds; zero: until it is ready. */
+  /** Returns how long to wait for the socket in milliseconds, or zero to wait until it is ready. */
   private long patience(boolean quiet) {
     return quiet && requests.readerMayDoze() ? 0 : tickMillis();
   }
 
-  /** How often to look whether the server is late. */
+  /** Returns the interval between checks for overdue replies. */
   private long tickMillis() {
     return Math.clamp(requestTimeout.toMillis() / 8, 1, host.isPresent() ? 250 : 1000);
   }
 
-  /** Reads what is there; returns whether there is more at hand. */
+  /** Reads the available data, and returns whether more may be available. */
   private boolean receive() throws IOException {
     for (int round = 0; round < READER_ROUNDS; round++) {
       ByteBuffer direct = replies.directSink();
@@ -366,16 +381,19 @@ final class ClientConnection implements ReplyReader.Requests {
     }
   }
 
-  /** The caller may use its buffer for something else as soon as its request is over. */
+  /**
+   * Rejects a reply to a request that is still being sent, because the caller may reuse the buffer
+   * as soon as the request completes.
+   */
   private void checkWhollySent(NbdRequest request) throws ProtocolViolation {
     if (stream.sending() != request) {
       return;
     }
-    // it may just have been sent by a thread that has not noted it yet
+    // Another thread may have just finished sending the request without having recorded that yet.
     sendLock.lock();
     try {
       if (stream.sending() == request) {
-        throw new ProtocolViolation("an answer to a " + request + " that it does not have yet");
+        throw new ProtocolViolation("a reply to a " + request + " that has not been fully sent");
       }
     } finally {
       sendLock.unlock();
@@ -397,7 +415,8 @@ final class ClientConnection implements ReplyReader.Requests {
     if (host.isPresent()) {
       boolean isGone = host.get().isGone(silent);
       long left = host.get().isAsking() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
-      timeLeft = Duration.ofNanos(left); // noted now, as the kernel may end the connection
+      // Record it now, because the kernel may close the connection.
+      timeLeft = Duration.ofNanos(left);
       if (isGone) {
         throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not answer");
       }
@@ -414,7 +433,8 @@ final class ClientConnection implements ReplyReader.Requests {
     try {
       hangUp();
     } finally {
-      // a caller may still be at the socket; it leaves at once, and nobody follows
+      // A submitting thread may still be writing to the socket. It returns immediately, and no
+      // other thread follows.
       sendLock.lock();
       try {
         orphans = requests.removeAll();
@@ -440,7 +460,7 @@ final class ClientConnection implements ReplyReader.Requests {
     try {
       stream.disconnect(socket, goodbye);
     } catch (IOException e) {
-      // it was a courtesy
+      // The disconnect request is only a courtesy to the server.
     } finally {
       sendLock.unlock();
     }

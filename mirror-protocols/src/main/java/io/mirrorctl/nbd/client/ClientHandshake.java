@@ -31,17 +31,19 @@ import java.util.UUID;
 import javax.net.ssl.SSLException;
 
 /**
- * The client's side of fixed newstyle negotiation, up to the transmission phase.
+ * The client side of fixed newstyle negotiation, up to the transmission phase.
  *
- * <p>Asks for TLS (if the URI wants it, then nothing else goes before it), structured replies,
- * identifies itself (as a node of a cluster on a disk it shares, or as the disk's exclusive user),
- * asks for {@code base:allocation}, and the export with its block sizes; falls back to EXPORT_NAME
- * with servers that do not know GO. Nothing a server sends makes this allocate, loop or wait
- * without limit.
+ * <p>If the URI requires TLS, the client starts TLS before any other option. It then requests
+ * structured replies, identifies itself (as a cluster node on a shared disk, or as the disk's
+ * exclusive user), requests {@code base:allocation}, and selects the export with its block sizes.
+ * It falls back to EXPORT_NAME if the server does not support GO. No input from the server can
+ * cause unbounded allocation, looping or waiting.
  */
 final class ClientHandshake {
 
-  /** Far more replies than any option of ours can sensibly have. */
+  /**
+   * The limit on replies to one option, far above what any option that this client sends can need.
+   */
   private static final int MAX_REPLIES = 64;
 
   private final OptionChannel server;
@@ -49,12 +51,14 @@ final class ClientHandshake {
   private final NbdClientTls tls;
   private Optional<UUID> storage = Optional.empty();
 
-  /** Whether this is a disk server, which has recorded our identity. */
+  /** Whether the server is a disk server that has recorded this client's identity. */
   private boolean known;
 
   private boolean endsSessions;
 
-  /** Greets the server on a fresh connection, and starts TLS if the URI wants it. */
+  /**
+   * Exchanges greetings with the server on a new connection, and starts TLS if the URI requires it.
+   */
   ClientHandshake(ClientSocket socket, NbdUri uri, NbdClientTls tls, Deadline deadline)
       throws IOException {
     this.server = new OptionChannel(socket, deadline);
@@ -69,12 +73,12 @@ final class ClientHandshake {
   /**
    * Negotiates up to the transmission phase.
    *
-   * @param self our identity
-   * @param session of the device that this connection is for
-   * @param owed the nodes that the server has to refuse before it lets such a node have the export,
-   *     by number with the last incarnation that is meant
-   * @throws ProtocolViolation if the server does not keep to the protocol
-   * @throws DeviceException if it refuses, or does not answer before the deadline
+   * @param self this client's identity
+   * @param session the device's session to which this connection belongs
+   * @param owed the nodes that the server must fence before it grants the export to this node, as a
+   *     map from node number to the last incarnation to fence
+   * @throws ProtocolViolation if the server violates the protocol
+   * @throws DeviceException if the server refuses, or does not reply before the deadline
    */
   ServerExport negotiate(DiskClient self, SessionId session, Map<Integer, Long> owed)
       throws IOException {
@@ -92,22 +96,23 @@ final class ClientHandshake {
       case DiskClient.Attached attached -> attach(attached);
     }
     if (known) {
-      // earlier disk servers do not care
+      // Disk servers of earlier releases do not support this option.
       endsSessions = server.ask(Nbd.OPT_SESSION, session.toBytes()).isAck();
     }
     OptionalInt context = structured ? allocationContext() : OptionalInt.empty();
     ServerExport export = choose(Nbd.OPT_GO, structured, context);
     if (server.hasMore()) {
-      throw new ProtocolViolation("it sends replies before there is a request");
+      throw new ProtocolViolation("replies were sent before any request");
     }
     return export;
   }
 
   /**
-   * Negotiates as a read-only client: a disk server then keeps nothing of the visit.
+   * Negotiates as a read-only client, for which a disk server keeps no state.
    *
-   * @param insists whether to look also if the server does not identify clients
-   * @return empty if it does not, and the client has gone without the export
+   * @param insists whether to open the export even if the server does not identify its clients
+   * @return the export, or empty if the client disconnected because the server does not identify
+   *     its clients
    */
   Optional<ServerExport> look(DiskClient.Single reader, boolean insists) throws IOException {
     boolean structured = structuredReplies();
@@ -155,7 +160,7 @@ final class ClientHandshake {
     return fault;
   }
 
-  /** Asks what the export is like at the moment, and goes. */
+  /** Queries the current properties of the export, and disconnects. */
   ServerExport describe() throws IOException {
     ServerExport export = choose(Nbd.OPT_INFO, false, OptionalInt.empty());
     server.abort();
@@ -163,60 +168,67 @@ final class ClientHandshake {
   }
 
   /**
-   * Instructs a server to refuse nodes, and goes.
+   * Instructs a server to fence nodes, and disconnects.
    *
-   * @param expected the storage that it has to have, so that it is the right server
-   * @throws IOException if it has not, or one cannot know
+   * @param expected the storage ID that the server must report, which proves that it is the right
+   *     server
+   * @throws IOException if the server has not fenced the nodes, or the outcome is unknown
    */
   void fence(NodeIdentity node, List<NodeIdentity> victims, Optional<UUID> expected)
       throws IOException {
     Optional<UUID> found = identify(node);
     if (found.isEmpty()) {
-      throw unsupported("the server no longer knows its clients");
+      throw unsupported("the server no longer identifies its clients");
     }
     if (!found.equals(expected)) {
-      throw new DeviceException(IoFailure.OTHER, "the server has other storage than before");
+      throw new DeviceException(IoFailure.OTHER, "the server's storage has changed");
     }
     fence(victims);
     server.abort();
   }
 
   /**
-   * Has a server end a session that another node has lost, and goes.
+   * Instructs a server to terminate a session that another node has lost, and disconnects.
    *
-   * @throws IOException unless the server that had the session confirms it
+   * @throws IOException unless the server that held the session confirms the termination
    */
   void cut(NodeIdentity node, LostSession lost) throws IOException {
     if (!identify(node).equals(Optional.of(lost.storage()))) {
-      throw new DeviceException(IoFailure.OTHER, "the session was with another server");
+      throw new DeviceException(IoFailure.OTHER, "the lost session belonged to another server");
     }
     Reply reply = server.ask(Nbd.OPT_CUT, new SessionId(lost.device(), lost.number()).toBytes());
     if (!reply.isAck()) {
       throw new DeviceException(
-          IoFailure.OTHER, "the server has not cut the session" + reply.text());
+          IoFailure.OTHER, "the server did not terminate the session" + reply.text());
     }
     server.abort();
   }
 
-  /** Names the client that wants the disk for itself; only disk servers care. */
+  /**
+   * Identifies a client that wants exclusive access to the disk. Only disk servers support this
+   * option.
+   */
   private void claim(DiskClient.Single self) throws IOException {
     int writes = self.writes() ? (self.returns() ? 2 : 1) : 0;
     known = server.ask(Nbd.OPT_CLAIM, client(self.id(), writes, self.name())).isAck();
   }
 
-  /** Names the client that wants to be the only one that has the array attached. */
+  /** Identifies a client that wants to attach the array exclusively. */
   private void attach(DiskClient.Attached self) throws IOException {
     Reply reply =
         server.ask(Nbd.OPT_ATTACH, client(self.id(), self.returns() ? 2 : 1, self.name()));
     if (!reply.isAck()) {
       throw unsupported(
-          "the server is no node of this release, so it does not keep other hosts from the array"
+          "the server is not a node of this release, so it cannot keep other hosts from"
+              + " using the array"
               + reply.text());
     }
     known = true;
   }
 
-  /** Sends a vote, and returns whether the server announces its shutdown. It can be repeated. */
+  /**
+   * Sends a vote, and returns whether the server announces its shutdown. May be called repeatedly.
+   */
   boolean pollShutdown(Vote vote, Deadline deadline) throws IOException {
     server.extendTo(deadline);
     Reply reply = server.ask(Nbd.OPT_POLL_SHUTDOWN, ShutdownVotes.encode(vote));
@@ -237,7 +249,10 @@ final class ClientHandshake {
         .array();
   }
 
-  /** Identifies this node; empty if the server does not want to know. */
+  /**
+   * Identifies this node, and returns the server's storage ID, or empty if the server does not
+   * identify its clients.
+   */
   private Optional<UUID> identify(NodeIdentity node) throws IOException {
     Reply reply = server.ask(Nbd.OPT_IDENTIFY, bytes(List.of(node)));
 
@@ -253,7 +268,7 @@ final class ClientHandshake {
       return Optional.empty();
     }
     if (reply.type() != Nbd.REP_STORAGE || reply.data().remaining() != 2 * Long.BYTES) {
-      throw new ProtocolViolation("a wrong answer to who we are");
+      throw new ProtocolViolation("an invalid reply to the client's identification");
     }
     ByteBuffer id = reply.data();
     server.reply(Nbd.OPT_IDENTIFY).mustBeAck();
@@ -285,12 +300,15 @@ final class ClientHandshake {
       if (!uri.tls()) {
         throw e;
       }
-      // a client's certificate is looked at when the client thinks that TLS is ready
+      // The server verifies a client certificate only after the client considers the TLS handshake
+      // complete.
       throw new IOException(
           "the server hung up after the start of TLS; it may "
               + (tls.certificate().isPresent()
-                  ? "not accept this client's certificate; show one that its authorities have signed"
-                  : "want a certificate of its clients; show one with --disk-tls-cert and --disk-tls-key"),
+                  ? "not accept this client's certificate; present one signed by an"
+                      + " authority that the server trusts"
+                  : "require a client certificate; provide one with --disk-tls-cert and"
+                      + " --disk-tls-key"),
           e);
     }
   }
@@ -305,7 +323,7 @@ final class ClientHandshake {
     for (int replies = 0; replies < MAX_REPLIES; replies++) {
       Reply reply = server.reply(Nbd.OPT_SET_META_CONTEXT);
       if (reply.isError()) {
-        // if it is about the export, asking for that will say so better
+        // If the error concerns the export, the request for the export will report it more clearly.
         return OptionalInt.empty();
       }
       if (reply.type() != Nbd.REP_META_CONTEXT) {
@@ -313,21 +331,22 @@ final class ClientHandshake {
         return id;
       }
       if (reply.data().remaining() < 4 || id.isPresent()) {
-        throw new ProtocolViolation("a wrong answer to the question for one context");
+        throw new ProtocolViolation("an invalid reply to the request for one metadata context");
       }
       id = OptionalInt.of(reply.data().getInt());
       String name = UTF_8.decode(reply.data()).toString();
       if (!name.equals(Nbd.CONTEXT_BASE_ALLOCATION)) {
-        throw new ProtocolViolation("a context that was not asked for: " + printable(name));
+        throw new ProtocolViolation(
+            "a metadata context that was not requested: " + printable(name));
       }
     }
     throw tooManyReplies();
   }
 
   /**
-   * Asks for the export.
+   * Requests the export.
    *
-   * @param option {@code OPT_GO}, or {@code OPT_INFO} only to know what it is like
+   * @param option {@code OPT_GO}, or {@code OPT_INFO} to query only its properties
    */
   private ServerExport choose(int option, boolean structured, OptionalInt context)
       throws IOException {
@@ -354,7 +373,7 @@ final class ClientHandshake {
       if (reply.type() != Nbd.REP_INFO) {
         reply.mustBeAck();
         if (sizeAndFlags.isEmpty()) {
-          throw new ProtocolViolation("it lets us have the export and does not say its size");
+          throw new ProtocolViolation("the export was granted without stating its size");
         }
         return export(sizeAndFlags.get(), sizes, structured, context, description);
       }
@@ -368,7 +387,7 @@ final class ClientHandshake {
             default -> info.remaining();
           };
       if (info.remaining() != expected) {
-        throw new ProtocolViolation("information about the export of a wrong length");
+        throw new ProtocolViolation("export information with an invalid length");
       }
       if (type == Nbd.INFO_EXPORT) {
         sizeAndFlags = Optional.of(info);
@@ -403,7 +422,7 @@ final class ClientHandshake {
       case Nbd.REP_ERR_POLICY ->
           new DeviceException(
               known ? IoFailure.BUSY : IoFailure.READ_ONLY,
-              "the server does not let us have " + export + reply.text());
+              "the server denies access to " + export + reply.text());
       case Nbd.REP_ERR_SHUTDOWN ->
           new DeviceException(IoFailure.GONE, "the server is shutting down" + reply.text());
       default ->

@@ -24,15 +24,16 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * The connections to a server that live and end together.
+ * A group of connections to one server that are opened and closed together.
  *
- * <p>They end together because the loss of one may mean that the server has gone down and come
- * back, and then no answer that another still brings says anything about what the server keeps.
+ * <p>The connections end together because the loss of one may mean that the server has restarted.
+ * In that case, replies that still arrive on the other connections say nothing about which data the
+ * server has kept.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 final class ClientSession {
-  /** Time for each connection after the first. */
+  /** The timeout for opening each connection after the first. */
   private static final Duration FURTHER_TIMEOUT = Duration.ofSeconds(2);
 
   private final ServerExport export;
@@ -46,7 +47,7 @@ final class ClientSession {
   @GuardedBy("this")
   private IOException reason;
 
-  /** Whether it still has to show whose disk it leads to. */
+  /** Whether the session has yet to verify that it leads to the expected disk. */
   private volatile boolean onTrial;
 
   private ClientSession(ServerExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
@@ -56,10 +57,10 @@ final class ClientSession {
   }
 
   /**
-   * Everything a session is made from.
+   * The parameters from which a session is created.
    *
-   * @param self the same on all connections
-   * @param sessions gives each session its id
+   * @param self the client's identity, which is the same on all connections
+   * @param sessions supplies the ID of each session
    */
   record Setup(
       NbdUri uri,
@@ -96,7 +97,7 @@ final class ClientSession {
       return Deadline.in(limit, env.ticker());
     }
 
-    /** For an attempt to connect that begins now. */
+    /** Returns the deadline for a connection attempt that starts now. */
     Deadline connectDeadline() {
       return in(config.connectTimeout());
     }
@@ -107,10 +108,11 @@ final class ClientSession {
   }
 
   /**
-   * Connects, negotiates and starts to serve.
+   * Connects, negotiates and starts serving requests.
    *
-   * @param before what the device relies on; empty if it is opened just now
-   * @throws IncompatibleException if the export is not what it was
+   * @param before the export properties on which the device relies; empty if the device is being
+   *     opened for the first time
+   * @throws IncompatibleException if the export has changed incompatibly
    */
   static ClientSession open(Setup setup, Optional<ServerExport> before, Deadline deadline)
       throws IOException {
@@ -145,10 +147,12 @@ final class ClientSession {
   }
 
   /**
-   * Connects to look what is there, as {@link ClientHandshake#look}; only for {@link #check}.
+   * Opens a read-only session with {@link ClientHandshake#look}, to be used only for {@link
+   * #check}.
    *
-   * @param insists whether to look also if the server does not identify clients
-   * @return empty if it does not
+   * @param insists whether to open the export even if the server does not identify its clients
+   * @return the session, or empty if none was opened because the server does not identify its
+   *     clients
    */
   static Optional<ClientSession> look(Setup setup, boolean insists, Deadline deadline)
       throws IOException {
@@ -157,7 +161,10 @@ final class ClientSession {
     try {
       var reader =
           new DiskClient.Single(
-              setup.env().randomUuid(), false, false, "a client that looks whose disk this is");
+              setup.env().randomUuid(),
+              false,
+              false,
+              "a client that is probing the disk's identity");
       Optional<ServerExport> export = setup.greet(socket, deadline).look(reader, insists);
       if (export.isEmpty()) {
         return Optional.empty();
@@ -173,7 +180,7 @@ final class ClientSession {
     }
   }
 
-  /** The export has changed so that this device cannot go on with it. */
+  /** Signals that the export has changed so that the device can no longer use it. */
   static final class IncompatibleException extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -190,7 +197,8 @@ final class ClientSession {
       Deadline deadline,
       List<ClientSocket> sockets) {
     while (sockets.size() < setup.config().connections()) {
-      // requests may be waiting for the first one, which is ready
+      // Use a short deadline, because requests may be waiting for the first connection, which is
+      // ready.
       Deadline soon = setup.in(FURTHER_TIMEOUT).orEarlier(deadline);
       ClientSocket socket = null;
       boolean same = false;
@@ -210,7 +218,8 @@ final class ClientSession {
       if (same) {
         sockets.add(socket);
       } else {
-        // the server has a limit, or another one answers at this address: what there is will do
+        // The server limits connections, or a different server responds at this address. The
+        // existing connections suffice.
         if (socket != null) {
           socket.abort();
         }
@@ -238,7 +247,7 @@ final class ClientSession {
     if (reason != null) {
       connections.forEach(c -> c.breakOff(why));
     }
-    if (onTrial) { // nobody else asks for what is left
+    if (onTrial) { // No other code collects the unanswered requests during verification.
       var failure = new Failure(DeviceException.kindOf(why), Outage.words(why), why);
       connection.orphans().forEach(request -> request.fail(failure));
     }
@@ -246,10 +255,11 @@ final class ClientSession {
   }
 
   /**
-   * Asks by each connection what it leads to. To be called before anything else is sent.
+   * Verifies on each connection that it leads to the expected disk. Must be called before any other
+   * request is sent.
    *
-   * @param deadline by which the server has to have answered
-   * @throws IOException if it is not admitted, or cannot be asked
+   * @param deadline the time by which the server must have replied
+   * @throws IOException if the disk is not admitted or cannot be queried
    */
   void check(VolatileDevice.Admission admission, Setup setup, Deadline deadline)
       throws IOException {
@@ -263,23 +273,31 @@ final class ClientSession {
     onTrial = false;
   }
 
-  /** Nodes that the server has agreed to refuse, by number with their last incarnation. */
+  /**
+   * Returns the nodes that the server has agreed to fence, as a map from node number to the last
+   * fenced incarnation.
+   */
   Map<Integer, Long> refused() {
     return refused;
   }
 
-  /** How other nodes name it to the server once it is lost; empty if the server has no name. */
+  /**
+   * Returns the ID by which other nodes refer to this session once it is lost, or empty if the
+   * server cannot identify sessions.
+   */
   Optional<LostSession> asLost() {
     return id.filter(_ -> export.toleratesResets())
         .map(own -> new LostSession(export.storage().orElseThrow(), own.device(), own.number()));
   }
 
-  /** What the server has agreed to. */
+  /** Returns the negotiated properties of the export. */
   ServerExport export() {
     return export;
   }
 
-  /** Takes a request over; false if the session is about to end, and nothing was done. */
+  /**
+   * Takes ownership of a request. Returns false, and does nothing, if the session is about to end.
+   */
   boolean submit(NbdRequest request) {
     return leastLoaded().submit(request);
   }
@@ -305,15 +323,15 @@ final class ClientSession {
   }
 
   /**
-   * Ends when what was submitted has been answered, and takes nothing more.
+   * Stops accepting requests, and ends the session once the submitted requests have been answered.
    *
-   * @param goodbye the cookie of the last request
+   * @param goodbye the cookie to send with the disconnect request
    */
   void finish(long goodbye) {
     connections.forEach(c -> c.finish(goodbye));
   }
 
-  /** Ends at once. */
+  /** Ends the session immediately. */
   void breakOff(IOException why) {
     connections.forEach(c -> c.breakOff(why));
   }
@@ -323,23 +341,23 @@ final class ClientSession {
     connections.forEach(c -> c.answerWithin(limit));
   }
 
-  /** Waits until all connections have ended, whatever the interrupt status. */
+  /** Waits uninterruptibly until all connections have ended. */
   synchronized void awaitEnd() {
     while (running > 0) {
       try {
         wait();
       } catch (InterruptedException e) {
-        // there is another way to make this end: finish() or breakOff()
+        // Interrupts are ignored. To end the wait, call finish() or abort the session.
       }
     }
   }
 
-  /** Why the session ended; null if it was finished in order. */
+  /** Returns the reason why the session ended, or null if it was closed cleanly. */
   synchronized IOException reason() {
     return reason;
   }
 
-  /** Whether the server has answered a request. */
+  /** Returns whether the server has replied to at least one request. */
   boolean answeredAny() {
     return connections.stream().anyMatch(ClientConnection::answeredAny);
   }
@@ -349,7 +367,7 @@ final class ClientSession {
     return Collections.max(connections.stream().map(ClientConnection::timeLeft).toList());
   }
 
-  /** After the end: the requests without an answer. */
+  /** Returns the unanswered requests, once the session has ended. */
   List<NbdRequest> orphans() {
     return connections.stream().flatMap(c -> c.orphans().stream()).toList();
   }

@@ -36,24 +36,30 @@ import tlschannel.NeedsWriteException;
 import tlschannel.TlsChannel;
 
 /**
- * A connection to a server, plain or TLS, that is never in blocking mode.
+ * A plain or TLS connection to a server that is always in non-blocking mode.
  *
- * <p>That is the point of it: an interrupt closes a channel only under a thread that is blocked in
- * it, so any thread may write here, also one that is interrupted at that moment.
+ * <p>An interrupt closes a channel only when a thread uses it in blocking mode. Any thread may
+ * therefore write to this socket, even one that is being interrupted.
  *
- * <p>Threading: one thread reads and waits, one at a time writes; {@link #wakeup}, {@link
- * #wantWrite} and {@link #close} are for any thread.
+ * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call
+ * {@link #wakeup}, {@link #wantWrite} and {@link #close}.
  */
 final class ClientSocket implements Closeable {
-  /** A server whose host has died is given up after 20 seconds, also if nothing is asked of it. */
+  /**
+   * The default keepalive settings, which detect a dead host after 20 seconds, even on an idle
+   * connection.
+   */
   private static final Keepalive USUAL = new Keepalive(5, 5, 3);
 
-  /** The server owes an answer: its host is given up after four seconds. */
+  /**
+   * The keepalive settings used while a reply is overdue, which detect a dead host after four
+   * seconds.
+   */
   private static final Keepalive URGENT = new Keepalive(1, 1, 3);
 
   /**
-   * The kernel asks a host that does not answer again after 1, 3 and 7 seconds, so a new attempt
-   * finds it sooner when it is back.
+   * The timeout of one connection attempt. The kernel retries an unresponsive host after 1, 3 and 7
+   * seconds, so a new attempt reaches a recovered host sooner.
    */
   private static final Duration ATTEMPT = Duration.ofSeconds(2);
 
@@ -71,9 +77,9 @@ final class ClientSocket implements Closeable {
   // ---- connecting  --------------------------------------------------------------------------
 
   /**
-   * Connects, over each address of the host in turn.
+   * Connects to a server, trying each address of its host in turn.
    *
-   * @throws DeviceException of kind {@link IoFailure#TIMEOUT} when the deadline has passed
+   * @throws DeviceException of kind {@link IoFailure#TIMEOUT} if the deadline has passed
    */
   static ClientSocket connect(Endpoint server, Deadline deadline) throws IOException {
     return switch (server) {
@@ -92,7 +98,8 @@ final class ClientSocket implements Closeable {
   }
 
   /**
-   * On another thread, as a name server that does not answer keeps its caller for half a minute.
+   * Resolves a host name on another thread, because an unresponsive name server blocks the caller
+   * for half a minute.
    */
   private static InetAddress[] lookUp(String host, Deadline deadline) throws IOException {
     if (InetAddresses.isInetAddress(host)) {
@@ -112,13 +119,13 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** What is done on a connection that is made for that alone. */
+  /** An operation that runs on a dedicated connection. */
   @FunctionalInterface
   interface Call {
     void on(ClientSocket socket) throws IOException;
   }
 
-  /** Connects, makes the call, and hangs up. */
+  /** Connects, runs the operation, and closes the connection. */
   static void call(Endpoint server, Deadline deadline, Call call) throws IOException {
     ClientSocket socket = connect(server, deadline);
     try {
@@ -132,7 +139,7 @@ final class ClientSocket implements Closeable {
       throws IOException {
     IOException first = null;
     for (int i = 0; i < addresses.length; i++) {
-      // an address that swallows packets must not use up the time of those after it
+      // An address that silently drops packets must not use up the time of the remaining addresses.
       var share =
           new Deadline(
               deadline.ticker(),
@@ -167,7 +174,7 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** Connects the channel, or closes it. */
+  /** Connects the channel, and closes it on failure. */
   private static ClientSocket connect(
       SocketChannel channel, SocketAddress address, Deadline deadline) throws IOException {
     Selector selector = null;
@@ -234,19 +241,19 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** Waits until there may be something to read, as part of connecting. */
+  /** Waits during connection setup until data may be available to read. */
   void awaitReadable(Deadline deadline, String during) throws IOException {
     select(selector, deadline, during);
   }
 
-  /** Waits until more can be written, as part of connecting. */
+  /** Waits during connection setup until the socket is writable. */
   void awaitWritable(Deadline deadline, String during) throws IOException {
     wantWrite(true);
     select(selector, deadline, during);
     wantWrite(false);
   }
 
-  /** Makes everything from here on go through TLS, after shaking hands. */
+  /** Performs the TLS handshake, after which all data goes through TLS. */
   void startTls(SSLEngine engine, Deadline deadline) throws IOException {
     tls = ClientTlsChannel.newBuilder(channel, engine).build();
     while (true) {
@@ -261,9 +268,12 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  // ---- moving bytes ------------------------------------------------------------------------
+  // ---- reading and writing -----------------------------------------------------------------
 
-  /** Reads what is there: the number of bytes, 0 if nothing is there now, -1 at the end. */
+  /**
+   * Reads the available data. Returns the number of bytes read, 0 if none are available, or -1 at
+   * the end of the stream.
+   */
   int read(ByteBuffer into) throws IOException {
     if (tls == null) {
       return channel.read(into);
@@ -278,15 +288,16 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** Whether bytes may be at hand that {@link #await} does not know of. */
+  /** Returns whether the TLS layer may have buffered input that {@link #await} cannot detect. */
   boolean holdsBytesBack() {
     return tls != null;
   }
 
   /**
-   * Writes as much as the socket takes.
+   * Writes as much data as the socket accepts.
    *
-   * @return whether everything is on its way; else call again once it is writable
+   * @return whether all data was written; if not, call this method again once the socket is
+   *     writable
    */
   boolean write(ByteBuffer[] from) throws IOException {
     if (tls != null) {
@@ -318,10 +329,10 @@ final class ClientSocket implements Closeable {
   }
 
   /**
-   * Waits until the socket is ready, somebody calls {@link #wakeup}, or the time is over.
+   * Waits until the socket is ready, another thread calls {@link #wakeup}, or the timeout expires.
    *
-   * @param millis zero: without limit
-   * @return what it is ready for, of {@link SelectionKey}'s operations
+   * @param millis the timeout, or zero to wait indefinitely
+   * @return the set of ready {@link SelectionKey} operations
    */
   int await(long millis) throws IOException {
     try {
@@ -331,7 +342,7 @@ final class ClientSocket implements Closeable {
     }
   }
 
-  /** As {@link #await}, without waiting. */
+  /** Like {@link #await}, but returns immediately. */
   int poll() throws IOException {
     try {
       return ready(selector.selectNow());
@@ -352,7 +363,7 @@ final class ClientSocket implements Closeable {
     return new ClosedChannelException();
   }
 
-  /** Whether {@link #await} is to return when more can be written. */
+  /** Sets whether {@link #await} returns when the socket becomes writable. */
   void wantWrite(boolean wanted) throws IOException {
     try {
       if (wanted) {
@@ -374,12 +385,18 @@ final class ClientSocket implements Closeable {
     selector.wakeup();
   }
 
-  /** Has the kernel find out soon, or not so soon any more, whether the server's host is there. */
+  /**
+   * Switches between urgent and default keepalive settings, which determine how quickly the kernel
+   * detects a dead host.
+   */
   void probe(boolean urgently) {
     (urgently ? URGENT : USUAL).startOn(channel);
   }
 
-  /** How often the kernel has sent the same bytes again since it last heard of the server. */
+  /**
+   * Returns how many times the kernel has retransmitted the same data since it last heard from the
+   * server.
+   */
   int retransmissions() {
     return Retransmissions.of(channel);
   }
@@ -387,8 +404,8 @@ final class ClientSocket implements Closeable {
   // ---- closing -----------------------------------------------------------------------------
 
   /**
-   * Closes at once and throws away what has not left yet, so that as little as possible of it still
-   * reaches the server.
+   * Closes the socket immediately and discards unsent data, so that as little of that data as
+   * possible reaches the server.
    */
   void abort() {
     try {
@@ -396,12 +413,12 @@ final class ClientSocket implements Closeable {
         channel.setOption(StandardSocketOptions.SO_LINGER, 0);
       }
     } catch (IOException e) {
-      // closed already
+      // The channel is already closed.
     }
     closeBoth(channel, selector);
   }
 
-  /** Closes in order: with TLS it is ended first. */
+  /** Closes the socket cleanly, shutting down TLS first if it is in use. */
   @Override
   public void close() {
     if (tls != null) {
@@ -411,7 +428,7 @@ final class ClientSocket implements Closeable {
   }
 
   private static void closeBoth(Closeable channel, Closeable selector) {
-    // the selector last: it is what lets go of a registered channel
+    // Close the selector last, because closing it is what releases a registered channel.
     closeQuietly(channel);
     closeQuietly(selector);
   }
@@ -421,7 +438,7 @@ final class ClientSocket implements Closeable {
       try {
         closeable.close();
       } catch (IOException e) {
-        // nothing is expected of it any more
+        // The resource is no longer needed, so the error is irrelevant.
       }
     }
   }

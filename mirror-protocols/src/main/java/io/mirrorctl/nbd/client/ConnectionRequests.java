@@ -11,9 +11,9 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The requests of one connection: those that wait to be sent and those that wait for an answer.
+ * The pending requests of one connection: those waiting to be sent and those waiting for a reply.
  *
- * <p>Threading: safe from any thread; nothing here waits.
+ * <p>Threading: thread-safe; no method blocks.
  */
 final class ConnectionRequests {
   private final Ticker ticker;
@@ -23,36 +23,44 @@ final class ConnectionRequests {
   @GuardedBy("lock")
   private final ArrayDeque<NbdRequest> queue = new ArrayDeque<>();
 
-  /** How many are to be queued when their batch is submitted. */
+  /** The number of requests that will be queued when their batch is submitted. */
   @GuardedBy("lock")
   private int announced;
 
-  /** Those that might not begin any more when they were to be sent. */
+  /** Requests that were no longer allowed to start when their turn came to be sent. */
   private final Queue<NbdRequest> forbidden = new ConcurrentLinkedQueue<>();
 
   @GuardedBy("lock")
   private final RequestSlots slots = new RequestSlots();
 
-  /** No request is taken any more; those that are there will be answered. */
+  /** Whether new requests are rejected while the pending requests are completed. */
   @GuardedBy("lock")
   private boolean finishing;
 
   @GuardedBy("lock")
   private boolean ended;
 
-  /** The reader waits without limit, and must be woken for a request to be timed. */
+  /**
+   * Whether the reader thread is waiting indefinitely, and must be woken to enforce the timeout of
+   * a new request.
+   */
   @GuardedBy("lock")
   private boolean readerDozes;
 
   /**
-   * @param wakeReader makes the reading thread look at the time; must not wait
+   * Creates an empty set of requests.
+   *
+   * @param wakeReader wakes the reader thread so that it checks for timeouts; must not block
    */
   ConnectionRequests(Ticker ticker, Runnable wakeReader) {
     this.ticker = ticker;
     this.wakeReader = wakeReader;
   }
 
-  /** Queues a request; false, and nothing was done, if none is taken any more. */
+  /**
+   * Queues a request. Returns false, and does nothing, if the connection no longer accepts
+   * requests.
+   */
   boolean add(NbdRequest request) {
     lock.lock();
     try {
@@ -66,7 +74,10 @@ final class ConnectionRequests {
     }
   }
 
-  /** A request will come by {@link #addAnnounced}; false if none is taken any more. */
+  /**
+   * Announces a request that will be added by {@link #addAnnounced}. Returns false if the
+   * connection no longer accepts requests.
+   */
   boolean announce() {
     lock.lock();
     try {
@@ -78,7 +89,10 @@ final class ConnectionRequests {
     }
   }
 
-  /** Queues what was announced; false, and nothing was done, if the connection has ended since. */
+  /**
+   * Queues announced requests. Returns false, and queues nothing, if the connection has ended in
+   * the meantime.
+   */
   boolean addAnnounced(List<NbdRequest> all) {
     lock.lock();
     try {
@@ -93,7 +107,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** Whether {@link #next} would give a request now. */
+  /** Returns whether {@link #next} would return a request now. */
   boolean anyToSend() {
     lock.lock();
     try {
@@ -109,10 +123,11 @@ final class ConnectionRequests {
   }
 
   /**
-   * Moves the next request from those to be sent to those to be answered; null if there is none, or
-   * enough are under way. {@link #tellForbidden} must follow.
+   * Moves the next request from the send queue to the requests in flight, and returns it. Returns
+   * null if the queue is empty or the in-flight limit has been reached. The caller must call {@link
+   * #tellForbidden} afterwards.
    *
-   * @param stream notified before an answer could be taken for one to this request
+   * @param stream notified of the request before any reply can be matched to it
    */
   RequestStream.Outgoing next(RequestStream stream, UnflushedWrites unflushed) {
     lock.lock();
@@ -143,7 +158,10 @@ final class ConnectionRequests {
     }
   }
 
-  /** To be called without a lock, as the callback of an ended request may take other locks. */
+  /**
+   * Completes the requests that were not allowed to be sent. Must be called without holding a lock,
+   * because their callbacks may acquire other locks.
+   */
   void tellForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
       next.withdrawn();
@@ -161,9 +179,10 @@ final class ConnectionRequests {
   }
 
   /**
-   * A request has been answered.
+   * Records that a request has been answered.
    *
-   * @param over false if it has to be sent once more; it goes first then, as it has waited already
+   * @param over false if the request must be sent once more; it then goes to the head of the queue,
+   *     because it has already waited
    */
   void answered(long cookie, NbdRequest request, boolean over) {
     lock.lock();
@@ -177,7 +196,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** How many are not answered, with those that are announced. */
+  /** Returns the number of unanswered requests, including announced requests. */
   int size() {
     lock.lock();
     try {
@@ -187,7 +206,10 @@ final class ConnectionRequests {
     }
   }
 
-  /** Since when the oldest waits for its answer; {@code otherwise} if none does. */
+  /**
+   * Returns the time at which the oldest request in flight was sent, or {@code otherwise} if none
+   * is in flight.
+   */
   long oldestNanos(long otherwise) {
     lock.lock();
     try {
@@ -197,7 +219,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** Whether the reader, for which all is quiet, may wait without limit until it is woken. */
+  /** Returns whether the idle reader thread may wait indefinitely until it is woken. */
   boolean readerMayDoze() {
     lock.lock();
     try {
@@ -208,7 +230,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** Takes no more requests. */
+  /** Stops accepting requests. */
   void finish() {
     lock.lock();
     try {
@@ -218,7 +240,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** Whether none is taken and all are answered. */
+  /** Returns whether new requests are rejected and all pending requests have been answered. */
   boolean finished() {
     lock.lock();
     try {
@@ -228,7 +250,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** Neither takes nor gives requests from now on. */
+  /** Stops accepting requests and handing them out for sending. */
   void end() {
     lock.lock();
     try {
@@ -238,7 +260,7 @@ final class ConnectionRequests {
     }
   }
 
-  /** Gives those away that were not answered, oldest first. */
+  /** Removes and returns the unanswered requests, oldest first. */
   List<NbdRequest> removeAll() {
     lock.lock();
     try {

@@ -8,10 +8,10 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Has a server's disk checked before it gets anything from this device: after a restart another
- * disk may be served at the same address.
+ * A check of the identity of a server's disk, which runs before this device sends the disk any
+ * request. After a restart, a different disk may be served at the same address.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class DiskCheck {
   private final ClientSession.Setup setup;
@@ -19,7 +19,9 @@ final class DiskCheck {
   private volatile @Nullable Admission admission;
 
   /**
-   * @param export as the device was opened on it
+   * Creates a check for a device.
+   *
+   * @param export the export's properties at the time the device was opened
    */
   DiskCheck(ClientSession.Setup setup, ServerExport export) {
     this.setup = setup;
@@ -32,11 +34,11 @@ final class DiskCheck {
   }
 
   /**
-   * Looks as a client that only reads. One that writes, or is a node, leaves marks on a disk
-   * server, by which it keeps the disk's own users out. Where no such marks are kept nothing is
-   * asked here: {@link #check} does that.
+   * Checks the disk as a read-only client. A writer or a node would leave state on a disk server,
+   * which could lock out the disk's rightful users. If the server keeps no such state, this method
+   * does not check the disk; {@link #check} does that later.
    *
-   * @throws IOException if another disk is there, or that cannot be determined
+   * @throws IOException if a different disk is being served, or its identity cannot be determined
    */
   void look(Deadline deadline) throws IOException {
     Admission by = admission;
@@ -52,9 +54,9 @@ final class DiskCheck {
   }
 
   /**
-   * Asks by a session that is to be used, which has sent no request yet.
+   * Checks the disk through a session that is about to be used and has not yet sent a request.
    *
-   * @throws IOException if it must not be; it has been broken off then
+   * @throws IOException if the session must not be used, in which case it has been aborted
    */
   void check(ClientSession session, Deadline deadline) throws IOException {
     Admission by = admission;

@@ -17,18 +17,22 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * What a node asks of a disk server besides requests, each by a connection of its own: to refuse
- * dead nodes, and to end sessions that other nodes have lost. All nodes may wait for these calls.
+ * The administrative calls that a node makes to a disk server: fencing dead nodes, and terminating
+ * sessions that other nodes have lost. Each call uses its own connection. All nodes may be waiting
+ * for these calls.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class DiskServerCalls implements RemoteSessions {
   private static final Duration CUT_LIMIT = Duration.ofSeconds(2);
 
-  /** For a server that has just answered another node. */
+  /** The timeout for connecting to a server that has just responded to another node. */
   private static final Duration CONNECT_LIMIT = Duration.ofSeconds(1);
 
-  /** Its host has accepted the connection: only a proxy or a busy server makes this take long. */
+  /**
+   * The timeout for the greeting. The host has already accepted the connection, so only a proxy or
+   * a busy server can delay it.
+   */
   private static final Duration GREETING_LIMIT = Duration.ofSeconds(3);
 
   private final ServerLink link;
@@ -52,7 +56,8 @@ final class DiskServerCalls implements RemoteSessions {
       // An idle connection may not have noticed a dead host, which must not delay the takeover.
       call(setup.in(Timeouts.RECONNECT), _ -> {});
       Deadline deadline = setup.connectDeadline();
-      link.disk().look(deadline); // another disk's server would refuse them as well, in vain
+      // The server of a different disk would also fence the nodes, but to no effect.
+      link.disk().look(deadline);
       call(deadline, socket -> setup.greet(socket, deadline).fence(self, victims, link.storage()));
       setup.owed().paid(nodes);
       return Fence.DONE;
@@ -71,9 +76,12 @@ final class DiskServerCalls implements RemoteSessions {
     }
   }
 
-  /** Ends the present session: the next one notifies the server before it takes a request. */
+  /**
+   * Aborts the current session. The next session notifies the server before it accepts a request.
+   */
   private void breakOff(String why) {
-    // not GONE, with which a session ends in order: what the server has not read must not arrive
+    // GONE would close the session cleanly, but data that the server has not yet read must not
+    // reach it.
     link.breakOff(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + why));
   }
 
@@ -97,8 +105,9 @@ final class DiskServerCalls implements RemoteSessions {
   }
 
   /**
-   * After a restart of the server, the link may just be pausing before its next attempt. An unknown
-   * name proves nothing: Java remembers for 10 s that a container had none while it was restarted.
+   * Returns whether the server may be reachable again. After a server restart, the link may just be
+   * backing off before its next attempt. An unresolvable host name proves nothing, because Java
+   * caches a failed lookup for 10 s, such as one made while a container was restarting.
    */
   private boolean mayBeBack() {
     try {

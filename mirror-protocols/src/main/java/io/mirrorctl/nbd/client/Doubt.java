@@ -5,21 +5,21 @@ import java.util.OptionalLong;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Whether a server may still carry out changes that were under way when their connection broke.
+ * Tracks whether a server may still execute writes that were in flight when their connection broke.
  *
- * <p>Threading: none of its own, its owner's lock guards it.
+ * <p>Threading: not thread-safe; guarded by its owner's lock.
  */
 final class Doubt {
   /**
-   * So long a server has to answer again before what it was sent over a broken connection counts as
-   * carried out or dropped: it reads that as soon as it runs.
+   * How long a server must be responsive again before requests sent over a broken connection count
+   * as executed or dropped. The server reads those requests as soon as it runs.
    */
   private static final long NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final Ticker ticker;
   private boolean exists;
 
-  /** Since when the server answers; empty while it does not. */
+  /** The time since which the server has been responsive, or empty while it is not. */
   private OptionalLong answersSince = OptionalLong.empty();
 
   Doubt(Ticker ticker) {
@@ -27,25 +27,25 @@ final class Doubt {
   }
 
   /**
-   * A session has ended.
+   * Records that a session has ended.
    *
-   * @param withChanges whether nobody knows what the server does with changes it was sent
+   * @param withChanges whether the session had sent writes whose outcome is unknown
    */
   void sessionEnded(boolean withChanges) {
     exists |= withChanges;
     answersSince = OptionalLong.empty();
   }
 
-  /** There is a session again. */
+  /** Records that a new session has been established. */
   void connected() {
     answersSince = OptionalLong.of(ticker.read());
   }
 
   /**
-   * Whether there is doubt now.
+   * Returns whether any writes are still in doubt.
    *
-   * @param closed whether the device is closed: then only a caller with its own connection asks, so
-   *     the server answers from now on
+   * @param closed whether the device is closed; in that case only a caller with its own connection
+   *     calls this method, so the server counts as responsive from now on
    */
   boolean exists(boolean closed) {
     if (exists && closed && answersSince.isEmpty()) {

@@ -5,15 +5,19 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Makes extents whole blocks, where a server knows them more finely than the device is read.
+ * Rounds extents to whole blocks, for servers that report extents at a finer granularity than the
+ * device's block size.
  *
- * <p>A block that several extents share is a hole, or zero, only if all of them are.
+ * <p>A block that spans several extents is a hole, or zero, only if all of those extents are.
  */
 final class ExtentRounding {
   private final int block;
   private final List<Extent> rounded = new ArrayList<>();
 
-  /** Bytes of a block that has begun, and what is true of all of them. */
+  /**
+   * The number of bytes in the current partial block. The following fields describe all of those
+   * bytes.
+   */
   private int pending;
 
   private boolean pendingHole;
@@ -24,8 +28,8 @@ final class ExtentRounding {
   }
 
   /**
-   * The extents in whole blocks. A block they do not cover to its end is left out; if there is no
-   * other, it is said to be data.
+   * Returns the extents rounded to whole blocks. A partially covered last block is omitted, unless
+   * it is the only block, in which case it is reported as data.
    */
   static List<Extent> toBlocks(List<Extent> extents, int block) {
     var rounding = new ExtentRounding(block);

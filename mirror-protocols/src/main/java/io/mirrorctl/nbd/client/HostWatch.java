@@ -3,16 +3,19 @@ package io.mirrorctl.nbd.client;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Whether the host of a server is still there while the server owes an answer. Their kernels find
- * that out, so a server may be slow, or stand still, for as long as it likes.
+ * Detects whether a server's host is still alive while a reply is outstanding. The detection relies
+ * on the two kernels, so the server process may be slow or stalled for any length of time.
  *
- * <p>Threading: the thread that reads from the server.
+ * <p>Threading: confined to the thread that reads from the server.
  */
 final class HostWatch {
-  /** Nobody asks for the host of a server that answers sooner. */
+  /** How long a server must be silent before its host is probed. */
   private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** The kernel sends again after 0.2 s or more, and doubles that each time: about 1.5 seconds. */
+  /**
+   * The number of retransmissions after which the host counts as dead. The kernel first retransmits
+   * after at least 0.2 s and doubles the interval each time, so this takes about 1.5 seconds.
+   */
   private static final int MOST_RETRANSMISSIONS = 3;
 
   private final ClientSocket socket;
@@ -23,10 +26,10 @@ final class HostWatch {
   }
 
   /**
-   * Whether the host has left bytes without an answer for too long. If it has them all, and goes
-   * then, the kernel ends the connection.
+   * Returns whether the host has left data unacknowledged for too long. If the host dies after
+   * acknowledging all data, the kernel closes the connection instead.
    *
-   * @param silentNanos for how long nothing has come from a server that owes an answer
+   * @param silentNanos how long the server has been silent while a reply is outstanding
    */
   boolean isGone(long silentNanos) {
     boolean asks = silentNanos >= PATIENCE_NANOS;
@@ -37,7 +40,7 @@ final class HostWatch {
     return asks && socket.retransmissions() >= MOST_RETRANSMISSIONS;
   }
 
-  /** Whether the server has been silent for so long that the kernel probes its host. */
+  /** Returns whether the server has been silent for so long that the kernel is probing its host. */
   boolean isAsking() {
     return asking;
   }

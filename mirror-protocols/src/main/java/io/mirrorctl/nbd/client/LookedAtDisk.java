@@ -12,8 +12,10 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * What one connection leads to, for reading, before the device uses the connection. Threading: one
- * thread.
+ * A read-only view of the disk behind one connection, used to verify the disk before the device
+ * uses the connection.
+ *
+ * <p>Threading: confined to one thread.
  */
 final class LookedAtDisk implements BlockDevice {
   private final String name;
@@ -53,13 +55,16 @@ final class LookedAtDisk implements BlockDevice {
     }
     NbdRequest request = NbdRequest.read(offset, into);
     if (!connection.submit(request)) {
-      throw new DeviceException(IoFailure.GONE, "the connection was lost at once");
+      throw new DeviceException(IoFailure.GONE, "the connection was lost immediately");
     }
     request.await(this::abandon, name);
     into.position(into.limit());
   }
 
-  /** The waiting thread was interrupted, as the device is being closed. */
+  /**
+   * Aborts the connection after the waiting thread was interrupted, which happens when the device
+   * is being closed.
+   */
   private boolean abandon(NbdRequest request) {
     connection.breakOff(new InterruptedIOException(name + ": interrupted during a " + request));
     return true;
@@ -87,7 +92,7 @@ final class LookedAtDisk implements BlockDevice {
   @Override
   public void flush() {}
 
-  /** The connection is its session's. */
+  /** Does nothing, because the session owns the connection. */
   @Override
   public void close() {}
 }

@@ -8,23 +8,25 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * How an {@link NbdDevice} behaves towards its server.
+ * The connection settings of an {@link NbdDevice}.
  *
- * @param tls certificates for {@code nbds} URIs; not looked at for the others
- * @param connectTimeout for one attempt: name, connection, TLS and negotiation together
- * @param requestTimeout from sending a request to the end of its answer; a server that takes longer
- *     is taken as lost, as nobody can know what it will still do
- * @param retryLimit how long after the loss of a connection requests wait for a new one before they
- *     fail; zero: not at all. If a silent host is noticed early, the rest of the request timeout is
- *     added
- * @param readOnly whether writes are refused here, so that a read-only export is good enough
- * @param connections how many connections to use at most; more than one only where the server says
- *     that a flush on one covers all (CAN_MULTI_CONN)
- * @param node which node of a cluster this is, for a device that it shares with others: then a loss
- *     is reported at every break of a connection, as others may have written too, unless the server
- *     is known to have lost nothing
- * @param user the human-readable name sent to disk servers, if this client is not a node: they keep
- *     others from writing meanwhile; empty: nothing, as any NBD client
+ * @param tls the certificates for {@code nbds} URIs; ignored for other URIs
+ * @param connectTimeout the time limit for one attempt, including name resolution, connecting, TLS
+ *     and negotiation
+ * @param requestTimeout the time limit from sending a request to the end of its reply; a server
+ *     that takes longer is treated as lost, because its further behavior is unknown
+ * @param retryLimit how long requests wait for a new connection after a connection is lost, before
+ *     they fail; zero makes them fail immediately. If an unresponsive host is detected early, the
+ *     remainder of the request timeout is added
+ * @param readOnly whether the client rejects writes, so that a read-only export is sufficient
+ * @param connections the maximum number of connections; more than one is used only if the server
+ *     advertises that a flush on one connection covers all of them (CAN_MULTI_CONN)
+ * @param node this client's identity as a cluster node, if it shares the device with other nodes.
+ *     Because other nodes may have written too, every broken connection is then reported as a
+ *     possible loss of writes, unless the server is known to have lost nothing
+ * @param user the human-readable name that a client other than a node sends to disk servers, which
+ *     then keep other clients from writing; if empty, the client does not identify itself, like any
+ *     ordinary NBD client
  */
 public record NbdClientConfig(
     NbdClientTls tls,
@@ -38,7 +40,10 @@ public record NbdClientConfig(
 
   private static final Duration LONGEST = Duration.ofDays(1);
 
-  /** Read and write, one connection, 10 s to connect, 30 s for a request, 30 s of retry. */
+  /**
+   * The default settings: read-write access, one connection, a connect timeout of 10 s, a request
+   * timeout of 30 s, and a retry limit of 30 s.
+   */
   public static final NbdClientConfig DEFAULT =
       new NbdClientConfig(
           NbdClientTls.DEFAULT,
@@ -59,7 +64,9 @@ public record NbdClientConfig(
         retryLimit,
         LONGEST);
     checkArgument(
-        connections >= 1 && connections <= 16, "%s connections, not 1 to 16", connections);
+        connections >= 1 && connections <= 16,
+        "%s connections is not in the range 1 to 16",
+        connections);
   }
 
   private static void checkPositive(String what, Duration time) {
@@ -96,7 +103,7 @@ public record NbdClientConfig(
         tls, connectTimeout, requestTimeout, retryLimit, readOnly, newConnections, node, user);
   }
 
-  /** As a node of a cluster, on a device that it shares. */
+  /** Returns a copy for a cluster node that shares the device with other nodes. */
   public NbdClientConfig sharedBy(NodeIdentity newNode) {
     return new NbdClientConfig(
         tls,
@@ -109,7 +116,10 @@ public record NbdClientConfig(
         user);
   }
 
-  /** As a client that identifies itself, and has the disk for itself if it writes. */
+  /**
+   * Returns a copy for a client that identifies itself by name, and that has exclusive access to
+   * the disk if it writes.
+   */
   public NbdClientConfig as(String newUser) {
     return new NbdClientConfig(
         tls, connectTimeout, requestTimeout, retryLimit, readOnly, connections, node, newUser);

@@ -34,30 +34,38 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An export of an NBD server as a device.
+ * A block device backed by an export of an NBD server.
  *
- * <p>A connection that is lost is made anew in the background, within the retry limit of {@link
- * NbdClientConfig} without notice: requests under way are sent again. That is safe as long as
- * writes that overlap are not in flight together, which is for the user to see to. It also needs a
- * server that does not carry out a request of a connection that was replaced after those of its
- * successor; ours holds the successor back until then, others promise nothing.
+ * <p>A lost connection is re-established in the background. Within the retry limit of {@link
+ * NbdClientConfig} this is transparent, because requests in flight are resent. Resending is safe
+ * only if overlapping writes are never in flight concurrently, which the caller must ensure. It
+ * also requires that the server never executes a request from a replaced connection after requests
+ * from the new connection. The mirrorctl server guarantees this by delaying the new connection;
+ * other servers make no such guarantee.
  *
- * <p>Beyond the limit requests fail with {@link IoFailure#GONE}, or {@link IoFailure#TIMEOUT} if
- * the server can be reached and does not answer, and later ones fail at once. The server is still
- * looked for: once it is found again, requests are served again. An export that comes back with
- * another size, or without something this device has promised, is not taken back.
+ * <p>When the retry limit expires, waiting requests fail with {@link IoFailure#GONE}, or with
+ * {@link IoFailure#TIMEOUT} if the server is reachable but does not reply, and later requests fail
+ * immediately. The device keeps trying to reconnect, and serves requests again once it succeeds. It
+ * rejects an export that returns with a different size, or without a feature that this device has
+ * advertised.
  *
- * <p>The smallest request is a sector of 512 bytes, or what the server asks for; bytes at the end
- * of an export that do not fill a block are left alone.
+ * <p>The minimum request size is one sector of 512 bytes, or the minimum that the server requires.
+ * A partial block at the end of an export is not used.
  *
- * <p>Discards and writes of zeroes may have any length; long ones are made in parts, and an error
- * may leave some of them done.
+ * <p>Discards and writes of zeroes may have any length. Long requests are split into parts, and an
+ * error may leave only some of the parts done.
  */
 public final class NbdDevice implements HostReport, VolatileDevice, FencingDevice {
-  /** The longest question for extents; the answer is a part of it anyway. */
+  /**
+   * The maximum length of a block status request. The reply may cover only part of the range in any
+   * case.
+   */
   private static final long MAX_STATUS_BYTES = 1 << 30;
 
-  /** Servers with images zero quickly what is whole there; the largest unit of qcow2 is this. */
+  /**
+   * The largest allocation unit of qcow2. Servers backed by disk images can zero whole units
+   * quickly.
+   */
   private static final long LARGEST_UNIT = 2 << 20;
 
   private static final int ZERO_BYTES = 1 << 20;
@@ -70,10 +78,13 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   private final ClientSession.Setup setup;
   private final AtomicReference<@Nullable ShutdownPoller> poller = new AtomicReference<>();
 
-  /** Present for a node whose server knows nodes. */
+  /** Present if this client is a node and its server identifies nodes. */
   private final Optional<DiskServerCalls> calls;
 
-  /** As far as is known: a server may turn out to be slow with what it offers. */
+  /**
+   * The features as currently known. A feature is withdrawn if the server turns out to implement it
+   * slowly.
+   */
   private volatile Set<DeviceFeature> features;
 
   private NbdDevice(ClientSession.Setup setup, ServerLink link) {
@@ -94,26 +105,27 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   /**
    * Connects to an export.
    *
-   * @throws DeviceException of kind {@link IoFailure#TIMEOUT} if the server does not answer, {@link
-   *     IoFailure#GONE} if it cannot be reached or has no such export, {@link IoFailure#READ_ONLY}
-   *     if the export is read-only and the configuration is not, {@link IoFailure#NOT_SUPPORTED} if
-   *     it cannot serve as a disk; the message says which
-   * @throws InterruptedIOException if the thread is interrupted, also before the call
+   * @throws DeviceException of kind {@link IoFailure#TIMEOUT} if the server does not reply, {@link
+   *     IoFailure#GONE} if it is unreachable or has no such export, {@link IoFailure#READ_ONLY} if
+   *     the export is read-only and the configuration is not, or {@link IoFailure#NOT_SUPPORTED} if
+   *     the export cannot be used as a disk; the message gives the reason
+   * @throws InterruptedIOException if the thread is interrupted before or during the call
    */
   public static NbdDevice connect(NbdUri uri, NbdClientConfig config, Env env) throws IOException {
     return connect(ClientSession.Setup.of(uri, config, env));
   }
 
   /**
-   * Connects to an array of a node as the only client that does so in this way. The node lets the
-   * client in when nothing is under way any more that it sent by earlier connections, to whichever
-   * node of the cluster, and refuses it if another one has been let in since.
+   * Attaches an array of a node, excluding all other clients that connect with this method. The
+   * node admits the client once no request from its earlier connections, to any node of the
+   * cluster, is still in flight. The node refuses the client if another client has been admitted in
+   * the meantime.
    *
-   * @param client the same by all connections of one client
-   * @param returns whether it has written by earlier ones, and counts on that
-   * @throws DeviceException as {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind {@link
-   *     IoFailure#BUSY} if another client has the array, {@link IoFailure#NOT_SUPPORTED} if the
-   *     node is of a release that does not promise this
+   * @param client the client's identity, which is the same on all of its connections
+   * @param returns whether the client has written over earlier connections and relies on that data
+   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind
+   *     {@link IoFailure#BUSY} if another client has the array, or {@link IoFailure#NOT_SUPPORTED}
+   *     if the node's release does not guarantee exclusive attachment
    */
   public static NbdDevice attach(
       NbdUri uri, NbdClientConfig config, AttachLock.Client client, boolean returns, Env env)
@@ -138,12 +150,15 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     }
   }
 
-  /** What the server said of the export to people when this was opened; empty if nothing. */
+  /**
+   * Returns the human-readable description of the export that the server sent when this device was
+   * opened, or an empty string.
+   */
   public String description() {
     return export.description();
   }
 
-  /** How this device stands with its server now. */
+  /** Returns the current state of the connection to the server. */
   public NbdStatus status() {
     return link.status();
   }
@@ -236,7 +251,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     link.acknowledgeLoss();
   }
 
-  /** Whether its server can refuse dead nodes. */
+  /** Returns whether the server can fence dead nodes. */
   public boolean knowsNodes() {
     return export.storage().isPresent();
   }
@@ -286,7 +301,10 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     from.position(from.limit());
   }
 
-  /** While there is no connection, transfers are not begun: requests wait for one. */
+  /**
+   * Starts a transfer, unless there is no connection. The caller then falls back to a blocking
+   * request, which waits for a connection.
+   */
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int length = buffer.remaining();
@@ -304,7 +322,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     if (export.has(Nbd.FLAG_SEND_FLUSH)) {
       run(NbdRequest.flush());
     } else {
-      // only a device that is not written to is opened without
+      // Only a read-only device can be opened without flush support.
       checkOpen();
     }
   }
@@ -318,7 +336,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
       return;
     }
     if (!export.has(Nbd.FLAG_SEND_TRIM)) {
-      // it would be advice, and nobody is there to take it
+      // A discard is only advisory, and this server does not support it.
       checkOpen();
       return;
     }
@@ -331,8 +349,8 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Zeroes in a way that may give storage back. A server that says that it has to write the zeroes
-   * does so this time, and is not said to discard any more.
+   * Zeroes a range in a way that may deallocate storage. If the server reports that it would have
+   * to write the zeroes, it does so this time, and the device stops advertising discard support.
    */
   private void discardToZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {
@@ -367,7 +385,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     boolean fastOnly = options.contains(WriteOption.FAST_ONLY);
     if (fastOnly && !export.has(Nbd.FLAG_SEND_FAST_ZERO)) {
       throw new DeviceException(
-          IoFailure.NOT_SUPPORTED, name + ": the server cannot say whether it zeroes quickly");
+          IoFailure.NOT_SUPPORTED, name + ": the server does not support fast zeroing");
     }
     if (export.has(Nbd.FLAG_SEND_WRITE_ZEROES)) {
       int flags =
@@ -389,10 +407,10 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    checkRequest("question for extents", offset, length, Long.MAX_VALUE);
+    checkRequest("request for extents", offset, length, Long.MAX_VALUE);
     if (length == 0) {
       throw new DeviceException(
-          IoFailure.INVALID, name + ": extents of nothing were asked for at " + offset);
+          IoFailure.INVALID, name + ": extents were requested for an empty range at " + offset);
     }
     if (export.allocationContext().isEmpty()) {
       return List.of(new Extent(length, false, false));
@@ -403,9 +421,9 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     return ExtentRounding.toBlocks(request.extents(), export.blockSizes().minimum());
   }
 
-  // ---- common to them ----------------------------------------------------------------------
+  // ---- request helpers ---------------------------------------------------------------------
 
-  /** What {@link #run} checks, for requests that have nothing to send. */
+  /** Performs the checks of {@link #run} for requests that have nothing to send. */
   private void checkOpen() throws IOException {
     link.checkOpen(name);
     checkNotInterrupted();
@@ -428,7 +446,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     request.await(_ -> false, name);
   }
 
-  /** Makes the request for a part of a range. */
+  /** A factory for the request that covers one part of a range. */
   private interface Part {
     NbdRequest request(long offset, int length);
   }
@@ -452,8 +470,8 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
       throw new DeviceException(
           IoFailure.READ_ONLY,
           name
-              + ": the server offers it for reading only; let it be written there, or only read what is"
-              + " on it (assemble --readonly)");
+              + ": the server offers it for reading only; make the export writable, or"
+              + " assemble the array read-only (assemble --readonly)");
     }
   }
 
@@ -467,13 +485,13 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     }
   }
 
-  /** Empty if the request is right. */
+  /** Returns a description of why the request is invalid, or an empty string if it is valid. */
   private String whatIsWrong(long offset, long length, long most) {
     int block = export.blockSizes().minimum();
     if (offset < 0 || length < 0 || offset > sizeBytes() || length > sizeBytes() - offset) {
       return "reaches outside the device of %d bytes".formatted(sizeBytes());
     } else if (offset % block != 0 || length % block != 0) {
-      return "is not a multiple of the block of %d bytes".formatted(block);
+      return "is not a multiple of the block size of %d bytes".formatted(block);
     }
     return length > most ? "is longer than %d bytes".formatted(most) : "";
   }

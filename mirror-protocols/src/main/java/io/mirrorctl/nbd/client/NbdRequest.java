@@ -17,15 +17,15 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One request from the call that made it to its end, over as many connections as that takes.
+ * A single request, from its creation to its completion, across as many connections as necessary.
  *
- * <p>Threading: made by the calling thread, which awaits it, or has a {@link Transfer} that hears
- * of its end. In between it is owned by its current holder: the connection it was submitted to, or
- * the {@link ServerLink} between two connections. The caller's buffer is used directly, and by
- * nobody any more after the end.
+ * <p>Threading: the calling thread creates the request and either waits for it or supplies a {@link
+ * Transfer} that is notified of its completion. In between, the request belongs to its current
+ * holder: the connection to which it was submitted, or the {@link ServerLink} between two
+ * connections. The caller's buffer is used directly, and is never accessed after completion.
  */
 final class NbdRequest {
-  /** Why a request failed. */
+  /** The reason why a request failed. */
   record Failure(IoFailure kind, String text, Throwable cause) {
     Failure(IoFailure kind, String text) {
       this(kind, text, null);
@@ -43,25 +43,28 @@ final class NbdRequest {
   final long offset;
   final int length;
 
-  /** What is written, or where to what is read; null for the other commands. */
+  /** The source buffer of a write or the destination buffer of a read; null for other commands. */
   private final ByteBuffer data;
 
   private final int flags;
   private final boolean flushAfter;
 
-  /** Awaits the end, unless there is a transfer. */
+  /** The thread that waits for completion, unless there is a transfer. */
   private final Thread caller = Thread.currentThread();
 
-  /** Asked before it is sent, if the caller awaits it and has a lease to keep to. */
+  /**
+   * The lease check that runs before the request is sent, if the caller waits for the request and
+   * is bound by a lease.
+   */
   private final Optional<LeasedChange> change = LeasedChange.current();
 
-  /** Hears of the end; null if the caller awaits it. */
+  /** The transfer to notify of completion, or null if the caller waits. */
   private final Transfer transfer;
 
-  /** The name of the device, for what is reported to a transfer. */
+  /** The device name, for errors reported to a transfer. */
   private final String device;
 
-  // the attempt on the present connection
+  // State of the attempt on the current connection.
   private boolean flushing;
   private long flushMark;
   private ReadCoverage coverage;
@@ -69,12 +72,12 @@ final class NbdRequest {
   private boolean extentsCut;
   private Failure refusal;
 
-  // across connections
+  // State that persists across connections.
   private boolean sent;
   private long lostAtNanos;
   private boolean lostBefore;
 
-  // the end
+  // Completion state.
   private Failure failure;
   private volatile boolean done;
 
@@ -102,7 +105,7 @@ final class NbdRequest {
     this.device = device;
   }
 
-  /** What a transfer does, which hears of the end. */
+  /** Creates the request for a transfer, which is notified of its completion. */
   static NbdRequest of(
       Transfer transfer, long offset, ByteBuffer buffer, ServerExport export, String device) {
     boolean fua = transfer.isDurable() && export.has(Nbd.FLAG_SEND_FUA);
@@ -130,7 +133,9 @@ final class NbdRequest {
   }
 
   /**
-   * @param flags NO_HOLE and FAST_ZERO, as wanted
+   * Creates a request that writes zeroes.
+   *
+   * @param flags any combination of NO_HOLE and FAST_ZERO
    */
   static NbdRequest writeZeroes(
       long offset, int length, int flags, boolean durable, ServerExport export) {
@@ -160,7 +165,9 @@ final class NbdRequest {
 
   // ---- sending -----------------------------------------------------------------------------
 
-  /** Forgets what an earlier connection has answered: the request will be sent anew. */
+  /**
+   * Discards any partial reply from an earlier connection, because the request will be sent again.
+   */
   void startAttempt() {
     flushing = false;
     coverage = null;
@@ -169,23 +176,26 @@ final class NbdRequest {
     refusal = null;
   }
 
-  /** Whether it may be sent now. What a server may have got is sent again without a question. */
+  /**
+   * Returns whether the request may be sent now. A request that a server may already have received
+   * is resent unconditionally.
+   */
   boolean mayBeSent() {
     return sent
         || (transfer != null ? transfer.mayBegin() : change.isEmpty() || change.get().mayGoOn());
   }
 
   /**
-   * The next thing is {@link #putHeader}.
+   * Records that the request is about to be sent with {@link #putHeader}.
    *
-   * @param mark from {@link UnflushedWrites#beforeFlush}, taken just now
+   * @param mark the value that {@link UnflushedWrites#beforeFlush} has just returned
    */
   void aboutToBeSent(long mark) {
     sent = true;
     flushMark = mark;
   }
 
-  /** Puts the header on the wire. */
+  /** Writes the request header to the buffer. */
   void putHeader(ByteBuffer out, long cookie) {
     out.putInt(Nbd.REQUEST_MAGIC);
     out.putShort((short) (flushing ? 0 : flags));
@@ -195,29 +205,29 @@ final class NbdRequest {
     out.putInt(flushing ? 0 : length);
   }
 
-  /** What follows the header on the wire; null if nothing does. */
+  /** Returns the payload that follows the header, or null if there is none. */
   ByteBuffer payload() {
     return wireCommand() == Nbd.CMD_WRITE ? data.duplicate() : null;
   }
 
-  /** The command that is on the wire now. */
+  /** Returns the command that is currently on the wire. */
   int wireCommand() {
     return flushing ? Nbd.CMD_FLUSH : command;
   }
 
-  /** Bytes that the present command moves in either direction. */
+  /** Returns the number of bytes that the current command transfers in either direction. */
   int payloadBytes() {
     return wireCommand() == Nbd.CMD_WRITE || wireCommand() == Nbd.CMD_READ ? length : 0;
   }
 
-  // ---- being answered ----------------------------------------------------------------------
+  // ---- receiving the reply -----------------------------------------------------------------
 
-  /** A window on the caller's buffer for bytes that the answer brings. */
+  /** Returns a slice of the caller's buffer that receives data from the reply. */
   ByteBuffer sink(int start, int size) {
     return data.slice(start, size);
   }
 
-  /** Notes a chunk of a read's answer; see {@link ReadCoverage#add}. */
+  /** Records a chunk of a read reply; see {@link ReadCoverage#add}. */
   void cover(long absoluteOffset, long size) throws ProtocolViolation {
     if (coverage == null) {
       coverage = new ReadCoverage(length);
@@ -225,7 +235,7 @@ final class NbdRequest {
     coverage.add(absoluteOffset - offset, size);
   }
 
-  /** Whether a read's answer is whole. */
+  /** Returns whether the reply to a read is complete. */
   boolean covered() {
     return coverage != null && coverage.complete();
   }
@@ -238,7 +248,10 @@ final class NbdRequest {
     extents = new ArrayList<>();
   }
 
-  /** Adds an extent, as long as there are not too many; those from the first one on are enough. */
+  /**
+   * Adds an extent, unless the limit has been reached. A list that covers only the start of the
+   * range is sufficient.
+   */
   void addExtent(Extent extent) {
     int last = extents.size() - 1;
     if (extentsCut) {
@@ -256,12 +269,12 @@ final class NbdRequest {
     }
   }
 
-  /** The extents of the answer; null if there were none. */
+  /** Returns the extents in the reply, or null if there were none. */
   List<Extent> extents() {
     return extents;
   }
 
-  /** The server says that the request failed. */
+  /** Records that the server reported an error for this request. */
   void refuse(Failure why) {
     if (refusal == null) {
       refusal = why;
@@ -275,15 +288,15 @@ final class NbdRequest {
         : new DeviceException(refusal.kind(), this + ": " + refusal.text());
   }
 
-  /** Whether an error has come. */
+  /** Returns whether the server has reported an error. */
   boolean refused() {
     return refusal != null;
   }
 
   /**
-   * Takes the end of an answer into account.
+   * Processes the end of a reply.
    *
-   * @return whether the request is over; false if it has to be sent once more, as a flush
+   * @return true if the request is complete, or false if it must be sent once more, as a flush
    */
   boolean answered(UnflushedWrites unflushed) {
     if (refused()) {
@@ -306,7 +319,10 @@ final class NbdRequest {
 
   // ---- between connections -----------------------------------------------------------------
 
-  /** Notes that a connection broke under this request. Only the first time counts. */
+  /**
+   * Records that a connection broke while this request was pending. Only the first call has an
+   * effect.
+   */
   void lost(long nowNanos) {
     if (!lostBefore) {
       lostBefore = true;
@@ -322,33 +338,39 @@ final class NbdRequest {
     return lostAtNanos;
   }
 
-  /** Whether a server may have got it and change something by it. */
+  /** Returns whether the request modifies data and a server may have received it. */
   boolean mayChange() {
     return sent && changes();
   }
 
-  /** Whether a byte of this request may have reached a server. */
+  /** Returns whether any part of this request may have reached a server. */
   boolean maybeSent() {
     return sent;
   }
 
-  // ---- the end -----------------------------------------------------------------------------
+  // ---- completion --------------------------------------------------------------------------
 
-  /** It could not be sent when it was allowed to, and never will be. */
+  /**
+   * Completes a request that could not be sent while it was allowed to start, and that will never
+   * be sent.
+   */
   void withdrawn() {
     if (transfer != null) {
       tell(Transfer.Outcome.UNFINISHED);
     } else {
-      end(new Failure(IoFailure.CLOSED, "the node's lease was not valid when it was to be sent"));
+      end(
+          new Failure(
+              IoFailure.CLOSED,
+              "the node's lease was not valid when the request was about to be sent"));
     }
   }
 
-  /** The answer is whole; wakes the caller. */
+  /** Completes the request after its whole reply has arrived, and wakes the caller. */
   void complete() {
     end(refusal);
   }
 
-  /** No answer will come; wakes the caller. */
+  /** Fails the request because no reply will arrive, and wakes the caller. */
   void fail(Failure why) {
     end(why);
   }
@@ -367,7 +389,9 @@ final class NbdRequest {
     try {
       transfer.ended(outcome);
     } catch (RuntimeException | Error e) {
-      LOG.log(System.Logger.Level.ERROR, device + ": the end of a " + this, e); // others wait too
+      // Do not rethrow, because other requests are waiting too.
+      LOG.log(
+          System.Logger.Level.ERROR, device + ": the completion callback failed for a " + this, e);
     }
   }
 
@@ -377,11 +401,11 @@ final class NbdRequest {
   }
 
   /**
-   * Waits for the end, whatever the interrupt status, which is kept.
+   * Waits for completion even if the thread is interrupted, and preserves the interrupt status.
    *
-   * @param withdraw asked when the thread is interrupted: whether the request could be taken back,
-   *     as no server has seen it
-   * @param name the device, for messages
+   * @param withdraw called when the thread is interrupted; returns whether the request was
+   *     withdrawn because no server has seen it
+   * @param name the device name, for messages
    */
   void await(Predicate<NbdRequest> withdraw, String name)
       throws DeviceException, InterruptedIOException {
@@ -407,7 +431,7 @@ final class NbdRequest {
     }
   }
 
-  /** The request in words. */
+  /** Returns a human-readable description of the request. */
   @Override
   public String toString() {
     String what =
@@ -416,7 +440,7 @@ final class NbdRequest {
           case Nbd.CMD_WRITE -> "write";
           case Nbd.CMD_TRIM -> "discard";
           case Nbd.CMD_WRITE_ZEROES -> "write of zeroes";
-          case Nbd.CMD_BLOCK_STATUS -> "question for extents";
+          case Nbd.CMD_BLOCK_STATUS -> "request for extents";
           default -> "flush";
         };
     return command == Nbd.CMD_FLUSH ? what : "%s of %d bytes at %d".formatted(what, length, offset);

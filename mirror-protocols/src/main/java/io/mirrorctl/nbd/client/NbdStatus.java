@@ -1,23 +1,27 @@
 package io.mirrorctl.nbd.client;
 
 /**
- * How an {@link NbdDevice} stands with its server at one moment.
+ * A snapshot of the state of an {@link NbdDevice}'s connection to its server.
  *
- * @param connection whether there is one
- * @param trouble what is or went wrong, for people; empty while connected
- * @param lossUnacknowledged whether answered writes may be lost and every request fails for it
- * @param reconnects how often a lost connection was made anew
+ * @param connection the connection state
+ * @param trouble a human-readable description of the current or last failure; empty while connected
+ * @param lossUnacknowledged whether acknowledged writes may have been lost, which makes every
+ *     request fail
+ * @param reconnects how many times a lost connection was re-established
  */
 public record NbdStatus(
     Connection connection, String trouble, boolean lossUnacknowledged, long reconnects) {
 
-  /** Whether there is a connection. */
+  /** The state of the connection. */
   public enum Connection {
     /** Requests are served. */
     CONNECTED,
-    /** The connection is lost; requests wait for a new one. */
+    /** The connection is lost, and requests wait for a new connection. */
     RECONNECTING,
-    /** The retry limit is over; requests fail at once, but the server is still looked for. */
+    /**
+     * The retry limit has expired. Requests fail immediately, but the device keeps trying to
+     * reconnect.
+     */
     GONE,
     /** The device was closed. */
     CLOSED

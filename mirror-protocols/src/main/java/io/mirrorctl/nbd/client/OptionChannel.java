@@ -26,13 +26,16 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * The wire of the client's handshake: the greeting, TLS, and options with their replies. Nothing a
- * server sends makes this allocate or wait without limit.
+ * The wire protocol of the client's handshake: the greeting, TLS, and options with their replies.
+ * No input from the server can cause unbounded allocation or waiting.
  *
- * <p>Threading: one thread.
+ * <p>Threading: confined to one thread.
  */
 final class OptionChannel {
-  /** No reply to an option of ours is longer: texts end at 4096 bytes. */
+  /**
+   * The maximum length of a reply to any option that this client sends. Strings are limited to 4096
+   * bytes.
+   */
   private static final int MAX_REPLY = 4096 + 64;
 
   private final ClientSocket socket;
@@ -45,13 +48,14 @@ final class OptionChannel {
     this.deadline = deadline;
   }
 
-  /** Returns when an NBD server has sent its first words, and has got the answer. */
+  /** Reads the server's greeting and sends the client flags. */
   void greet() throws IOException {
     need(16, "greeting");
     long magic = in.getLong();
     long style = in.getLong();
     if (magic != Nbd.INIT_MAGIC) {
-      throw new ProtocolViolation("it does not begin with NBDMAGIC; is this an NBD server?");
+      throw new ProtocolViolation(
+          "the greeting does not begin with NBDMAGIC; is this an NBD server?");
     }
     if (style == Nbd.OLDSTYLE_MAGIC) {
       throw unsupported("the server speaks the oldstyle protocol, which cannot name exports");
@@ -69,20 +73,20 @@ final class OptionChannel {
     send(ByteBuffer.allocate(4).putInt(answer));
   }
 
-  /** Everything goes through TLS from here on. */
+  /** Starts TLS, after which all data is encrypted. */
   void startTls(NbdClientTls tls, NbdUri uri) throws IOException {
     Reply reply = ask(Nbd.OPT_STARTTLS);
     if (!reply.isAck()) {
-      throw unsupported("the server does not do TLS" + reply.text());
+      throw unsupported("the server does not support TLS" + reply.text());
     }
     if (in.hasRemaining()) {
-      // a man in the middle could otherwise forge replies from the server
-      throw new ProtocolViolation("plain bytes follow its consent to TLS");
+      // A man in the middle could otherwise forge replies from the server.
+      throw new ProtocolViolation("plain bytes follow the acknowledgement of STARTTLS");
     }
     try {
       socket.startTls(engine(tls, uri), deadline);
     } catch (SSLException e) {
-      throw new IOException("the server is not used: " + explain(e, tls), e);
+      throw new IOException("cannot use the server: " + explain(e, tls), e);
     }
   }
 
@@ -97,7 +101,10 @@ final class OptionChannel {
     return reply(option);
   }
 
-  /** Asks for an export in the oldest way; returns its size and transmission flags. */
+  /**
+   * Requests an export with the legacy EXPORT_NAME option, and returns its size and transmission
+   * flags.
+   */
   ByteBuffer exportName(String name) throws IOException {
     sendOption(Nbd.OPT_EXPORT_NAME, name.getBytes(UTF_8));
     try {
@@ -117,12 +124,12 @@ final class OptionChannel {
     return sizeAndFlags.flip();
   }
 
-  /** Tells the server that this client goes without an export. */
+  /** Notifies the server that this client disconnects without selecting an export. */
   void abort() throws IOException {
     sendOption(Nbd.OPT_ABORT, new byte[0]);
   }
 
-  /** Whether the server has sent more than was read. */
+  /** Returns whether the server has sent data that has not been consumed yet. */
   boolean hasMore() {
     return in.hasRemaining();
   }
@@ -140,9 +147,9 @@ final class OptionChannel {
   }
 
   /**
-   * The next reply to an option.
+   * Reads the next reply to an option.
    *
-   * @throws DeviceException if the server wants TLS first
+   * @throws DeviceException if the server requires TLS first
    */
   Reply reply(int option) throws IOException {
     String during = "answer to option " + option;
@@ -152,7 +159,7 @@ final class OptionChannel {
     int type = in.getInt();
     int length = in.getInt();
     if (magic != Nbd.OPTION_REPLY_MAGIC || about != option) {
-      throw new ProtocolViolation("what should be its %s is not".formatted(during));
+      throw new ProtocolViolation("the %s has an invalid header".formatted(during));
     }
     if (length < 0 || length > MAX_REPLY) {
       throw new ProtocolViolation(
@@ -189,7 +196,7 @@ final class OptionChannel {
     return new DeviceException(IoFailure.NOT_SUPPORTED, why);
   }
 
-  /** A server's text, fit to be shown. */
+  /** Returns text from a server in a form that is safe to display. */
   static String printable(String text) {
     String clean =
         text.codePoints()
@@ -207,7 +214,7 @@ final class OptionChannel {
       return (type & Nbd.REP_FLAG_ERROR) != 0;
     }
 
-    /** Whether the server has agreed; false if it has refused. */
+    /** Returns true if the server acknowledged the option, or false if it replied with an error. */
     boolean isAck() throws ProtocolViolation {
       if (!isError()) {
         mustBeAck();
@@ -221,7 +228,10 @@ final class OptionChannel {
       }
     }
 
-    /** What the server adds to an error, ready to be appended. */
+    /**
+     * Returns the message that the server sent with an error, formatted to be appended to another
+     * message.
+     */
     String text() {
       return data.hasRemaining()
           ? "; it says " + printable(UTF_8.decode(data.duplicate()).toString())
@@ -229,7 +239,7 @@ final class OptionChannel {
     }
   }
 
-  /** What the failure of a handshake means, for people. */
+  /** Returns a human-readable explanation of a failed TLS handshake. */
   private static String explain(SSLException e, NbdClientTls tls) {
     Throwable cause = Throwables.getRootCause(e);
     String said = String.valueOf(e.getMessage());
@@ -251,12 +261,12 @@ final class OptionChannel {
           .formatted(cause.getMessage());
     }
     if (said.contains("Received fatal alert")) {
-      return "it ends TLS (%s); see what it logged".formatted(said);
+      return "it aborted the TLS handshake (%s); see the server's log".formatted(said);
     }
-    return "TLS fails: " + said;
+    return "the TLS handshake failed: " + said;
   }
 
-  /** A fresh client engine for a connection to this URI. */
+  /** Creates a client TLS engine for a connection to the given URI. */
   static SSLEngine engine(NbdClientTls tls, NbdUri uri) throws IOException {
     SSLContext context = TlsContexts.client(tls.certificate(), tls.key(), tls.authorities());
     Optional<String> dialled =

@@ -10,13 +10,13 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * The time in which a server is of no use: since when, what went wrong last, and whether the
- * requests that wait for it have been given up.
+ * The state of a period in which a server is unusable: when it began, the last error, and whether
+ * the waiting requests have been failed.
  *
- * <p>A server that can be connected to and then answers nothing is of no use either, so an outage
- * may last over several sessions.
+ * <p>A server that accepts connections but replies to nothing is also unusable, so an outage may
+ * span several sessions.
  *
- * <p>Threading: none of its own, its owner's lock guards it.
+ * <p>Threading: not thread-safe; guarded by its owner's lock.
  */
 final class Outage {
   private final Ticker ticker;
@@ -28,7 +28,9 @@ final class Outage {
   private Failure verdict;
 
   /**
-   * @param limit how long requests wait
+   * Creates the outage state of a link.
+   *
+   * @param limit how long requests wait before they fail
    */
   Outage(Ticker ticker, Duration limit) {
     this.ticker = ticker;
@@ -36,10 +38,11 @@ final class Outage {
   }
 
   /**
-   * A session has ended.
+   * Records that a session has ended.
    *
-   * @param ofUse whether this is a new outage, and not the old one going on
-   * @param left the requests it has not answered
+   * @param ofUse whether the session worked, so that a new outage begins instead of the previous
+   *     outage continuing
+   * @param left the session's unanswered requests
    */
   void sessionEnded(boolean ofUse, List<NbdRequest> left, IOException why) {
     trouble = why;
@@ -50,7 +53,8 @@ final class Outage {
     }
     for (NbdRequest request : left) {
       request.lost(now);
-      // one under which every session breaks has waited since the first of them
+      // A request that breaks every session has been waiting since the first of those sessions
+      // broke.
       if (request.lostAtNanos() - sinceNanos < 0) {
         sinceNanos = request.lostAtNanos();
       }
@@ -58,18 +62,18 @@ final class Outage {
   }
 
   /**
-   * In this outage requests wait so much longer than the limit. Noticing early that a host is
-   * silent must not shorten the time that the host has to come back.
+   * Extends the time that requests wait during this outage. Detecting an unresponsive host early
+   * must not shorten the time that the host has to recover.
    */
   void extend(Duration by) {
     extension = by;
   }
 
   /**
-   * An attempt to connect has failed.
+   * Records a failed connection attempt.
    *
-   * @param hadFullTime false if it may just have been cut short by the end of the limit
-   * @return whether that is something new
+   * @param hadFullTime false if the attempt may only have been cut short by the retry limit
+   * @return whether the error differs from the previous error
    */
   boolean attemptFailed(IOException why, boolean hadFullTime) {
     boolean news = !words(why).equals(words(trouble));
@@ -79,17 +83,20 @@ final class Outage {
     return news;
   }
 
-  /** There is a session again; whether it is of use will be seen. */
+  /** Records that a new session has been established, although it may yet prove unusable. */
   void connected() {
     verdict = null;
   }
 
-  /** Why requests fail; null while they wait. */
+  /** Returns the failure to report for requests, or null while requests still wait. */
   Failure verdict() {
     return verdict;
   }
 
-  /** Whether requests have waited long enough now, for the first time since {@link #connected}. */
+  /**
+   * Returns true once the retry limit has expired, but only the first time since {@link
+   * #connected}.
+   */
   boolean givesUp() {
     if (verdict != null || !deadline().over()) {
       return false;
@@ -104,22 +111,22 @@ final class Outage {
     return true;
   }
 
-  /** There is no point in waiting. */
+  /** Makes requests fail from now on, because waiting is pointless. */
   void giveUp(Failure why) {
     verdict = why;
   }
 
-  /** When the requests that wait now are given up. */
+  /** Returns the time at which the waiting requests will fail. */
   Deadline deadline() {
     return new Deadline(ticker, sinceNanos + limit.plus(extension).toNanos());
   }
 
-  /** What went wrong last. */
+  /** Returns a description of the last error. */
   String words() {
     return trouble == null ? "" : words(trouble);
   }
 
-  /** What went wrong, for people. */
+  /** Returns a human-readable description of an error. */
   static String words(IOException e) {
     if (e instanceof ProtocolViolation) {
       return "the server violated the NBD protocol: " + e.getMessage();

@@ -7,10 +7,10 @@ import java.util.Queue;
 import java.util.concurrent.ConcurrentLinkedQueue;
 
 /**
- * Requests that wait for a session, oldest first.
+ * The requests that are waiting for a session, oldest first.
  *
- * <p>Threading: its owner's lock guards it. Only {@link #tellOfFailures} is called without the
- * lock, as the callback of a failed request may take locks of others.
+ * <p>Threading: guarded by its owner's lock. Only {@link #tellOfFailures} is called without the
+ * lock, because the callback of a failed request may acquire other locks.
  */
 final class ParkedRequests {
   private List<NbdRequest> waiting = new ArrayList<>();
@@ -30,7 +30,7 @@ final class ParkedRequests {
     return waiting.size();
   }
 
-  /** Takes a request back that no server has seen; false if it is too late for that. */
+  /** Withdraws a request that no server has seen. Returns false if it is too late. */
   boolean withdraw(NbdRequest request) {
     return waiting.contains(request) && !request.maybeSent() && waiting.remove(request);
   }
@@ -41,7 +41,9 @@ final class ParkedRequests {
     return all;
   }
 
-  /** All that wait now have failed. {@link #tellOfFailures} must follow. */
+  /**
+   * Marks all waiting requests as failed. The caller must call {@link #tellOfFailures} afterwards.
+   */
   void fail(Failure why) {
     List<NbdRequest> failed = takeAll();
     failures.add(() -> failed.forEach(request -> request.fail(why)));

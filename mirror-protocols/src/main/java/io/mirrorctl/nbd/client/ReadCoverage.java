@@ -4,19 +4,19 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.util.TreeMap;
 
 /**
- * Which bytes of one read have been answered, as the chunks of a structured reply arrive in any
- * order.
+ * Tracks which bytes of a read have been received, because the chunks of a structured reply may
+ * arrive in any order.
  *
- * <p>Memory is bounded whatever a server sends: it may not leave more than {@link #MAX_PIECES}
- * separate pieces at a time.
+ * <p>Memory use is bounded regardless of the input: a server may not leave more than {@link
+ * #MAX_PIECES} disjoint ranges at a time.
  */
 final class ReadCoverage {
-  /** Many times what any real server leaves open at once. */
+  /** The maximum number of disjoint ranges, many times more than any real server needs. */
   static final int MAX_PIECES = 4096;
 
   private final long length;
 
-  /** Start to end of each piece; pieces neither overlap nor touch. */
+  /** Maps the start of each received range to its end. The ranges neither overlap nor touch. */
   private final TreeMap<Long, Long> pieces = new TreeMap<>();
 
   ReadCoverage(long length) {
@@ -24,11 +24,11 @@ final class ReadCoverage {
   }
 
   /**
-   * Adds a piece.
+   * Records a received range.
    *
-   * @param start from the first byte of the read
-   * @param size at least one byte
-   * @throws ProtocolViolation if it lies outside the read or over an earlier one
+   * @param start the offset from the first byte of the read
+   * @param size the length, at least one byte
+   * @throws ProtocolViolation if the range is outside the read or overlaps an earlier range
    */
   void add(long start, long size) throws ProtocolViolation {
     if (start < 0 || size <= 0 || start > length || size > length - start) {
@@ -56,7 +56,7 @@ final class ReadCoverage {
     }
   }
 
-  /** Whether every byte has been answered. */
+  /** Returns whether every byte has been received. */
   boolean complete() {
     return pieces.size() == 1 && pieces.firstKey() == 0 && pieces.firstEntry().getValue() == length;
   }

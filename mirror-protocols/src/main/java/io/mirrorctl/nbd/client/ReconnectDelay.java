@@ -5,15 +5,16 @@ import java.time.Duration;
 import java.util.random.RandomGenerator;
 
 /**
- * How long to wait before each attempt to connect: not at all at first, then twice as long each
- * time up to two seconds, spread out so that many clients do not come back to a server in step.
+ * The delay before each connection attempt. The first attempt is immediate, and the delay then
+ * doubles up to two seconds. Random jitter keeps many clients from reconnecting to a server at the
+ * same moment.
  *
- * <p>Threading: one thread.
+ * <p>Threading: confined to one thread.
  */
 final class ReconnectDelay {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(20), Duration.ofSeconds(2));
 
-  /** A connection that lasted so long is no sign of trouble by its end. */
+  /** The end of a connection that lasted at least this long does not count as a failure. */
   private static final Duration LONG = Duration.ofSeconds(1);
 
   private final RandomGenerator random;
@@ -24,9 +25,10 @@ final class ReconnectDelay {
   }
 
   /**
-   * A connection has ended. A server that drops each one at once is not run over.
+   * Records that a connection has ended. A short-lived connection counts as a failure, so that a
+   * server that drops every connection immediately is not flooded with attempts.
    *
-   * @param ofUse whether the server answered anything
+   * @param ofUse whether the server replied to any request
    */
   void ended(long afterNanos, boolean ofUse) {
     if (afterNanos >= LONG.toNanos()) {
@@ -36,12 +38,12 @@ final class ReconnectDelay {
     }
   }
 
-  /** An attempt has failed. */
+  /** Records a failed connection attempt. */
   void failed() {
     delay = BACKOFF.after(delay);
   }
 
-  /** The pause before the next attempt. */
+  /** Returns the delay before the next attempt. */
   long pauseNanos() {
     return Backoff.withJitter(delay, random).toNanos();
   }

@@ -11,31 +11,37 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * Takes a server's stream of replies apart and checks every word of it.
+ * A parser that decodes a server's stream of replies and validates every field.
  *
- * <p>Bytes go in as they come, in pieces of any size; what they answer is reported to {@link
- * Requests}. No length from the wire is believed before it was compared with the request, and
- * nothing is allocated by it. An exception means that the stream is useless from there on.
+ * <p>Input may arrive in pieces of any size. Completed replies are reported to {@link Requests}.
+ * Every length from the wire is checked against the request before it is used, and none determines
+ * the size of an allocation. After an exception the stream is unusable.
  *
- * <p>Threading: one thread.
+ * <p>Threading: confined to one thread.
  */
 final class ReplyReader {
-  /** Texts end at 4096 bytes; around them an error has at most 14 bytes more. */
+  /**
+   * The maximum size of an error chunk: a message of up to 4096 bytes, and at most 14 bytes of
+   * other fields.
+   */
   private static final int MAX_ERROR_CHUNK = Nbd.MAX_STRING + 14;
 
-  /** The protocol asks servers not to send more extents than this at once. */
+  /**
+   * The size of a block status chunk with the maximum number of extents that the protocol
+   * recommends.
+   */
   private static final int MAX_STATUS_CHUNK = 4 + 8 * (1 << 20);
 
   private static final int EXTENT_BYTES = 8;
 
   private static final ByteBuffer ZEROES = ByteBuffer.allocateDirect(64 << 10).asReadOnlyBuffer();
 
-  /** What was asked, as far as it is not answered. */
+  /** The requests that are waiting for a reply. */
   interface Requests {
-    /** The request with this cookie that waits for an answer. */
+    /** Returns the pending request that has the given cookie. */
     NbdRequest waiting(long cookie) throws ProtocolViolation;
 
-    /** The answer to the request is whole. */
+    /** Called when the reply to a request is complete. */
     void answered(long cookie, NbdRequest request) throws IOException;
   }
 
@@ -68,10 +74,10 @@ final class ReplyReader {
   }
 
   /**
-   * Takes what it can from the buffer; a few bytes of a header may stay.
+   * Consumes as much of the buffer as possible. A few bytes of an incomplete header may remain.
    *
-   * @throws ProtocolViolation if the bytes cannot be an answer to what was asked
-   * @throws DeviceException if the server says that it is going away
+   * @throws ProtocolViolation if the bytes are not a valid reply to a pending request
+   * @throws DeviceException if the server reports that it is shutting down
    */
   void consume(ByteBuffer in) throws IOException {
     boolean more;
@@ -81,16 +87,16 @@ final class ReplyReader {
   }
 
   /**
-   * Where the bytes that come next may be put directly, because they are data of a read and many;
-   * null if they have to go through {@link #consume}. After filling it in part or whole call {@link
-   * #filled}.
+   * Returns the buffer into which the next bytes can be read directly, if they are a large amount
+   * of read data. Returns null if the bytes must go through {@link #consume}. Call {@link #filled}
+   * after filling the buffer partly or completely.
    */
   ByteBuffer directSink() {
     boolean worthIt = expecting == Expecting.DATA && sink.isDirect() && sink.remaining() >= 4096;
     return worthIt ? sink : null;
   }
 
-  /** Bytes were put into the {@link #directSink}. */
+  /** Reports that bytes were read into the {@link #directSink}. */
   void filled() throws IOException {
     if (!sink.hasRemaining()) {
       dataEnds();
@@ -198,12 +204,12 @@ final class ReplyReader {
   private void mustBe(boolean sane) throws ProtocolViolation {
     if (!sane) {
       throw new ProtocolViolation(
-          "a chunk of type %d and %s bytes to a %s"
+          "a chunk of type %d and %s bytes in reply to a %s"
               .formatted(chunkType, Integer.toUnsignedString(chunkLength), request));
     }
   }
 
-  // ---- what follows them -------------------------------------------------------------------
+  // ---- chunk payloads ----------------------------------------------------------------------
 
   private boolean startData(long offset) throws ProtocolViolation {
     int size = chunkLength - 8;
@@ -281,7 +287,7 @@ final class ReplyReader {
     if (length == 0 || extentsEnd >= request.length) {
       throw new ProtocolViolation("received extents that are empty or beyond the requested range");
     }
-    // the last one may reach over the end of the range
+    // The last extent may extend beyond the end of the range.
     long inside = Math.min(length, request.length - extentsEnd);
     extentsEnd += inside;
     request.addExtent(
@@ -292,7 +298,7 @@ final class ReplyReader {
     return true;
   }
 
-  // ---- the end -----------------------------------------------------------------------------
+  // ---- completion --------------------------------------------------------------------------
 
   private void chunkEnds() throws IOException {
     expecting = Expecting.HEADER;
@@ -306,7 +312,7 @@ final class ReplyReader {
         throw new ProtocolViolation("the answer to a " + ended + " has gaps");
       }
       if (ended.wireCommand() == Nbd.CMD_BLOCK_STATUS && ended.extents() == null) {
-        throw new ProtocolViolation("the answer to a " + ended + " has none");
+        throw new ProtocolViolation("the answer to a " + ended + " has no extents");
       }
     }
     requests.answered(cookie, ended);

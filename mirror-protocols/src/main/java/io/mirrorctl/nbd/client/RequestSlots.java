@@ -7,13 +7,13 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * The requests that wait for an answer on one connection, found by their cookies.
+ * The table of requests that are waiting for a reply on one connection, indexed by cookie.
  *
- * <p>Their number and the bytes they move are limited, so that the time a server has for a request
- * is not used up by a long queue in front of it. A cookie is the number of a slot and a counter, so
- * one that was answered already is not taken for a later request in the same slot.
+ * <p>The number of requests and their total payload are limited, so that a request's timeout is not
+ * used up by a long queue ahead of it. A cookie combines a slot number and a counter, so the cookie
+ * of a completed request cannot be mistaken for a later request in the same slot.
  *
- * <p>Threading: none of its own.
+ * <p>Threading: not thread-safe.
  */
 final class RequestSlots {
   static final int SLOTS = 256;
@@ -28,7 +28,7 @@ final class RequestSlots {
   private long bytes;
   private long counter;
 
-  /** Whether another request that moves so many bytes may be sent now. */
+  /** Returns whether the given request may be sent now without exceeding the limits. */
   boolean hasRoomFor(NbdRequest request) {
     return freeCount == SLOTS || (freeCount > 0 && bytes + request.payloadBytes() <= MAX_BYTES);
   }
@@ -41,7 +41,7 @@ final class RequestSlots {
     return SLOTS - freeCount;
   }
 
-  /** Puts a request in; there must be room. Returns its cookie. */
+  /** Adds a request and returns its cookie. There must be room for the request. */
   long add(NbdRequest request, long nowNanos) {
     int slot = free[--freeCount];
     requests[slot] = request;
@@ -53,9 +53,9 @@ final class RequestSlots {
   }
 
   /**
-   * The request with this cookie.
+   * Returns the request that has the given cookie.
    *
-   * @throws ProtocolViolation if there is none
+   * @throws ProtocolViolation if there is no such request
    */
   NbdRequest find(long cookie) throws ProtocolViolation {
     int slot = slot(cookie);
@@ -65,7 +65,7 @@ final class RequestSlots {
     return requests[slot];
   }
 
-  /** Takes a request out. */
+  /** Removes a request. */
   void remove(long cookie) {
     int slot = slot(cookie);
     bytes -= payloadBytes[slot];
@@ -73,7 +73,10 @@ final class RequestSlots {
     free[freeCount++] = slot;
   }
 
-  /** Since when the oldest request waits; {@code otherwise} if there is none. */
+  /**
+   * Returns the time at which the oldest request was added, or {@code otherwise} if the table is
+   * empty.
+   */
   long oldestNanos(long otherwise) {
     long oldest = otherwise;
     for (int slot = 0; slot < SLOTS; slot++) {
@@ -84,7 +87,7 @@ final class RequestSlots {
     return oldest;
   }
 
-  /** Takes all requests out, in the order in which they were put in. */
+  /** Removes all requests, and returns them in the order in which they were added. */
   List<NbdRequest> removeAll() {
     int[] taken =
         IntStream.range(0, SLOTS)

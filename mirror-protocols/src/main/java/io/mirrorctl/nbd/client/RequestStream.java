@@ -6,15 +6,18 @@ import java.nio.ByteBuffer;
 import java.util.function.Supplier;
 
 /**
- * Turns requests into bytes on a socket, many at a time: headers and small or heap payloads are
- * gathered in one buffer, large direct payloads go out from where they are.
+ * An encoder that writes requests to a socket in batches. Headers, small payloads and heap payloads
+ * are copied into one buffer, and large direct payloads are sent without copying.
  *
- * <p>Threading: by one thread at a time, which its owner sees to; {@link #sending} from any thread.
+ * <p>Threading: the owner ensures that one thread at a time uses the stream. Any thread may call
+ * {@link #sending}.
  */
 final class RequestStream {
   private static final int STAGING_BYTES = 128 << 10;
 
-  /** Below this, copying is quicker than one more buffer in a gathering write. */
+  /**
+   * The payload size below which copying is faster than an additional buffer in a gathering write.
+   */
   private static final int COPY_BYTES = 16 << 10;
 
   private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
@@ -25,28 +28,29 @@ final class RequestStream {
   private final ByteBuffer staging = ByteBuffer.allocateDirect(STAGING_BYTES).limit(0);
   private final ByteBuffer[] parts = {staging, NOTHING};
 
-  /** What is left of the payload of the present request. */
+  /** The unsent remainder of the current request's payload. */
   private ByteBuffer payload = NOTHING;
 
   private volatile NbdRequest sending;
 
-  /** Whether the socket keeps bytes that it has taken, until it is called again. */
+  /** Whether the socket holds accepted bytes that it will send only when it is called again. */
   private boolean kept;
 
-  /** How {@link #send} ended. */
+  /** The outcome of {@link #send}. */
   enum Result {
-    /** Everything there was is on its way. */
+    /** All pending data has been written to the socket. */
     ALL_SENT,
-    /** The socket is full. */
+    /** The socket's send buffer is full. */
     BLOCKED,
-    /** There may be more to send, but this call has done its share. */
+    /** There may be more to send, but the call has used up its rounds. */
     MORE
   }
 
   /**
-   * Sends until there is nothing left, the socket is full, or so many rounds are over.
+   * Sends until nothing is left, the socket's send buffer is full, or the given number of rounds is
+   * used up.
    *
-   * @param next gives the next request, or null if there is none
+   * @param next supplies the next request, or null if there is none
    */
   Result send(ClientSocket socket, Supplier<Outgoing> next, int rounds) throws IOException {
     for (int round = 0; round < rounds; round++) {
@@ -68,17 +72,17 @@ final class RequestStream {
     return Result.MORE;
   }
 
-  /** Says which request comes next, before anybody could take a reply for the answer to it. */
+  /** Records which request is sent next, before any reply can be matched to it. */
   void announce(NbdRequest request) {
     sending = request;
   }
 
-  /** The request that has not left its caller's buffer entirely, if any. */
+  /** Returns the request whose data has not yet completely left the caller's buffer, or null. */
   NbdRequest sending() {
     return sending;
   }
 
-  /** Says goodbye to the server, unless a request is stuck half-way. */
+  /** Sends a disconnect request, unless another request is only partly sent. */
   void disconnect(ClientSocket socket, long cookie) throws IOException {
     if (!staging.hasRemaining() && !payload.hasRemaining()) {
       staging.clear();

@@ -15,18 +15,20 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * What a server has agreed to for one export.
+ * The properties of an export as negotiated with its server.
  *
- * @param sizeBytes as the server says it
+ * @param sizeBytes the size that the server reports
  * @param flags the transmission flags, {@code Nbd.FLAG_*}
- * @param blockSizes what this client keeps to: never below a sector of 512 bytes, as nothing here
- *     works in smaller units, and never above the payload every server takes
- * @param structuredReplies whether replies come in chunks
- * @param allocationContext the id of {@code base:allocation}, if extents can be asked for
- * @param description what the server says of it to people; empty if nothing
- * @param storage of a server that knows its clients: the same as before if it has lost nothing
- * @param endsSessions whether the server ends the {@linkplain SessionId sessions} that this client
- *     has given up, before it lets the next one in
+ * @param blockSizes the limits that this client observes: never less than a sector of 512 bytes,
+ *     because mirrorctl does not use smaller units, and never more than the payload that every
+ *     server accepts
+ * @param structuredReplies whether replies arrive in chunks
+ * @param allocationContext the ID of {@code base:allocation}, if extents can be queried
+ * @param description the server's human-readable description; empty if there is none
+ * @param storage the storage ID, if the server identifies its clients; it stays the same as long as
+ *     the server has lost no data
+ * @param endsSessions whether the server terminates the {@linkplain SessionId sessions} that this
+ *     client has abandoned before it admits the next session
  */
 record ServerExport(
     long sizeBytes,
@@ -38,25 +40,27 @@ record ServerExport(
     Optional<UUID> storage,
     boolean endsSessions) {
 
-  /** The largest minimum the protocol allows. */
+  /** The largest minimum block size that the protocol allows. */
   private static final int LARGEST_MINIMUM = 64 << 10;
 
-  /** What applies where the server does not state block sizes. */
+  /** The block sizes that apply if the server states none. */
   static final BlockSizes DEFAULT_SIZES =
       new BlockSizes(SectorRange.SECTOR_BYTES, 4096, Nbd.DEFAULT_MAX_PAYLOAD);
 
   /**
-   * Whether the client may reset a connection without harm: no old request is carried out after it
-   * was sent again, and the next session shows that no unflushed write was lost.
+   * Returns whether the client can safely reset a connection. This is the case if the server never
+   * executes an old request after it has been resent, and the next session proves that no unflushed
+   * write was lost.
    */
   boolean toleratesResets() {
     return endsSessions && storage.isPresent();
   }
 
   /**
-   * The sizes to keep to where the server states these, all unsigned.
+   * Returns the block sizes that the client observes, given the unsigned values that the server
+   * states.
    *
-   * @throws ProtocolViolation if no server could mean them
+   * @throws ProtocolViolation if the values are invalid
    */
   static BlockSizes sizesFor(int minimum, int preferred, int maximum) throws ProtocolViolation {
     long largest = Integer.toUnsignedLong(maximum);
@@ -77,32 +81,32 @@ record ServerExport(
     int ourMaximum = (int) Math.min(largest, Nbd.DEFAULT_MAX_PAYLOAD);
     ourMaximum -= ourMaximum % ourMinimum;
     if (ourMaximum == 0) {
-      throw new ProtocolViolation("a largest request of only " + largest + " bytes");
+      throw new ProtocolViolation("a maximum request size of only " + largest + " bytes");
     }
     int ourPreferred = Math.min(Math.max(preferred, ourMinimum), Integer.highestOneBit(ourMaximum));
     return new BlockSizes(ourMinimum, ourPreferred, ourMaximum);
   }
 
-  /** Whether the server has set this flag. */
+  /** Returns whether the server has set the given transmission flag. */
   boolean has(int flag) {
     return (flags & flag) != 0;
   }
 
-  /** The part of the export that whole blocks cover. */
+  /** Returns the size of the export, rounded down to whole blocks. */
   long usableBytes() {
     return sizeBytes - sizeBytes % blockSizes.minimum();
   }
 
   /**
-   * Whether discarded ranges can be made to read as zeroes. The protocol leaves open what a trimmed
-   * range reads as, so they are zeroed instead. Support for trim shows that the server can give
-   * storage back.
+   * Returns whether discarded ranges can be made to read as zeroes. The protocol does not define
+   * the contents of a trimmed range, so the client zeroes the range instead. Support for trim shows
+   * that the server can deallocate storage.
    */
   boolean discardsToZeroes() {
     return has(Nbd.FLAG_SEND_TRIM) && has(Nbd.FLAG_SEND_WRITE_ZEROES);
   }
 
-  /** The features of a device on this export. */
+  /** Returns the features of a device on this export. */
   Set<DeviceFeature> features(boolean readOnly) {
     var features = EnumSet.noneOf(DeviceFeature.class);
     if (readOnly || has(Nbd.FLAG_READ_ONLY)) {
@@ -125,15 +129,16 @@ record ServerExport(
   }
 
   /**
-   * Refuses an export that cannot serve as a disk.
+   * Rejects an export that cannot be used as a disk.
    *
-   * @throws DeviceException with a message that says why, without the export's name
+   * @throws DeviceException if the export is unusable; the message gives the reason but not the
+   *     export's name
    */
   void checkUsable(boolean readOnly) throws DeviceException {
     if (sizeBytes < 0) {
       throw new DeviceException(
           IoFailure.NOT_SUPPORTED,
-          "the server says that the export has %s bytes, which no disk has"
+          "the server reports an impossible export size of %s bytes"
               .formatted(Long.toUnsignedString(sizeBytes)));
     }
     if (usableBytes() == 0) {
@@ -156,8 +161,9 @@ record ServerExport(
   }
 
   /**
-   * Why a device that was opened on this export cannot go on with what the server offers now; empty
-   * if it can. Everything this client relies on must still be there; more may have come.
+   * Returns the reason why a device that was opened on this export cannot continue with the export
+   * that the server offers now, or empty if it can. Every capability on which this client relies
+   * must still be present. Additional capabilities are allowed.
    */
   Optional<String> whyNot(ServerExport now) {
     if (now.sizeBytes != sizeBytes) {
@@ -193,7 +199,7 @@ record ServerExport(
     return Optional.empty();
   }
 
-  /** Flags that a client, once it has seen them, relies on. */
+  /** The flags on which a client relies once the server has advertised them. */
   private enum Capability {
     FLUSH(Nbd.FLAG_SEND_FLUSH, "flush"),
     FUA(Nbd.FLAG_SEND_FUA, "durable writes (FUA)"),

@@ -18,23 +18,24 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Keeps a session with the server, renews it when it is lost, and decides what becomes of the
- * requests under way.
+ * The link between a device and its server. It maintains a session, reconnects when the session is
+ * lost, and decides what happens to the requests in flight.
  *
- * <p>When a session is lost and the server had answered writes that no flush covers, then it may
- * have forgotten them: every request fails with {@link IoFailure#VOLATILE_LOSS} until {@link
- * #acknowledgeLoss}. So they do at every loss of a session if the device is shared, as other nodes
- * have written too. A server that says what storage it has, as our disk server does, has lost
- * nothing as long as that is the same. Otherwise requests wait for the next session and are sent
- * again, which is harmless for all of them. After the retry limit they fail, and so do new ones at
- * once, but the search for the server goes on.
+ * <p>If a session is lost after the server has acknowledged writes that no flush covers, the server
+ * may have lost those writes. Every request then fails with {@link IoFailure#VOLATILE_LOSS} until
+ * {@link #acknowledgeLoss} is called. On a shared device this happens whenever a session is lost,
+ * because other nodes have written too. A server that reports a storage ID, as the mirrorctl disk
+ * server does, has lost nothing as long as the ID is unchanged. If no writes can have been lost,
+ * requests wait for the next session and are resent, which is safe for every request type. When the
+ * retry limit expires, the waiting requests fail and new requests fail immediately, but the link
+ * keeps trying to reconnect.
  *
- * <p>A new session takes requests when its disk has been {@linkplain DiskCheck checked}. Until then
- * the outage lasts.
+ * <p>A new session accepts requests only after its disk has been {@linkplain DiskCheck checked}.
+ * The outage lasts until then.
  *
- * <p>Threading: {@link #submit} and the accessors from any thread. One thread, the keeper, waits
- * for the end of a session and makes the next one. The monitor guards all state and is not held
- * while anything waits; sessions are asked to do things outside of it.
+ * <p>Threading: any thread may call {@link #submit} and the accessors. One thread, the keeper,
+ * waits for a session to end and opens the next session. The monitor guards all state. It is not
+ * held across blocking operations or while calling into sessions.
  */
 final class ServerLink {
   private static final System.Logger LOG = System.getLogger(NbdDevice.class.getName());
@@ -42,7 +43,7 @@ final class ServerLink {
   private static final Failure CLOSED = new Failure(IoFailure.CLOSED, "the device is closed");
 
   private static final Failure ABANDONED =
-      new Failure(IoFailure.GONE, "this node does not reach the server, but another node does");
+      new Failure(IoFailure.GONE, "this node cannot reach the server, but another node does");
 
   private static final Failure LOSS =
       new Failure(
@@ -69,25 +70,27 @@ final class ServerLink {
 
   private final DiskCheck disk;
 
-  /** The session that takes requests; null while there is none or it may not be used. */
+  /** The session that accepts requests; null while there is no session or it must not be used. */
   private volatile ClientSession open;
 
-  /** The present session, whether or not it may be used; null between two. */
+  /** The current session, whether or not it may be used; null between sessions. */
   @GuardedBy("this")
   private ClientSession session;
 
-  /** The last session that could take requests. */
+  /** The last session that was able to accept requests. */
   @GuardedBy("this")
   private Optional<LostSession> latest;
 
-  /** Used under the lock, which is never held while failures are reported. */
+  /** Guarded by the monitor, which is never held while failures are reported. */
   private final ParkedRequests parked = new ParkedRequests();
 
-  /** Why answered writes may be lost, if so and nobody has acknowledged that. */
+  /**
+   * The reason why acknowledged writes may have been lost; null if there is no unacknowledged loss.
+   */
   @GuardedBy("this")
   private Failure loss;
 
-  /** What the server of the last session had, if it reports that. */
+  /** The storage ID of the last session's server, if that server reports one. */
   @GuardedBy("this")
   private Optional<UUID> storage;
 
@@ -103,11 +106,11 @@ final class ServerLink {
   @GuardedBy("this")
   private boolean closing;
 
-  /** How requests fail from then on. */
+  /** The failure reported for requests once the link is closing. */
   @GuardedBy("this")
   private Failure closed = CLOSED;
 
-  /** The keeper, while it is trying to connect and may be interrupted. */
+  /** The keeper thread while it is trying to connect and may be interrupted; otherwise null. */
   @GuardedBy("this")
   private Thread connecting;
 
@@ -130,7 +133,7 @@ final class ServerLink {
     this.open = first;
   }
 
-  /** Connects for the first time; that is not retried. */
+  /** Makes the first connection, which is not retried. */
   static ServerLink open(ClientSession.Setup setup) throws IOException {
     if (setup.uri().tls()) {
       // The first use of TLS in a process is slow, so it happens before the timeout starts.
@@ -141,21 +144,23 @@ final class ServerLink {
     try {
       setup.env().io().execute(() -> link.keep(first));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      var why = new IOException("there is no thread to keep the connection: " + noThread, noThread);
+      var why =
+          new IOException(
+              "cannot start a thread to maintain the connection: " + noThread, noThread);
       first.breakOff(why);
       throw why;
     }
     return link;
   }
 
-  /** What the server agreed to first, and still does in every later session. */
+  /** Returns the export as first negotiated. Every later session is compatible with it. */
   ServerExport export() {
     return export;
   }
 
-  // ---- for users ---------------------------------------------------------------------------
+  // ---- for the device ----------------------------------------------------------------------
 
-  /** Sees to it that the request ends, now or later, in whatever way. */
+  /** Submits a request, and guarantees that it eventually completes or fails. */
   void submit(NbdRequest request) {
     while (true) {
       ClientSession now = open;
@@ -166,7 +171,8 @@ final class ServerLink {
       synchronized (this) {
         refusal = closing ? closed : loss != null ? loss : outage.verdict();
         if (refusal == null && (open == now || open == null)) {
-          // the keeper has not noticed the end of the session yet, or there is no session
+          // Either there is no session, or the keeper has not yet noticed that the session has
+          // ended.
           parked.add(request);
           return;
         }
@@ -179,23 +185,23 @@ final class ServerLink {
   }
 
   /**
-   * The same for a request that begins when a batch is submitted.
+   * Like {@link #submit(NbdRequest)}, for a request that starts when its batch is submitted.
    *
-   * @return false, and nothing was done, if it would have to wait for a session
+   * @return false if the request would have to wait for a session, in which case nothing was done
    */
   boolean submit(NbdRequest request, Batch with) {
     ClientSession now = open;
     return now != null && now.submit(request, with, this::submit);
   }
 
-  /** Refuses if the device is closed. */
+  /** Throws an exception if the device is closed. */
   synchronized void checkOpen(String device) throws DeviceException {
     if (closing) {
       throw new DeviceException(IoFailure.CLOSED, device + ": " + CLOSED.text());
     }
   }
 
-  /** Takes a request back that no server has seen; false if it is too late for that. */
+  /** Withdraws a request that no server has seen. Returns false if it is too late. */
   synchronized boolean withdraw(NbdRequest request) {
     return parked.withdraw(request);
   }
@@ -203,7 +209,8 @@ final class ServerLink {
   /** See {@link io.mirrorctl.core.block.VolatileDevice#acknowledgeLoss}. */
   synchronized void acknowledgeLoss() {
     if (loss != null) {
-      // nothing was served since the loss, so this forgets just what may be lost
+      // No request was served since the loss, so this discards only the writes that may have been
+      // lost.
       unflushed.forget();
       loss = null;
       admit();
@@ -226,7 +233,9 @@ final class ServerLink {
     return session == null && !closing ? latest : Optional.empty();
   }
 
-  /** Fails all requests for good, unless a session after this one may have sent them again. */
+  /**
+   * Fails all requests permanently, unless a session later than the given one may have resent them.
+   */
   boolean abandon(LostSession cut) {
     synchronized (this) {
       if (!lostSession().equals(Optional.of(cut))) {
@@ -243,14 +252,14 @@ final class ServerLink {
     return disk;
   }
 
-  /** What the server of the last session had, which was the right one. */
+  /** Returns the storage ID of the last session's server, which is known to be the right server. */
   Optional<UUID> storage() {
     synchronized (this) {
       return storage;
     }
   }
 
-  /** Ends the present session, if there is one. */
+  /** Aborts the current session, if there is one. */
   void breakOff(DeviceException why) {
     present().ifPresent(now -> now.breakOff(why));
   }
@@ -273,10 +282,11 @@ final class ServerLink {
   }
 
   /**
-   * Lets requests end that the server has, fails the others, says goodbye and returns when all
-   * threads have ended. An interrupt cuts the waiting for the server short.
+   * Closes the link. Requests that were submitted to the session are allowed to complete, and the
+   * others fail. The method then disconnects, and returns once all threads have ended. An interrupt
+   * stops the wait for the server.
    *
-   * @param goodbye the cookie of the last request
+   * @param goodbye the cookie to send with the disconnect request
    */
   void close(long goodbye) {
     ClientSession last;
@@ -310,7 +320,8 @@ final class ServerLink {
       } catch (InterruptedException e) {
         interrupted = true;
         if (last != null) {
-          last.breakOff(new DeviceException(IoFailure.CLOSED, "closed in a hurry"));
+          last.breakOff(
+              new DeviceException(IoFailure.CLOSED, "interrupted while closing the device"));
         }
       }
     }
@@ -353,7 +364,10 @@ final class ServerLink {
     notifyAll();
   }
 
-  /** Decides about all requests of a session that has ended; false if it was the last one. */
+  /**
+   * Decides the fate of all requests of a session that has ended. Returns false if the link is
+   * closing.
+   */
   private synchronized boolean takeApart(ClientSession ended, boolean first) {
     session = null;
     admit();
@@ -364,7 +378,7 @@ final class ServerLink {
       outage.extend(ended.timeLeft());
     }
     boolean cutOff = DeviceException.kindOf(ended.reason()) == IoFailure.TIMEOUT;
-    // our own servers end what they had before they take the next session
+    // A mirrorctl server terminates the old session before it accepts the next one.
     doubt.sessionEnded(
         cutOff && storage.isEmpty() && left.stream().anyMatch(NbdRequest::mayChange));
     parked.addFirst(left);
@@ -377,12 +391,12 @@ final class ServerLink {
       lost(SHARED_LOSS.by(ended.reason()));
     } else if (storage.isEmpty() && unflushed.exist()) {
       lost(LOSS.by(ended.reason()));
-    } // else the next session shows it
+    } // Otherwise the next session will reveal any loss.
     var _ = giveUpIfLate();
     return true;
   }
 
-  /** Finds the server again; null if the device was closed instead. */
+  /** Reconnects to the server. Returns the new session, or null if the device was closed first. */
   private ClientSession reconnect(ReconnectDelay backoff) {
     while (pause(backoff.pauseNanos())) {
       Deadline full = setup.connectDeadline();
@@ -398,7 +412,8 @@ final class ServerLink {
         backoff.failed();
         attemptFailed(e, deadline.equals(full));
       } catch (RuntimeException | OutOfMemoryError e) {
-        // no thread or memory now, or a bug; the members of an array must not hang on it
+        // Either threads or memory are exhausted, or there is a bug. An array member must not hang
+        // because of that.
         backoff.failed();
         attemptFailed(new IOException("connecting failed unexpectedly: " + e, e), true);
       }
@@ -406,7 +421,10 @@ final class ServerLink {
     return null;
   }
 
-  /** Waits before an attempt, and lets no request wait beyond the limit; false if closed. */
+  /**
+   * Waits before a connection attempt, and fails waiting requests when the retry limit expires.
+   * Returns false if the link is closing.
+   */
   private boolean pause(long nanos) {
     long until = env.ticker().read() + nanos;
     while (true) {
@@ -430,13 +448,16 @@ final class ServerLink {
         try {
           TimeUnit.NANOSECONDS.timedWait(this, left);
         } catch (InterruptedException e) {
-          // this thread belongs to the link, which has another way to end it
+          // The link owns this thread and stops it by other means.
         }
       }
     }
   }
 
-  /** When the requests that wait now must fail; without limit once they do so at once. */
+  /**
+   * Returns the time at which the waiting requests must fail, or {@code withoutLimit} if requests
+   * already fail immediately.
+   */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {
     return outage.verdict() != null ? withoutLimit : outage.deadline();
   }
@@ -444,7 +465,7 @@ final class ServerLink {
   @GuardedBy("this")
   private void connectingIsOver() {
     connecting = null;
-    // an interrupt that came too late must not hit what comes next
+    // A late interrupt must not affect the next operation.
     var _ = Thread.interrupted();
   }
 
@@ -452,7 +473,7 @@ final class ServerLink {
     synchronized (this) {
       connectingIsOver();
       boolean news = outage.attemptFailed(e, hadFullTime);
-      log(news ? Level.INFO : Level.DEBUG, "cannot connect again yet");
+      log(news ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
       if (e instanceof ClientSession.IncompatibleException && outage.verdict() == null) {
         outage.giveUp(new Failure(IoFailure.GONE, Outage.words(e), e));
         parked.fail(outage.verdict());
@@ -462,7 +483,7 @@ final class ServerLink {
     parked.tellOfFailures();
   }
 
-  /** Begins to use a session; false if the server has to refuse somebody first. */
+  /** Starts using a session. Returns false if the server must first fence another node. */
   private boolean install(ClientSession next) {
     List<NbdRequest> waiting;
     boolean unwanted;
@@ -470,7 +491,7 @@ final class ServerLink {
       connectingIsOver();
       setup.owed().paid(next.refused());
       if (setup.owed().any() && !closing) {
-        // a node to refuse has come up since this session sent the server its list
+        // Another node has to be fenced since this session sent its list to the server.
         next.breakOff(new DeviceException(IoFailure.CLOSED, "not used"));
         return false;
       }
@@ -497,12 +518,12 @@ final class ServerLink {
     return true;
   }
 
-  /** Returns whether requests have been given up just now. */
+  /** Fails the waiting requests if the retry limit has just expired, and returns whether it has. */
   @GuardedBy("this")
   private boolean giveUpIfLate() {
     boolean late = outage.givesUp();
     if (late) {
-      log(Level.WARNING, "given up for now, requests that fail: " + parked.size());
+      log(Level.WARNING, "the retry limit has expired; requests that fail: " + parked.size());
       parked.fail(outage.verdict());
     }
     return late;
@@ -514,7 +535,10 @@ final class ServerLink {
     parked.fail(why);
   }
 
-  /** Lets requests in if there is a session and nothing stands against it. */
+  /**
+   * Admits requests if there is a session, the link is not closing, and there is no unacknowledged
+   * loss.
+   */
   @GuardedBy("this")
   private void admit() {
     open = closing || loss != null ? null : session;

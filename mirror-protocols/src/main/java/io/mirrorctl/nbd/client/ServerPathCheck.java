@@ -7,11 +7,11 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * Asks a disk server whether its disk would survive a restart. NBD has options only in the
- * handshake, so each query needs a connection of its own, and its result is reused for a few
+ * A query that asks a disk server whether its disk would survive a restart. NBD allows options only
+ * during the handshake, so each query needs its own connection, and its result is cached for a few
  * seconds.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class ServerPathCheck {
   private static final Duration MAX_AGE = Duration.ofSeconds(5);
@@ -22,7 +22,10 @@ final class ServerPathCheck {
   private volatile String hostReport = "";
   private Deadline expiry;
 
-  /** The link's reconnect count when the server rejected the option. An upgrade reconnects. */
+  /**
+   * The link's reconnect count at the time the server rejected the option. Upgrading the server
+   * causes a reconnect, after which the option is tried again.
+   */
   private long unsupportedAt = -1;
 
   ServerPathCheck(ClientSession.Setup setup, ServerLink link) {

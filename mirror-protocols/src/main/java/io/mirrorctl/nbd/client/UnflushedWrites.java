@@ -3,38 +3,50 @@ package io.mirrorctl.nbd.client;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Whether a server has answered writes that no flush has made durable yet, which it may lose when
- * it goes down.
+ * Tracks whether a server has acknowledged writes that no flush has made durable yet. The server
+ * may lose such writes if it goes down.
  *
- * <p>Writes are counted as their answers are read; a flush covers those counted before it was sent.
- * Writes with FUA are durable when answered and are not counted. Threading: safe from any thread;
- * exact once nothing is in flight.
+ * <p>Writes are counted as their replies are read, and a flush covers the writes counted before it
+ * was sent. FUA writes are durable when acknowledged and are not counted.
+ *
+ * <p>Threading: thread-safe. The result is exact once no request is in flight.
  */
 final class UnflushedWrites {
   private final AtomicLong answered = new AtomicLong();
   private final AtomicLong covered = new AtomicLong();
 
-  /** A write that is not durable by itself was answered; call this before notifying its caller. */
+  /**
+   * Records that a write without FUA was acknowledged. Must be called before the write's caller is
+   * notified.
+   */
   void answered() {
     answered.incrementAndGet();
   }
 
-  /** To be taken before a flush is sent, and given to {@link #flushed} when it has succeeded. */
+  /**
+   * Returns a mark to take before a flush is sent, and to pass to {@link #flushed} when the flush
+   * has succeeded.
+   */
   long beforeFlush() {
     return answered.get();
   }
 
-  /** A flush that was sent after {@link #beforeFlush} returned {@code mark} has succeeded. */
+  /**
+   * Records the success of a flush that was sent after {@link #beforeFlush} returned {@code mark}.
+   */
   void flushed(long mark) {
     covered.accumulateAndGet(mark, Math::max);
   }
 
-  /** Whether a write has been answered that no flush covers. */
+  /** Returns whether any acknowledged write is not covered by a flush. */
   boolean exist() {
     return covered.get() < answered.get();
   }
 
-  /** Their owner has given up on all writes answered so far. */
+  /**
+   * Stops tracking the writes acknowledged so far, because the owner has accepted their possible
+   * loss.
+   */
   void forget() {
     covered.set(answered.get());
   }

@@ -17,16 +17,21 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The one attached client of an export, and its sessions. It is kept until the last of them has
- * ended, with all requests; if somebody else waits, those are ended whose host does not answer. If
- * the client did not say that it has detached the array, its place is {@linkplain KeptPlace kept}.
+ * The single client that has an export attached, and its sessions. The client keeps the export
+ * until its last session has ended and all its requests have completed. If another client is
+ * waiting, sessions whose host is unresponsive are terminated. Unless the client has reported that
+ * it detached the array, the export stays {@linkplain KeptPlace reserved} for it for a grace
+ * period.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class AttachedClient {
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-  /** A client that wants an array asks again after a while. */
+  /**
+   * How long the hosts are probed. The time is limited because a client that wants the array
+   * retries after a while.
+   */
   private static final long ASK_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final AttachLock shared;
@@ -34,21 +39,21 @@ final class AttachedClient {
   @GuardedBy("this")
   private DiskClient.@Nullable Attached present;
 
-  /** Whether a thread is about to take the shared lock. */
+  /** Whether a thread is acquiring the shared lock. */
   @GuardedBy("this")
   private boolean taking;
 
   @GuardedBy("this")
   private final Set<Session> sessions = new HashSet<>();
 
-  /** Whether a session has said that the client does not come back. */
+  /** Whether a session has reported that the client will not reconnect. */
   @GuardedBy("this")
   private boolean detached;
 
-  /** Used by the thread that is {@link #taking}. */
+  /** Used only by the thread that has set {@link #taking}. */
   private final KeptPlace place = new KeptPlace();
 
-  /** Threads in {@link #endSilent}. */
+  /** The number of threads in {@link #endSilent}. */
   @GuardedBy("this")
   private int asking;
 
@@ -57,10 +62,10 @@ final class AttachedClient {
   }
 
   /**
-   * Counts a session in, until {@link #ended}.
+   * Admits a session, which stays registered until {@link #ended} is called.
    *
-   * @param nanos how long to wait for others to go
-   * @return why not; null if it is
+   * @param nanos how long to wait for another client to leave
+   * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(Session session, DiskClient.Attached client, long nanos, Env env)
       throws InterruptedException {
@@ -72,7 +77,9 @@ final class AttachedClient {
       while (taking || isHeldAgainst(client)) {
         long left = until - env.ticker().read();
         if (left <= 0) {
-          return taking ? "another client is just being let in" : present + " has it attached";
+          return taking
+              ? "another client is currently being admitted"
+              : present + " has it attached";
         }
         TimeUnit.NANOSECONDS.timedWait(this, left);
       }
@@ -83,7 +90,7 @@ final class AttachedClient {
       }
       taking = true;
     }
-    Optional<String> obstacle = Optional.of("it could not be asked who has it attached");
+    Optional<String> obstacle = Optional.of("cannot determine which host has the array attached");
     try {
       long left = Math.max(0, until - env.ticker().read());
       obstacle =
@@ -108,7 +115,8 @@ final class AttachedClient {
   }
 
   /**
-   * The client's name, also between two connections; empty if the last one has detached the array.
+   * Returns the client's name, even between two connections, or empty if the last client has
+   * detached the array.
    */
   Optional<String> name() throws IOException {
     synchronized (this) {
@@ -120,7 +128,10 @@ final class AttachedClient {
     return last.stands() ? Optional.of(last.holder().name()) : Optional.empty();
   }
 
-  /** The host that is connected. If it is dead, its sessions are ended some seconds after this. */
+  /**
+   * Returns the name of the connected host. If that host is dead, its sessions are terminated a few
+   * seconds after this call.
+   */
   synchronized Optional<String> connected(Env env) {
     if (present == null) {
       return Optional.empty();
@@ -134,7 +145,7 @@ final class AttachedClient {
     return present != null && !present.isSameAs(client);
   }
 
-  /** The session has no thread any more. */
+  /** Unregisters a session whose threads have all finished. */
   synchronized void ended(Session session) {
     if (sessions.remove(session)) {
       detached |= session.hasDetached();
@@ -146,7 +157,10 @@ final class AttachedClient {
     }
   }
 
-  /** Somebody waits: ends sessions whose host has died, which would be seen late else. */
+  /**
+   * Terminates the sessions of a dead host on behalf of a waiting client. The host's death would
+   * otherwise be detected much later.
+   */
   private synchronized void endSilent(Ticker ticker) {
     asking++;
     try {
@@ -155,7 +169,7 @@ final class AttachedClient {
       Thread.currentThread().interrupt();
     } finally {
       asking--;
-      if (asking == 0) { // else somebody still waits for the answers
+      if (asking == 0) { // Otherwise another thread is still waiting for the probe results.
         sessions.forEach(session -> session.line().probe(false));
       }
     }

@@ -16,23 +16,31 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * Carries out requests that passed the {@link Rules} on the device.
+ * An executor that runs NBD requests on the device after they have passed the {@link Rules}.
  *
- * <p>Threading: safe from any thread; a call blocks as long as the device does.
+ * <p>Threading: thread-safe. A call blocks for as long as the device does.
  *
- * <p>Failure: every error of the device, also an unexpected one, is a {@link Reply.Failed}; the
- * connection goes on.
+ * <p>Failure: every device error, including an unexpected one, becomes a {@link Reply.Failed}, and
+ * the connection stays open.
  */
 final class Commands {
   private static final System.Logger LOG = System.getLogger(Commands.class.getName());
 
-  /** More than enough for a client to go on with; it asks again for the rest. */
+  /**
+   * The maximum number of descriptors in one reply. This is ample for a client to make progress,
+   * and the client requests the rest.
+   */
   private static final int MOST_DESCRIPTORS = 1 << 14;
 
-  /** What one call zeroes or discards, so that a cancelled connection does not go on for long. */
+  /**
+   * The maximum number of bytes that one device call zeroes or discards, so that a cancelled
+   * connection stops soon.
+   */
   private static final long LONGEST_STEP = 1L << 30;
 
-  /** What a cache request reads in one go, and at most. */
+  /**
+   * The number of bytes that a cache request reads at a time. {@code CACHE_LIMIT} limits the total.
+   */
   static final int CACHE_STEP = 1 << 20;
 
   private static final long CACHE_LIMIT = 32L << 20;
@@ -41,7 +49,7 @@ final class Commands {
   private final LostWrites lost;
   private final AlignedBuffers memory;
 
-  /** Whether the client takes structured replies, and so holes in what it reads. */
+  /** Whether the client accepts structured replies, and therefore holes in read replies. */
   private final boolean structured;
 
   private final DiskClient client;
@@ -54,7 +62,7 @@ final class Commands {
     this.client = client;
   }
 
-  /** Executes a request and gives back its payload. */
+  /** Executes a request and releases its payload buffer. */
   Reply execute(Request request) {
     try {
       return switch (request.type()) {
@@ -86,7 +94,7 @@ final class Commands {
     }
   }
 
-  /** The answer to a request that the device has failed. */
+  /** Returns the reply to a request that failed on the device. */
   Reply failed(Request request, IOException e) {
     return new Reply.Failed(request, RequestError.of(e, request, client));
   }
@@ -109,7 +117,7 @@ final class Commands {
     }
   }
 
-  /** The answer to a read. */
+  /** Returns the reply to a successful read. */
   Reply data(Request request, ByteBuffer payload) {
     List<Reply.Run> runs =
         structured && !request.has(Nbd.CMD_FLAG_DF)
@@ -118,7 +126,7 @@ final class Commands {
     return new Reply.Data(request, payload, runs);
   }
 
-  /** Reads as much as the buffer holds; it is ready to be read from afterwards. */
+  /** Fills the buffer from the device, and flips it for reading. */
   private void fill(long offset, ByteBuffer into) throws IOException {
     int length = into.limit();
     int step = device.blockSizes().maximum();
@@ -150,7 +158,7 @@ final class Commands {
     if (data.hasRemaining()) {
       throw new DeviceException(
           IoFailure.OTHER,
-          "%s left %d bytes of a request undone".formatted(device.name(), data.remaining()));
+          "%s did not transfer %d bytes of a request".formatted(device.name(), data.remaining()));
     }
   }
 
@@ -165,7 +173,7 @@ final class Commands {
   private Reply writeZeroes(Request request) throws IOException {
     Set<WriteOption> options = options(request);
     if (request.has(Nbd.CMD_FLAG_FAST_ZERO)) {
-      // in one call, as a refusal must come before anything was changed
+      // Use a single call, because a refusal must happen before any data is changed.
       if (request.length() > 0) {
         device.writeZeroes(request.offset(), request.length(), options);
       }
@@ -178,7 +186,7 @@ final class Commands {
     return new Reply.Done(request);
   }
 
-  /** Reads the range through whatever caches lie below, as far as that is reasonable. */
+  /** Reads the range, up to a limit, so that the underlying caches are populated. */
   private Reply cache(Request request) throws IOException {
     long end = request.offset() + Math.min(request.length(), CACHE_LIMIT);
     if (end == request.offset()) {

@@ -15,14 +15,14 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One client, from the accepted socket to its end.
+ * The connection of one NBD client, from accepting its socket to closing it.
  *
- * <p>Threading: {@link #run} in a thread of its own; the other methods from anywhere.
+ * <p>Threading: {@link #run} runs on a dedicated thread. Any thread may call the other methods.
  */
 final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation.Gate {
   private static final System.Logger LOG = System.getLogger(Connection.class.getName());
 
-  /** Nobody thinks longer about the next option. */
+  /** The maximum time that a client may pause between two options. */
   private static final long LONGEST_PAUSE_NANOS = TimeUnit.MINUTES.toNanos(15);
 
   private final String peer;
@@ -33,13 +33,18 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
   private final Runnable whenOver;
   private final long arrival;
 
-  /** What arrived and was not looked at yet; null until the first thread begins. */
+  /**
+   * The buffer for received data that has not been parsed yet; null until the first thread starts.
+   */
   private @Nullable ByteBuffer inputMemory;
 
-  /** What its client may write to, or wants to; null if it only reads. Used by one thread. */
+  /**
+   * The export that the client may write to, or wants to write to; null if the client only reads.
+   * Used by one thread.
+   */
   private @Nullable Export written;
 
-  /** Until when the handshake may go on, by the ticker. */
+  /** The deadline of the handshake, in ticker time. */
   private volatile long deadline;
 
   private volatile boolean late;
@@ -47,9 +52,11 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
   private volatile @Nullable Session session;
 
   /**
-   * @param peer for people
-   * @param refusal why the client gets no export, whatever it asks for
-   * @param whenOver runs once, when the socket is closed and no thread is left
+   * Creates a connection for an accepted socket.
+   *
+   * @param peer a human-readable name of the client
+   * @param refusal if present, the reason why the client is refused every export
+   * @param whenOver runs once, when the socket is closed and all threads have finished
    */
   Connection(
       Line line,
@@ -68,18 +75,18 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
     this.deadline = arrival + server.config().handshakeLimit().toNanos();
   }
 
-  /** The session this connection has come to; null during the handshake. */
+  /** Returns this connection's session, or null during the handshake. */
   @Nullable Session session() {
     return session;
   }
 
-  /** Ends a handshake; a session is ended by its own means. */
+  /** Aborts the handshake. An established session must be ended through its own methods. */
   void abort() {
     closed = true;
     line.abort();
   }
 
-  /** Ends a connection that no thread serves. */
+  /** Closes a connection that no thread is serving. */
   void refuse() {
     line.abort();
     end();
@@ -93,7 +100,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
     }
   }
 
-  /** Talks about options; whether a session is to be served. */
+  /** Negotiates options, and returns whether there is a session to serve. */
   private boolean negotiate() {
     boolean agreed = false;
     try {
@@ -122,7 +129,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
       return true;
     }
     if (begun != null) {
-      // admitted, and gone before it knew
+      // The client was admitted, but disconnected before it received the reply.
       begun.cut("connection lost during the handshake", Level.DEBUG);
       return true;
     }
@@ -130,7 +137,10 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
     return false;
   }
 
-  /** How long the client may be kept waiting: what is left of its time must do for more. */
+  /**
+   * Returns how long the client may be kept waiting. This is half of its remaining time, which must
+   * also cover the rest of the handshake.
+   */
   private long patience() {
     return (deadline - server.env().ticker().read()) / 2;
   }
@@ -178,7 +188,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
     if (!writes) {
       writeNoMore();
     } else if (written == null && server.fences().isEmpty()) {
-      return "the cluster does not tell now whether it may be written to; connect again";
+      return "the cluster cannot currently confirm that the export may be written to; connect again";
     }
     Export export = agreed.export();
     var candidate = new Session(peer, transport, input, agreed, server, () -> end(export));

@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.nbd.Nbd;
 import java.util.List;
 
-/** Turns a device's extents into the descriptors of a block status reply. */
+/** Converts a device's extents into the descriptors of a block status reply. */
 final class Descriptors {
   private final int block;
   private final int most;
@@ -21,14 +21,14 @@ final class Descriptors {
   }
 
   /**
-   * Pairs of length and status flags: no two neighbours with the same flags, each length a multiple
-   * of the block size, at least one pair. A block that belongs to two extents counts as data, which
-   * is always safe to say.
+   * Returns pairs of length and status flags. There is at least one pair, adjacent pairs have
+   * different flags, and each length is a multiple of the block size. A block that spans two
+   * extents is reported as data, which is always safe.
    *
-   * @param length bytes the client asked for, a multiple of the block size and not 0; nothing
-   *     beyond is described
-   * @param block minimum block size
-   * @param most pairs
+   * @param length the number of bytes that the client requested, a nonzero multiple of the block
+   *     size; nothing beyond it is described
+   * @param block the minimum block size
+   * @param most the maximum number of pairs
    */
   static ImmutableLongArray of(List<BlockDevice.Extent> extents, long length, int block, int most) {
     var result = new Descriptors(block, most);

@@ -7,17 +7,17 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The clients that have a disk server's disk open. The writers are nodes of one cluster, or one
- * client: they block any other writer.
+ * The clients that have a disk server's disk open. The writers are either nodes of one cluster or a
+ * single client, and they exclude all other writers.
  *
- * <p>Threading: none of its own.
+ * <p>Threading: not thread-safe.
  *
- * @param <S> a connection
+ * @param <S> the type of a connection
  */
 final class DiskUsers<S> {
   private final Map<S, User> users = new LinkedHashMap<>();
 
-  /** The writer that was let in last, even if it has gone. */
+  /** The writer that was admitted last, even if it has disconnected. */
   private Optional<DiskClient> lastWriter = Optional.empty();
 
   private record User(DiskClient client, boolean writes) {}
@@ -26,7 +26,7 @@ final class DiskUsers<S> {
   record Present<S>(S connection, DiskClient client) {}
 
   /**
-   * Counts a connection in; its requests may reach the disk until it is {@link #remove removed}.
+   * Registers a connection. Its requests may reach the disk until it is {@link #remove removed}.
    */
   void add(S connection, DiskClient client, boolean writes) {
     users.put(connection, new User(client, writes));
@@ -39,14 +39,14 @@ final class DiskUsers<S> {
     users.remove(connection);
   }
 
-  /** Everybody. */
+  /** Returns all connections with their clients. */
   List<Present<S>> all() {
     return users.entrySet().stream()
         .map(user -> new Present<>(user.getKey(), user.getValue().client))
         .toList();
   }
 
-  /** The users that keep a client from writing. */
+  /** Returns the writers that prevent the given client from writing. */
   List<Present<S>> inTheWayOf(DiskClient client) {
     return all().stream()
         .filter(user -> users.get(user.connection()).writes)
@@ -55,15 +55,16 @@ final class DiskUsers<S> {
   }
 
   /**
-   * The writer that may have changed the disk since a returning client had it. What the returning
-   * client knows of the disk is then stale, and it must not base writes on that.
+   * Returns the writer that may have changed the disk since a reconnecting client last had it open.
+   * If there is such a writer, the client's knowledge of the disk is stale, and the client must not
+   * base writes on it.
    */
   Optional<DiskClient> successorOf(DiskClient client) {
     boolean returns = client instanceof DiskClient.Single single && single.returns();
     return lastWriter.filter(last -> returns && !client.getsAlongWith(last));
   }
 
-  /** Whether some node of a cluster has it open. */
+  /** Returns whether any cluster node has the disk open. */
   boolean hasNode() {
     return users.values().stream().anyMatch(user -> user.client instanceof DiskClient.Member);
   }

@@ -18,21 +18,21 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A device under its name, and the sessions that use it.
+ * A device exported under a name, and the sessions that use it.
  *
- * <p>A client that lost its connection and comes back must not meet its own old writes again: so a
- * new session is admitted only when no session that ended has a change under way, and when it is
- * sure of each other session that its client had not gone by then. Sessions of other nodes, where
- * clients say which they are, do not matter.
+ * <p>A client that reconnects after losing its connection must not race with its own earlier
+ * writes. A new session is therefore admitted only when no closed session has a write in flight,
+ * and every other session is known to have still been open when the new client connected. If
+ * clients identify themselves, the sessions of other clients are ignored.
  *
- * <p>Not covered: a client whose end never arrives, because its host or the network died, and that
- * does not say which {@linkplain SessionId session} it begins. Its old session looks idle until
- * keepalive gives it up.
+ * <p>This does not cover a client whose disconnect never arrives, because its host or the network
+ * failed, and that does not state which {@linkplain SessionId session} it is starting. Its old
+ * session appears idle until the keepalive timeout closes it.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 final class Export {
-  /** So long one that is busy may take until it is known whether its client is there. */
+  /** How long to wait to learn whether the client of a busy session is still connected. */
   static final Duration LEAVING = Duration.ofSeconds(1);
 
   private static final Backoff POLLING =
@@ -44,17 +44,17 @@ final class Export {
   private final AttachedClient attached;
   private final WriterLock writerLock;
 
-  /** Guards what follows. */
+  /** Guards the following fields. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition someEnded = lock.newCondition();
 
-  /** Those admitted whose threads have not all left. */
+  /** The admitted sessions that still have a running thread. */
   private final Set<Session> sessions = new HashSet<>();
 
   private boolean closed;
 
-  /** Whether clients can only read, whatever the device takes. */
+  /** Whether clients may only read, even if the device is writable. */
   private boolean readOnly;
 
   Export(
@@ -80,12 +80,12 @@ final class Export {
     return device;
   }
 
-  /** The client that has the export attached. */
+  /** Returns the tracker of the client that has the export attached. */
   AttachedClient attached() {
     return attached;
   }
 
-  /** To be asked for each client that may write by all else. */
+  /** Returns the lock that must be acquired for each client that is otherwise allowed to write. */
   WriterLock writerLock() {
     return writerLock;
   }
@@ -95,9 +95,9 @@ final class Export {
   }
 
   /**
-   * The device's capabilities, as advertised to clients.
+   * Returns the device's capabilities, as advertised to clients.
    *
-   * @param structured whether the client takes structured replies
+   * @param structured whether the client accepts structured replies
    * @param readsOnly whether this client may only read
    */
   int transmissionFlags(boolean structured, boolean readsOnly) {
@@ -123,7 +123,7 @@ final class Export {
     return flags;
   }
 
-  /** Whether nobody may write. */
+  /** Returns whether the export is read-only for all clients. */
   boolean isReadOnly() {
     lock.lock();
     try {
@@ -163,9 +163,10 @@ final class Export {
   }
 
   /**
-   * The sizes advertised to clients.
+   * Returns the block sizes advertised to clients.
    *
-   * @param maxRequest bytes; longer requests than the device takes are served in pieces
+   * @param maxRequest the maximum request size in bytes; requests that are too long for the device
+   *     are split
    */
   BlockSizes advertisedSizes(int maxRequest) {
     BlockSizes sizes = device.blockSizes();
@@ -175,37 +176,38 @@ final class Export {
   }
 
   /**
-   * What keeps a new session out, or null if it may begin. All sessions of which that is not known
-   * are asked at once, so that one pause serves for all of them.
+   * Returns the reason why a new session cannot start yet, or null if it can. All sessions whose
+   * state is unknown are probed together, so that one wait covers all of them.
    */
   private @Nullable String obstacle(Session candidate, long arrival) {
     String obstacle = null;
     for (Session session : sessions) {
       if (!session.client().isSameAs(candidate.client())) {
-        continue; // another client, which resends only its own requests
+        continue; // This session belongs to another client, which resends only its own requests.
       }
       if (candidate.replaces(session)) {
         session.cut("closed, its client has reconnected", Level.INFO);
       }
       if (session.isEnding()) {
         if (session.isChanging()) {
-          obstacle = "writes of a closed connection are still under way";
+          obstacle = "writes of a closed connection are still in flight";
         }
       } else if (!session.line().wasOpenAfter(arrival)) {
         session.line().askWhetherOpen();
         obstacle =
-            "another connection is so busy that it cannot be seen whether its client is there";
+            "another connection is too busy to determine whether its client is still"
+                + " connected";
       }
     }
     return obstacle;
   }
 
   /**
-   * Waits until a new session may begin, and counts it in.
+   * Waits until a new session may start, and registers it.
    *
-   * @param arrival when its client connected, by the ticker
+   * @param arrival the ticker time at which the session's client connected
    * @param nanos how long to wait
-   * @return why it may not begin; null if it may
+   * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(Session session, long arrival, long nanos) throws InterruptedException {
     Ticker ticker = session.ticker();
@@ -218,7 +220,7 @@ final class Export {
           return "the export is being closed";
         }
         if (readOnly && session.mayWrite()) {
-          return "it can only be read since a moment ago; connect again";
+          return "the export has just become read-only; connect again";
         }
         String obstacle = obstacle(session, arrival);
         if (obstacle == null) {
@@ -237,8 +239,8 @@ final class Export {
   }
 
   /**
-   * Waits for the end of sessions whose clients had closed them when this was called, and for so
-   * long at most.
+   * Waits, for at most the given time, for the end of sessions whose clients had already
+   * disconnected when this method was called.
    */
   void awaitLeaving(Duration limit) throws InterruptedException {
     List<Session> all;
@@ -264,7 +266,10 @@ final class Export {
     }
   }
 
-  /** Those that have not ended yet, and whose clients may have been gone at that time. */
+  /**
+   * Returns the sessions that have not ended yet and whose clients may have disconnected by the
+   * given time.
+   */
   private static List<Session> leaving(List<Session> all, long time) throws InterruptedException {
     List<Session> leaving = new ArrayList<>();
     for (Session session : all) {
@@ -280,7 +285,7 @@ final class Export {
     return leaving;
   }
 
-  /** The session has no thread any more. */
+  /** Unregisters a session whose threads have all finished. */
   void ended(Session session) {
     lock.lock();
     try {
@@ -304,13 +309,16 @@ final class Export {
     endAll(all, drain);
   }
 
-  /** Ends sessions: what was read is finished, as far as the time allows. */
+  /**
+   * Ends sessions. Requests that have already been received are completed as far as the drain time
+   * allows.
+   */
   static void endAll(List<Session> all, Duration drain) throws InterruptedException {
     if (all.isEmpty()) {
       return;
     }
     try {
-      awaitLeaving(all, LEAVING); // they may have said that they do not come back
+      awaitLeaving(all, LEAVING); // The clients may have reported that they will not reconnect.
       all.forEach(Session::drain);
       Ticker ticker = all.getFirst().ticker();
       long until = ticker.read() + drain.toNanos();

@@ -16,9 +16,9 @@ import java.util.TreeMap;
 import java.util.UUID;
 
 /**
- * The file in which a disk server records the nodes it has fenced: docs/reference/formats.md.
- * Written as a whole under another name and then renamed, so that it is either the old one or the
- * new one.
+ * The file in which a disk server records the nodes that it has fenced; see
+ * docs/reference/formats.md. The whole file is written under a temporary name and then renamed, so
+ * that it contains either the old state or the new state.
  *
  * <p>Threading: one thread at a time.
  */
@@ -34,7 +34,7 @@ final class FenceState {
     this.storage = new PreallocatedFile(file);
   }
 
-  /** A node of a cluster, in all its lives. */
+  /** A cluster node, regardless of its incarnation. */
   record Node(UUID cluster, int number) implements Comparable<Node> {
     @Override
     public int compareTo(Node other) {
@@ -48,9 +48,10 @@ final class FenceState {
   }
 
   /**
-   * The highest fenced incarnation of each node; empty if there is no file yet.
+   * Reads the highest fenced incarnation of each node. The result is empty if the file does not
+   * exist yet.
    *
-   * @throws IOException if there is one that cannot be read or understood
+   * @throws IOException if the file exists but cannot be read or parsed
    */
   SortedMap<Node, Long> read() throws IOException {
     String text;
@@ -59,7 +60,7 @@ final class FenceState {
     } catch (NoSuchFileException e) {
       return new TreeMap<>();
     } catch (CharacterCodingException e) {
-      throw notOurs("it is no text");
+      throw notOurs("it is not a text file");
     } catch (FileSystemException e) {
       throw e;
     } catch (IOException e) {
@@ -84,7 +85,7 @@ final class FenceState {
                 UUID.fromString(words[1]), Integer.parseInt(words[2]), Long.parseLong(words[3]));
         var node = new Node(identity.cluster(), identity.node());
         if (fenced.put(node, identity.incarnation()) != null) {
-          throw new IllegalArgumentException("a node twice");
+          throw new IllegalArgumentException("the node is listed twice");
         }
       } catch (IllegalArgumentException e) {
         throw notOurs("\"%s\": %s".formatted(line, e.getMessage()));
@@ -106,7 +107,7 @@ final class FenceState {
     storage.reserve();
   }
 
-  /** Keeps these; durable when it returns. */
+  /** Replaces the file's contents. The new state is durable when this method returns. */
   void write(Map<Node, Long> fenced) throws IOException {
     var text = new StringBuilder(HEADER).append('\n');
     new TreeMap<>(fenced)

@@ -8,26 +8,30 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Keeps an array for a host that had it attached and has no connection, as it may be on its way to
- * another node. Others get it when this node has seen the same claim for a minute without its
- * holder; so no clocks are compared.
+ * The grace period during which an array stays reserved for a disconnected host that has it
+ * attached, because the host may be failing over to another node. Other hosts can have the array
+ * once this node has seen the same claim for a minute without its holder, so no clocks need to be
+ * compared.
  *
- * <p>Time goes by steps, of which one that comes late counts as two at most: while this node stands
- * still, no host can come back to it.
+ * <p>Time is counted in steps, and a late step counts as at most two steps, because no host can
+ * reconnect to this node while the node is stalled.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class KeptPlace {
   private static final long KEPT_NANOS = TimeUnit.SECONDS.toNanos(60);
   private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** Messages give the time in steps of this many seconds, so a waiter does not report each try. */
+  /**
+   * Messages round the remaining time to this many seconds, so that a waiting client does not
+   * report every attempt.
+   */
   private static final long TOLD = 10;
 
   @GuardedBy("this")
   private AttachLock.Claim seen = AttachLock.Claim.NONE;
 
-  /** How much longer it is kept for that one. */
+  /** The remaining grace period of the last seen claim, in nanoseconds. */
   @GuardedBy("this")
   private long left;
 
@@ -38,9 +42,9 @@ final class KeptPlace {
   private long lastStep;
 
   /**
-   * Why another host cannot have it yet; empty if it can.
+   * Returns the reason why another host cannot have the array yet, or empty if it can.
    *
-   * @param claim that stands while its holder has no connection
+   * @param claim a claim that is still held although its holder is disconnected
    */
   synchronized Optional<String> obstacle(AttachLock.Claim claim, Env env) {
     if (!claim.equals(seen)) {
@@ -55,7 +59,7 @@ final class KeptPlace {
     return left <= 0
         ? Optional.empty()
         : Optional.of(
-            "%s has it attached and no connection now; if it does not come back, others can have it in %d s"
+            "%s has it attached but is disconnected; unless that client reconnects, others can attach it in %d s"
                 .formatted(
                     claim.holder().name(),
                     Math.ceilDiv(left, TimeUnit.SECONDS.toNanos(TOLD)) * TOLD));

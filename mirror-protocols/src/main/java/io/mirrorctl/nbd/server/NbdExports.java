@@ -12,12 +12,12 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentSkipListMap;
 
 /**
- * The devices an {@link NbdServer} offers, by name. The empty name, which clients use when they
- * name none, stands for the only export if there is exactly one.
+ * The devices that an {@link NbdServer} exports, by name. The empty name, which clients send if
+ * they specify none, refers to the only export if there is exactly one.
  *
- * <p>The devices stay their owner's: nothing here closes them.
+ * <p>The caller keeps ownership of the devices; this class never closes them.
  *
- * <p>Threading: safe from any thread, also while servers run.
+ * <p>Threading: thread-safe, even while servers are running.
  */
 public final class NbdExports {
   private static final Duration DRAIN = Duration.ofSeconds(30);
@@ -25,30 +25,31 @@ public final class NbdExports {
   private final ConcurrentSkipListMap<String, Export> byName = new ConcurrentSkipListMap<>();
 
   /**
-   * Offers a device.
+   * Exports a device.
    *
-   * @param name at most 4096 bytes of UTF-8 without NUL
-   * @param description for people; may be empty
-   * @throws IllegalArgumentException if the name cannot be an NBD export's, or is taken
+   * @param name at most 4096 bytes of UTF-8, without NUL
+   * @param description a human-readable description; may be empty
+   * @throws IllegalArgumentException if the name is not a valid NBD export name or is already in
+   *     use
    */
   public void add(String name, BlockDevice device, String description) {
     add(name, device, description, false);
   }
 
   /**
-   * As {@link #add(String, BlockDevice, String)}.
+   * Exports a device like {@link #add(String, BlockDevice, String)}, optionally read-only.
    *
-   * @param readOnly whether clients can only read until {@link #allowWrites}
+   * @param readOnly whether clients may only read until {@link #allowWrites} is called
    */
   public void add(String name, BlockDevice device, String description, boolean readOnly) {
     add(name, device, description, readOnly, AttachLock.ofThisProcess(), WriterLock.OPEN);
   }
 
   /**
-   * As {@link #add(String, BlockDevice, String, boolean)}.
+   * Exports a device like {@link #add(String, BlockDevice, String, boolean)}, with the given locks.
    *
-   * @param lock lets in one client at a time of those that want to be the only one
-   * @param writers says which clients may write
+   * @param lock admits one at a time of the clients that request exclusive attachment
+   * @param writers decides which clients may write
    */
   public void add(
       String name,
@@ -68,11 +69,11 @@ public final class NbdExports {
   }
 
   /**
-   * Says whether clients of an export may write, as far as its device takes that. They learn this
-   * when they connect.
+   * Sets whether clients may write to an export, provided that its device is writable. Clients
+   * learn the setting when they connect.
    *
-   * @return the connected clients that may write although writes are to be refused; nothing has
-   *     changed then
+   * @return the connected writers that prevent the export from becoming read-only; if there are
+   *     any, nothing was changed
    */
   public List<String> allowWrites(String name, boolean allowed) {
     Export export = byName.get(name);
@@ -80,9 +81,9 @@ public final class NbdExports {
   }
 
   /**
-   * Lets clients that connect from now on only read, until {@link #allowWrites}.
+   * Restricts clients that connect from now on to reading, until {@link #allowWrites} is called.
    *
-   * @return the connected clients that continue to write
+   * @return the connected clients that can continue to write
    */
   public List<String> admitOnlyReaders(String name) {
     Export export = byName.get(name);
@@ -90,8 +91,8 @@ public final class NbdExports {
   }
 
   /**
-   * Waits until clients that have just left an export are forgotten, as they could otherwise cause
-   * a refusal. Does not wait longer than a second for one that is busy.
+   * Waits until the sessions of clients that have just disconnected from an export have ended,
+   * because they could otherwise cause a refusal. Waits at most one second for a busy session.
    */
   public void awaitLeaving(String name) {
     Export export = byName.get(name);
@@ -105,38 +106,40 @@ public final class NbdExports {
   }
 
   /**
-   * The host that has an export attached, whether it is connected now or not.
+   * Returns the host that has an export attached, whether or not the host is currently connected.
    *
-   * @throws IOException if it cannot be known
+   * @throws IOException if the host cannot be determined
    */
   public Optional<String> attachedBy(String name) throws IOException {
     Export export = byName.get(name);
     return export == null ? Optional.empty() : export.attached().name();
   }
 
-  /** The host that has an export attached and is connected; a dead one is soon no more. */
+  /**
+   * Returns the host that has an export attached and is connected. A dead host is disconnected soon
+   * after this call.
+   */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);
     return export == null ? Optional.empty() : export.attached().connected(env);
   }
 
   /**
-   * Takes a device away as {@link #remove(String, Duration)} does, with half a minute for requests
-   * in flight.
+   * Removes an export like {@link #remove(String, Duration)}, allowing 30 seconds for requests in
+   * flight.
    */
   public boolean remove(String name) throws InterruptedException {
     return remove(name, DRAIN);
   }
 
   /**
-   * Takes a device away. Its clients' requests in flight are finished, new ones fail with
-   * ESHUTDOWN; then the connections are closed, and when this method returns the device is not used
-   * any more.
+   * Removes an export. Requests in flight are completed, new requests fail with ESHUTDOWN, and the
+   * connections are then closed. When this method returns, the device is no longer in use.
    *
-   * @param drain after this time requests that have not reached the device are given up
+   * @param drain the time after which requests that have not reached the device are abandoned
    * @return false if there is no such export
-   * @throws InterruptedException if interrupted while waiting; the export is gone, and the waiting
-   *     may be taken up again only by the device's own means
+   * @throws InterruptedException if interrupted while waiting; the export has been removed, and the
+   *     caller can wait for remaining requests only through the device itself
    */
   public boolean remove(String name, Duration drain) throws InterruptedException {
     Export export = byName.remove(name);
@@ -147,17 +150,17 @@ public final class NbdExports {
     return true;
   }
 
-  /** The names, in order. */
+  /** Returns the export names in sorted order. */
   public List<String> names() {
     return List.copyOf(byName.keySet());
   }
 
-  /** All exports, by name. */
+  /** Returns all exports, sorted by name. */
   List<Export> all() {
     return List.copyOf(byName.values());
   }
 
-  /** The export a client means by this name. */
+  /** Returns the export that a client selects with the given name. */
   Optional<Export> find(String name) {
     Export named = byName.get(name);
     if (named == null && name.isEmpty()) {

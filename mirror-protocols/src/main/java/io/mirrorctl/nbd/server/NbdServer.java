@@ -22,22 +22,25 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * Offers block devices to NBD clients, over TCP and Unix sockets.
+ * A server that exports block devices to NBD clients over TCP and Unix sockets.
  *
- * <p>Speaks the fixed newstyle handshake with structured replies, block sizes, base:allocation and
- * TLS, and every command of the protocol but RESIZE. Requests of one connection run in parallel and
- * are answered as they end.
+ * <p>It supports the fixed newstyle handshake with structured replies, block sizes, base:allocation
+ * and TLS, and every command of the protocol except RESIZE. The requests of a connection run
+ * concurrently, and each is answered when it completes.
  *
- * <p>Threading: safe from any thread. Every connection has at least one thread of {@link Env#io}.
+ * <p>Threading: thread-safe. Every connection has at least one thread of {@link Env#io}.
  *
- * <p>Failure: what one client does or suffers has no effect on another one. A client that breaks
- * the protocol, stops in the middle of a request or does not take its replies is disconnected, with
- * one line in the log.
+ * <p>Failure: the behavior or failure of one client does not affect other clients. A client that
+ * violates the protocol, stalls in the middle of a request, or does not read its replies is
+ * disconnected, and one line is logged.
  */
 public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
-  /** Clients beyond the limit that get an explicit refusal at one time; others are just closed. */
+  /**
+   * The maximum number of clients above the connection limit that are sent an explicit refusal at
+   * one time. Further connections are simply closed.
+   */
   private static final int MOST_TURNED_AWAY = 16;
 
   private final Resources server;
@@ -55,7 +58,7 @@ public final class NbdServer implements Closeable {
     this.places = new Quota(server.config().connections());
   }
 
-  /** Starts a server with the machine's own clock and threads. */
+  /** Starts a server that uses the system clock and system threads. */
   public static NbdServer start(NbdServerConfig config, NbdExports exports) throws IOException {
     return start(config, exports, Optional.empty(), Env.system());
   }
@@ -63,8 +66,8 @@ public final class NbdServer implements Closeable {
   /**
    * Starts a server.
    *
-   * @throws IOException if an address cannot be listened on, or the TLS files cannot be used; then
-   *     nothing was started
+   * @throws IOException if the server cannot listen on an address or cannot use the TLS files, in
+   *     which case nothing was started
    */
   public static NbdServer start(NbdServerConfig config, NbdExports exports, Env env)
       throws IOException {
@@ -72,9 +75,9 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * As {@link #start(NbdServerConfig, NbdExports, Env)}.
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Env)}, optionally with fencing.
    *
-   * @param fences decides which clients may use the only export; without it, all may
+   * @param fences decides which clients may use the only export; if empty, all clients may
    */
   public static NbdServer start(
       NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env)
@@ -83,9 +86,10 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * As {@link #start(NbdServerConfig, NbdExports, Optional, Env)}.
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom
+   * threshold for the shared reader.
    *
-   * @param many busy connections that are read together
+   * @param many the number of busy connections at which one thread reads them all
    */
   static NbdServer start(
       NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env, int many)
@@ -138,7 +142,7 @@ public final class NbdServer implements Closeable {
     return server;
   }
 
-  /** Where it listens, with the ports that the system has chosen. */
+  /** Returns the listening addresses, including any ports that the system has chosen. */
   public List<Endpoint> addresses() {
     return listeners.stream().map(Listener::address).toList();
   }
@@ -148,12 +152,12 @@ public final class NbdServer implements Closeable {
     return Math.max(0, places.used() - server.shutdown().connections());
   }
 
-  /** Connections that are read by one thread at the moment. */
+  /** Returns the number of connections that the shared reader thread is currently reading. */
   int readTogether() {
     return server.reader().guests();
   }
 
-  /** Bytes of payload in memory at the moment. */
+  /** Returns the number of payload bytes currently in memory. */
   public long bytesInFlight() {
     return server.budget().used();
   }
@@ -188,7 +192,11 @@ public final class NbdServer implements Closeable {
     try {
       server.env().io().execute(self[0]);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
-      LOG.log(Level.WARNING, "nbd {0}: closed, no thread for it: {1}", peer, e.toString());
+      LOG.log(
+          Level.WARNING,
+          "nbd {0}: closed, cannot start a thread for the connection: {1}",
+          peer,
+          e.toString());
       self[0].refuse();
     }
     if (closed) {
@@ -216,9 +224,9 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Stops: no more connections are accepted, requests in flight are finished as far as {@link
-   * NbdServerConfig#drainLimit} allows, then every connection is closed. When it returns, the
-   * devices are not used any more. The exports stay as they are.
+   * Stops the server. It stops accepting connections, completes requests in flight as far as {@link
+   * NbdServerConfig#drainLimit} allows, and then closes every connection. When this method returns,
+   * the devices are no longer in use. The exports are not changed.
    */
   @Override
   public void close() throws IOException {

@@ -12,22 +12,24 @@ import java.util.List;
 import java.util.function.Consumer;
 
 /**
- * How an {@link NbdServer} is to run.
+ * The configuration of an {@link NbdServer}.
  *
- * @param addresses where it listens
- * @param allowed from where clients may connect over TCP; from everywhere if empty
- * @param tls whether and how it encrypts
- * @param connections how many there may be at a time; more get a refusal and are closed
- * @param requestsPerConnection requests read and not answered; a client that sends more waits. Also
- *     the threads that one connection may use
- * @param threads how many all connections together may use beyond one each
- * @param inFlightBytes payload of all connections in memory; beyond it they are not read from. No
- *     connection gets more than a quarter of it, or one request
- * @param maxRequestBytes the longest read or write, from 1 MiB to 32 MiB
- * @param handshakeLimit time from the connection to the first option, and for each option, TLS
- *     included; between two of them a client may think
- * @param stallLimit how long a client may pause in the middle of a request, or not take a reply
- * @param drainLimit time for requests in flight when the server closes
+ * @param addresses the addresses to listen on
+ * @param allowed the address ranges from which TCP clients may connect; if empty, any address is
+ *     allowed
+ * @param tls the TLS settings
+ * @param connections the maximum number of concurrent connections; further clients are refused and
+ *     disconnected
+ * @param requestsPerConnection the maximum number of requests that have been read but not answered;
+ *     a client that sends more has to wait. Also the maximum number of threads of one connection
+ * @param threads the number of threads that all connections together may use beyond one thread each
+ * @param inFlightBytes the maximum payload of all connections in memory; above it, the server stops
+ *     reading. One connection is limited to a quarter of this amount, or to one request
+ * @param maxRequestBytes the maximum length of a read or write, from 1 MiB to 32 MiB
+ * @param handshakeLimit the time limit from connecting to the first option, and for each option,
+ *     including TLS; a client may pause between options
+ * @param stallLimit how long a client may pause in the middle of a request, or leave a reply unread
+ * @param drainLimit the time allowed for requests in flight when the server closes
  */
 public record NbdServerConfig(
     List<Endpoint> addresses,
@@ -46,27 +48,34 @@ public record NbdServerConfig(
     addresses = List.copyOf(addresses);
     allowed = List.copyOf(allowed);
     checkArgument(!addresses.isEmpty(), "an NBD server needs an address to listen on");
-    checkArgument(connections > 0, "%s connections", connections);
-    checkArgument(requestsPerConnection > 0, "%s requests per connection", requestsPerConnection);
-    checkArgument(threads >= 0, "%s threads", threads);
+    checkArgument(connections > 0, "invalid limit of %s connections", connections);
+    checkArgument(
+        requestsPerConnection > 0,
+        "invalid limit of %s requests per connection",
+        requestsPerConnection);
+    checkArgument(threads >= 0, "invalid limit of %s threads", threads);
     checkArgument(
         maxRequestBytes >= 1 << 20 && maxRequestBytes <= AlignedBuffers.LARGEST,
-        "a longest request of %s bytes is not in 1 MiB..32 MiB",
+        "a maximum request size of %s bytes is not in 1 MiB..32 MiB",
         maxRequestBytes);
     checkArgument(
         inFlightBytes >= maxRequestBytes,
-        "%s bytes in flight do not hold one request of %s",
+        "the in-flight limit of %s bytes is smaller than one request of %s bytes",
         inFlightBytes,
         maxRequestBytes);
-    checkArgument(handshakeLimit.isPositive(), "handshake limit %s", handshakeLimit);
-    checkArgument(stallLimit.isPositive(), "stall limit %s", stallLimit);
-    checkArgument(!drainLimit.isNegative(), "drain limit %s", drainLimit);
+    checkArgument(
+        handshakeLimit.isPositive(), "handshake limit %s is not positive", handshakeLimit);
+    checkArgument(stallLimit.isPositive(), "stall limit %s is not positive", stallLimit);
+    checkArgument(!drainLimit.isNegative(), "drain limit %s is negative", drainLimit);
   }
 
-  /** What keeps disks and networks busy; the array has as much again while its members do it. */
+  /**
+   * Enough payload to keep disks and networks busy. The array uses the same amount again while its
+   * members process the requests.
+   */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 
-  /** The defaults, without TLS, on these addresses. */
+  /** Returns the default configuration, without TLS, for the given addresses. */
   public static NbdServerConfig on(Endpoint... addresses) {
     return new NbdServerConfig(
         List.of(addresses),
@@ -86,12 +95,15 @@ public record NbdServerConfig(
     return changed(draft -> draft.tls = value);
   }
 
-  /** Only for clients from these addresses, and those of Unix sockets. */
+  /**
+   * Returns a copy that accepts only clients from the given address ranges and clients on Unix
+   * sockets.
+   */
   public NbdServerConfig withAllowed(List<AddressRange> ranges) {
     return changed(draft -> draft.allowed = ranges);
   }
 
-  /** Other limits of size. */
+  /** Returns a copy with different resource limits. */
   public NbdServerConfig withLimits(
       int connections, int requestsPerConnection, int threads, long inFlightBytes) {
     return changed(draft -> {
@@ -102,7 +114,7 @@ public record NbdServerConfig(
     });
   }
 
-  /** Other limits of time. */
+  /** Returns a copy with different time limits. */
   public NbdServerConfig withTimes(Duration handshake, Duration stall, Duration drain) {
     return changed(draft -> {
       draft.handshakeLimit = handshake;
@@ -128,7 +140,7 @@ public record NbdServerConfig(
         draft.drainLimit);
   }
 
-  /** What a copy can have otherwise; it begins with the values of this one. */
+  /** The values that a copy can change, initialized from this configuration. */
   private final class Draft {
     List<AddressRange> allowed = allowed();
     NbdTls tls = tls();

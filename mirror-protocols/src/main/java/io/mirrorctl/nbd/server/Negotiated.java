@@ -6,31 +6,34 @@ import io.mirrorctl.nbd.SessionId;
 import java.util.Optional;
 
 /**
- * What client and server agreed on.
+ * The parameters that a client and the server agreed on during the handshake.
  *
- * @param export which one is served
- * @param rules for requests
- * @param headers of requests and replies
- * @param client the client's identity, as far as it has stated that to a disk server
- * @param session of the client's device, if it has said that too
+ * @param export the export that is served
+ * @param rules the rules for validating requests
+ * @param headers the header format of requests and replies
+ * @param client the client's identity, as far as the client has stated it to a disk server
+ * @param session the session of the client's device, if the client has stated it
  */
 record Negotiated(
     Export export, Rules rules, Headers headers, DiskClient client, Optional<SessionId> session) {
-  /** In which form requests and replies go over the wire. */
+  /** The wire format of requests and replies. */
   enum Headers {
-    /** Replies have no type, and lengths 32 bits. */
+    /** Replies have no type, and lengths have 32 bits. */
     SIMPLE,
-    /** Replies to reads, and errors, come in chunks. */
+    /** Read replies and errors are sent in chunks. */
     STRUCTURED,
-    /** Every reply comes in chunks, lengths have 64 bits, and requests say whether data follow. */
+    /**
+     * Every reply is sent in chunks, lengths have 64 bits, and requests indicate whether a payload
+     * follows.
+     */
     EXTENDED;
 
-    /** Whether replies can come in chunks. */
+    /** Returns whether replies can be sent in chunks. */
     boolean haveChunks() {
       return this != SIMPLE;
     }
 
-    /** Of a request. */
+    /** Returns the size of a request header. */
     int requestBytes() {
       return this == EXTENDED ? Nbd.EXTENDED_REQUEST_BYTES : Nbd.REQUEST_BYTES;
     }

@@ -23,42 +23,51 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The fixed newstyle handshake, up to the moment where the first request may come.
+ * The server side of the fixed newstyle handshake, up to the point at which the first request may
+ * arrive.
  *
- * <p>Threading: one thread. Time limits are enforced from outside, by closing the socket.
+ * <p>Threading: confined to one thread. Time limits are enforced externally, by closing the socket.
  */
 final class Negotiation {
-  /** Of base:allocation, the only context there is. */
+  /** The ID of base:allocation, the only supported metadata context. */
   static final int CONTEXT_ID = 1;
 
-  /** Room for two long names and some queries; an option beyond that is refused unread. */
+  /**
+   * The maximum size of an option's data, enough for two long names and a few queries. A larger
+   * option is skipped and rejected.
+   */
   private static final int MOST_OPTION_BYTES = 32 << 10;
 
-  /** An option beyond this is an attack or no option at all. */
+  /**
+   * The maximum size of an option that is skipped. Anything larger is an attack or is not an
+   * option.
+   */
   private static final int MOST_SKIPPED_BYTES = 1 << 20;
 
-  /** Leave to go on to transmission. */
+  /** The admission control that decides whether a client may enter the transmission phase. */
   interface Gate {
     /**
-     * Admits the client, which may take a while.
+     * Admits the client. May block.
      *
-     * @return why not; null if admitted
+     * @return the reason for refusing the client, or null if it is admitted
      */
     @Nullable String admit(Negotiated agreed, Transport transport, Input input)
         throws InterruptedException;
 
     /**
-     * Whether the client may only read.
+     * Returns whether the client may only read.
      *
-     * @param going whether it is to go on to transmission now, for which it may have to wait
+     * @param going whether the client is entering the transmission phase now, in which case the
+     *     call may block
      */
     boolean isReadOnlyFor(Export export, DiskClient client, boolean going)
         throws InterruptedException;
 
     /**
-     * Between two options of a client, which a person may be typing.
+     * Marks the start or end of a pause between two options. A pause may be long, because a person
+     * may be typing the options.
      *
-     * @param over whether the next one has begun
+     * @param over whether the next option has begun
      */
     void pause(boolean over);
   }
@@ -73,13 +82,13 @@ final class Negotiation {
   private boolean zeroes;
   private Headers headers = Headers.SIMPLE;
 
-  /** The export for which base:allocation was selected, by the name the client used. */
+  /** The export for which base:allocation was selected, under the name that the client used. */
   private Optional<String> allocationOf = Optional.empty();
 
   private DiskClient client = new DiskClient.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
-  /** Whether it has asked for something that released nodes did not ask for. */
+  /** Whether the client has sent an option that nodes of earlier releases never sent. */
   private boolean foreign;
 
   Negotiation(Resources server, ServerTls tls, Gate gate, Transport transport, Input input) {
@@ -91,10 +100,10 @@ final class Negotiation {
   }
 
   /**
-   * Talks until transmission may begin.
+   * Negotiates until the transmission phase can begin.
    *
-   * @return false if the client left in good order instead
-   * @throws ProtocolViolation if the peer does not speak NBD or must be turned away
+   * @return false if the client disconnected cleanly instead
+   * @throws ProtocolViolation if the peer does not speak NBD or must be rejected
    */
   boolean run() throws IOException, InterruptedException {
     greet();
@@ -107,7 +116,7 @@ final class Negotiation {
       ByteBuffer header = input.bytes();
       long magic = header.getLong();
       if (magic != Nbd.OPTION_MAGIC) {
-        throw new ProtocolViolation("0x%016x where an option should begin".formatted(magic));
+        throw new ProtocolViolation("invalid option magic 0x%016x".formatted(magic));
       }
       int option = header.getInt();
       int length = header.getInt();
@@ -142,7 +151,7 @@ final class Negotiation {
     input.require(Integer.BYTES);
     int flags = input.bytes().getInt();
     if ((flags & ~(Nbd.FLAG_C_FIXED_NEWSTYLE | Nbd.FLAG_C_NO_ZEROES)) != 0) {
-      throw new ProtocolViolation("client flags 0x%08x".formatted(flags));
+      throw new ProtocolViolation("unknown client flags 0x%08x".formatted(flags));
     }
     fixed = (flags & Nbd.FLAG_C_FIXED_NEWSTYLE) != 0;
     zeroes = (flags & Nbd.FLAG_C_NO_ZEROES) == 0;
@@ -152,12 +161,13 @@ final class Negotiation {
     return tls.required() && !transport.isTls();
   }
 
-  /** Every option that may be answered with an error. */
+  /** Handles any option that can be answered with an error reply. */
   private Step option(int option, int length) throws IOException, InterruptedException {
     var replies = new OptionReplies(option);
     if (length > MOST_OPTION_BYTES) {
       input.skip(length);
-      replies.error(Nbd.REP_ERR_TOO_BIG, "%d bytes of option data".formatted(length));
+      replies.error(
+          Nbd.REP_ERR_TOO_BIG, "%d bytes of option data exceed the limit".formatted(length));
       return answer(replies);
     }
     ByteBuffer bytes = ByteBuffer.allocate(length);
@@ -168,7 +178,8 @@ final class Negotiation {
       return Step.END;
     }
     if (mustEncrypt() && option != Nbd.OPT_STARTTLS) {
-      return answer(replies.error(Nbd.REP_ERR_TLS_REQD, "this server talks through TLS only"));
+      return answer(
+          replies.error(Nbd.REP_ERR_TLS_REQD, "this server accepts only TLS connections"));
     }
     try {
       switch (option) {
@@ -182,7 +193,7 @@ final class Negotiation {
         case Nbd.OPT_STRUCTURED_REPLY -> {
           data.end();
           if (headers == Headers.EXTENDED) {
-            replies.error(Nbd.REP_ERR_EXT_HEADER_REQD, "extended headers were agreed on before");
+            replies.error(Nbd.REP_ERR_EXT_HEADER_REQD, "extended headers were already negotiated");
           } else {
             headers = Headers.STRUCTURED;
             replies.ack();
@@ -234,11 +245,12 @@ final class Negotiation {
       return answer(replies.error(Nbd.REP_ERR_INVALID, "TLS is in use already"));
     }
     if (!tls.offered()) {
-      return answer(replies.error(Nbd.REP_ERR_POLICY, "this server has no TLS"));
+      return answer(replies.error(Nbd.REP_ERR_POLICY, "this server does not offer TLS"));
     }
     if (input.buffered() > 0) {
-      // it may come from a man in the middle, and must not count as secret
-      throw new ProtocolViolation("plain text behind the request for TLS");
+      // The buffered data may come from a man in the middle, and must not be treated as protected
+      // by TLS.
+      throw new ProtocolViolation("plain text follows the request for TLS");
     }
     answer(replies.ack());
     transport = tls.accept(transport.line());
@@ -270,8 +282,8 @@ final class Negotiation {
     if (wanted.contains(Nbd.INFO_DESCRIPTION) && !export.description().isEmpty()) {
       replies.text(Nbd.INFO_DESCRIPTION, export.description());
     }
-    // sent also to clients that do not ask: they may know the size from elsewhere, as nbd-client
-    // does
+    // Sent even if not requested, because a client such as nbd-client may know the size from
+    // elsewhere.
     replies.blockSizes(export.advertisedSizes(server.config().maxRequestBytes()));
     Negotiated agreed = agreed(export, name, option == Nbd.OPT_GO);
     replies.exportInfo(export.device().sizeBytes(), agreed.rules().flags());
@@ -298,13 +310,14 @@ final class Negotiation {
       throw new ProtocolViolation("an export chosen without TLS");
     }
     if (headers == Headers.EXTENDED) {
-      throw new ProtocolViolation("extended headers, and an export chosen in the oldest way");
+      throw new ProtocolViolation(
+          "an export chosen with EXPORT_NAME after extended headers were negotiated");
     }
     String name;
     try {
       name = new OptionData(bytes.flip()).string(length);
     } catch (Malformed e) {
-      throw new ProtocolViolation("as export name " + e.getMessage());
+      throw new ProtocolViolation("invalid export name: " + e.getMessage());
     }
     Export export =
         server
@@ -335,9 +348,11 @@ final class Negotiation {
   }
 
   /**
-   * A disk server cannot know further connections of a client that says nothing of itself from
-   * those of others, so it does not offer them. Released nodes are such clients, which make one
-   * connection only, but do not come back to a server that has offered more before.
+   * Returns whether a writer may be offered multiple connections. A disk server cannot distinguish
+   * further connections of an anonymous client from connections of other clients, so it does not
+   * offer them to such a client. Nodes of earlier releases are an exception. They are anonymous and
+   * open only one connection, but they do not reconnect to a server that has stopped offering
+   * multiple connections.
    */
   private boolean mayWriteByMoreConnections(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !foreign;
@@ -354,7 +369,7 @@ final class Negotiation {
     }
     data.end();
     if (!headers.haveChunks()) {
-      throw new Malformed("metadata contexts need structured replies, ask for these first");
+      throw new Malformed("metadata contexts need structured replies; request those first");
     }
     if (server.exports().find(name).isEmpty()) {
       replies.error(Nbd.REP_ERR_UNKNOWN, "no export \"%s\"".formatted(name));
@@ -373,7 +388,7 @@ final class Negotiation {
   private void whoIs(int option, OptionData data, OptionReplies replies)
       throws InterruptedException, Malformed {
     if (server.fences().isEmpty()) {
-      replies.error(Nbd.REP_ERR_UNSUP, "this is no disk server");
+      replies.error(Nbd.REP_ERR_UNSUP, "this is not a disk server");
       return;
     }
     NodeFences fences = server.fences().get();
@@ -412,7 +427,7 @@ final class Negotiation {
     SessionId next = data.session();
     data.end();
     if (client instanceof DiskClient.Unknown) {
-      throw new Malformed("a session of somebody who has not said who it is");
+      throw new Malformed("a session was requested by a client that has not identified itself");
     }
     session = Optional.of(next);
     replies.ack();
@@ -466,19 +481,21 @@ final class Negotiation {
 
   private void checkOnlyOne(DiskClient who) throws Malformed {
     if (!(client instanceof DiskClient.Unknown) && !client.equals(who)) {
-      throw new Malformed("%s, and %s before".formatted(who, client));
+      throw new Malformed(
+          "the client identified itself as %s, but previously as %s".formatted(who, client));
     }
   }
 
-  /** The client, which has to be a node to ask for this. */
+  /** Returns the client's node identity, which the given request requires. */
   private NodeIdentity node(String request) throws Malformed {
     if (!(client instanceof DiskClient.Member(NodeIdentity node))) {
-      throw new Malformed(request + " of somebody who has not said which node it is");
+      throw new Malformed(
+          request + " was requested by a client that has not identified itself as a node");
     }
     return node;
   }
 
-  /** What a client sent, fit for a log. */
+  /** Returns text from a client in a form that is safe to log. */
   private static String printable(String text) {
     return CharMatcher.javaIsoControl().replaceFrom(text, '?');
   }

@@ -26,27 +26,29 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Which clients may use the disk of a disk server (docs/protocols/fencing.md): nodes of one cluster
- * at a time, none of them once it is fenced, or one client that is no node; and others that only
- * read.
+ * The access control of a disk server, which decides which clients may use the disk
+ * (docs/protocols/fencing.md). The writers are either the unfenced nodes of one cluster, or a
+ * single client that is not a node. Other clients may only read.
  *
- * <p>A node that comes in a new life is fenced in all earlier ones by that. Nothing is answered
- * before it is durable, and before the victim's last request has returned from the disk.
+ * <p>A node that connects with a new incarnation thereby fences all of its earlier incarnations. A
+ * fence is acknowledged only after it is durable and the disk has completed the victim's last
+ * request.
  *
- * <p>Not covered: a state file that is removed or restored from a backup; what the disk does late
- * by itself, for instance because it is remote again; a client that returns after another one has
- * written, if it does not identify itself, or the server was restarted since.
+ * <p>This does not protect against a state file that is removed or restored from a backup, or
+ * against writes that the disk itself delays, for example because it is also remote. Nor does it
+ * detect a client that reconnects after another client has written, if the client does not identify
+ * itself or the server has restarted in between.
  *
- * <p>Threading: safe from any thread; {@link #identify}, {@link #fence}, {@link #cut}, {@link
+ * <p>Threading: thread-safe. {@link #identify}, {@link #fence}, {@link #cut}, {@link
  * #isReadOnlyFor} and {@link #admit} block.
  */
 public final class NodeFences {
   private static final System.Logger LOG = System.getLogger(NodeFences.class.getName());
 
-  /** Far more nodes than have any business here. */
+  /** The maximum number of recorded nodes, far more than would legitimately use one disk. */
   private static final int MOST_NODES = 4096;
 
-  /** How often to look whether somebody in the way has gone. */
+  /** The interval between checks of whether a conflicting client has disconnected. */
   private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   private final FenceState state;
@@ -55,14 +57,17 @@ public final class NodeFences {
   private final Ticker ticker;
   private final Duration limit;
 
-  /** The highest incarnation of each node that is refused. */
+  /** The highest fenced incarnation of each node. */
   @GuardedBy("this")
   private final SortedMap<Node, Long> fenced;
 
   @GuardedBy("this")
   private final DiskUsers<Session> users = new DiskUsers<>();
 
-  /** Guards the file. What is written was taken under it, so it never goes back. */
+  /**
+   * Guards the state file. The state to be written is copied under this lock, so the file never
+   * reverts to an older state.
+   */
   private final ReentrantLock writing = new ReentrantLock();
 
   @GuardedBy("writing")
@@ -85,14 +90,14 @@ public final class NodeFences {
   }
 
   /**
-   * What an earlier server of this disk has fenced stays so.
+   * Loads the fences, so that nodes fenced by an earlier server of this disk stay fenced.
    *
-   * @param file where it is kept; made when the first node comes
-   * @param storage stays the same for as long as nothing that was written is lost
-   * @param anonymousWriters whether clients that are no nodes may write although nodes have used
-   *     the disk, as long as none is connected
-   * @param limit how long a fence waits for the victim's last requests, and a node for clients to
-   *     go that are none
+   * @param file the state file, which is created when the first node connects
+   * @param storage the storage ID, which stays the same as long as no written data has been lost
+   * @param anonymousWriters whether clients that are not nodes may write although nodes have used
+   *     the disk, provided that no node is connected
+   * @param limit how long a fence waits for the victim's last requests, and how long a node waits
+   *     for clients that are not nodes to disconnect
    * @throws IOException if the file cannot be used
    */
   public static NodeFences load(
@@ -104,12 +109,15 @@ public final class NodeFences {
     return new NodeFences(state, fenced, storage, anonymousWriters, ticker, limit);
   }
 
-  /** Shows clients whether what they wrote is still there: see {@link #load}. */
+  /**
+   * Returns the storage ID, which shows clients whether their writes still exist; see {@link
+   * #load}.
+   */
   UUID storage() {
     return storage;
   }
 
-  /** A client was refused. */
+  /** Signals that a client was refused. */
   static final class RefusedException extends Exception {
     private static final long serialVersionUID = 1L;
 
@@ -119,11 +127,13 @@ public final class NodeFences {
   }
 
   /**
-   * A client says which node it is. Its earlier lives are over, unless a client that is not a node
-   * keeps it out: then nothing changes, so that the disk does not count as one of a cluster.
+   * Records a client's node identity, and fences the node's earlier incarnations. If a writer that
+   * is not a node has the disk open, nothing is changed, so that the disk is not marked as
+   * belonging to a cluster.
    *
-   * @throws RefusedException if it may not use the disk
-   * @throws IOException if what it changes cannot be kept, or not yet be relied on
+   * @throws RefusedException if the node may not use the disk
+   * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
+   *     still in flight
    */
   void identify(NodeIdentity who) throws RefusedException, IOException, InterruptedException {
     synchronized (this) {
@@ -136,7 +146,7 @@ public final class NodeFences {
     refuseEarlierLives(who);
   }
 
-  /** A client that writes and is not a node of any cluster. */
+  /** Returns a connected writer that is not a node of any cluster. */
   @GuardedBy("this")
   private Optional<DiskUsers.Present<Session>> stranger(NodeIdentity who) {
     return users.inTheWayOf(new DiskClient.Member(who)).stream()
@@ -145,27 +155,29 @@ public final class NodeFences {
   }
 
   private static String inTheWay(DiskUsers.Present<Session> other) {
-    return "%s has it open for writing, from %s; stop that one first"
+    return "%s has it open for writing, from %s; stop that client first"
         .formatted(other.client(), other.connection().peer());
   }
 
   private void refuseEarlierLives(NodeIdentity who) throws IOException, InterruptedException {
     refuseUpTo(
-        List.of(who.peer(who.node(), Math.max(0, who.incarnation() - 1))), "it is back as " + who);
+        List.of(who.peer(who.node(), Math.max(0, who.incarnation() - 1))),
+        "the node is back as " + who);
   }
 
   /**
-   * Refuses nodes from now on, each in this life and all before it.
+   * Fences nodes, each in the given incarnation and all earlier incarnations.
    *
-   * @throws RefusedException if it is not the asker's to say that; nobody is refused then
-   * @throws IOException if it cannot be kept, or requests of a victim have not returned yet; they
-   *     are refused all the same
+   * @throws RefusedException if the requester is not allowed to fence these nodes, in which case no
+   *     node is fenced
+   * @throws IOException if the fence cannot be stored, or requests of a victim are still in flight;
+   *     the nodes are fenced nevertheless
    */
   void fence(NodeIdentity asker, List<NodeIdentity> victims)
       throws RefusedException, IOException, InterruptedException {
     for (NodeIdentity victim : victims) {
       if (!asker.cluster().equals(victim.cluster())) {
-        throw new RefusedException("%s is none of your cluster's".formatted(victim));
+        throw new RefusedException("%s does not belong to your cluster".formatted(victim));
       }
       if (asker.node() == victim.node() && victim.incarnation() >= asker.incarnation()) {
         throw new RefusedException("%s cannot fence itself".formatted(asker));
@@ -182,7 +194,8 @@ public final class NodeFences {
       }
     }
     refuseUpTo(victims, "fenced by " + asker);
-    if (victims.size() == 1) { // else a node has come, and reports all that are gone
+    if (victims.size()
+        == 1) { // Otherwise a node has just connected and is reporting all dead nodes.
       LOG.log(Level.INFO, "{0} is fenced, by {1}", victims.getFirst(), asker);
     }
   }
@@ -207,12 +220,13 @@ public final class NodeFences {
   }
 
   /**
-   * Ends sessions that a node of the asker's cluster has lost. That node may begin later ones, and
-   * it sends nothing more through these, so nothing has to be kept.
+   * Terminates sessions that a node of the requester's cluster has lost. Nothing needs to be
+   * stored, because that node may open later sessions and sends no more requests through these.
    *
-   * @param last this session, and the earlier ones of its device
-   * @throws RefusedException if the asker is fenced, or the sessions are not of its cluster
-   * @throws IOException if their requests have not returned yet
+   * @param last the latest session to terminate; the earlier sessions of its device are terminated
+   *     too
+   * @throws RefusedException if the requester is fenced, or the sessions belong to another cluster
+   * @throws IOException if requests of those sessions are still in flight
    */
   void cut(NodeIdentity asker, SessionId last)
       throws RefusedException, IOException, InterruptedException {
@@ -225,12 +239,12 @@ public final class NodeFences {
         }
         if (!(user.client() instanceof DiskClient.Member(NodeIdentity node))
             || !node.cluster().equals(asker.cluster())) {
-          throw new RefusedException("%s is none of your cluster's".formatted(user.client()));
+          throw new RefusedException("%s does not belong to your cluster".formatted(user.client()));
         }
         victims.put(user.connection(), node);
       }
     }
-    String why = "closed, %s reports that its client has lost it".formatted(asker);
+    String why = "closed, %s reports that the client has lost this session".formatted(asker);
     victims.keySet().forEach(session -> session.cut(why, Level.INFO));
     awaitOver(victims);
   }
@@ -240,7 +254,8 @@ public final class NodeFences {
     long until = ticker.read() + limit.toNanos();
     for (Map.Entry<Session, NodeIdentity> victim : victims.entrySet()) {
       if (!victim.getKey().awaitOver(until - ticker.read())) {
-        throw new IOException("requests of %s are still in the disk".formatted(victim.getValue()));
+        throw new IOException(
+            "requests of %s are still in flight on the disk".formatted(victim.getValue()));
       }
     }
   }
@@ -275,7 +290,8 @@ public final class NodeFences {
   private void checkNotFenced(NodeIdentity who) throws RefusedException {
     Long last = fenced.get(node(who));
     if (last != null && who.incarnation() <= last) {
-      throw new RefusedException("%s is fenced here: up to incarnation %d".formatted(who, last));
+      throw new RefusedException(
+          "%s is fenced on this server, up to incarnation %d".formatted(who, last));
     }
   }
 
@@ -291,12 +307,13 @@ public final class NodeFences {
   }
 
   /**
-   * Whether a client is only let read: it says that it wants no more, or it says nothing of itself
-   * and would not be the only one to write. It may have lost the connection by which it wrote, and
-   * come back before its end was seen here; so it is waited for a while whether that one ends.
+   * Returns whether a client gets read-only access. That is the case if the client requests it, or
+   * if the client is anonymous and would not be the only writer. An anonymous client may have lost
+   * the connection over which it wrote and reconnected before the server noticed, so this method
+   * waits a while for the other connection to end.
    *
-   * @param arrival when the client connected, by the ticker
-   * @param nanos how long it may wait
+   * @param arrival the ticker time at which the client connected
+   * @param nanos the maximum time to wait
    */
   boolean isReadOnlyFor(DiskClient client, long arrival, long nanos) throws InterruptedException {
     if (!(client instanceof DiskClient.Unknown)) {
@@ -310,7 +327,10 @@ public final class NodeFences {
     }
   }
 
-  /** Whether a writer is surely another client than one that says nothing and came later. */
+  /**
+   * Returns whether a writer is certainly a different client from an anonymous client that
+   * connected later.
+   */
   private static boolean isThere(DiskUsers.Present<Session> writer, long arrival) {
     Line line = writer.connection().line();
     return writer.client() instanceof DiskClient.Single
@@ -318,20 +338,24 @@ public final class NodeFences {
         : line.isHeldAfter(arrival);
   }
 
-  /** Nodes use the disk, or have, and may come back any time. */
+  /**
+   * Returns whether the disk is reserved for nodes, because nodes are using it or have used it and
+   * may return at any time.
+   */
   @GuardedBy("this")
   private boolean isKeptForNodes() {
     return users.hasNode() || (!fenced.isEmpty() && !anonymousWriters);
   }
 
   /**
-   * Counts a session in, until {@link #ended}. A client that is to write waits a while for others
-   * to go that are no nodes: most only look, and the connection of one that died ends soon.
+   * Admits a session, which stays registered until {@link #ended} is called. A writer waits a while
+   * for clients that are not nodes to disconnect, because most of them only probe the disk, and the
+   * connection of a dead client ends soon.
    *
-   * @param writer whether the handshake granted it write access
-   * @param arrival when it connected, by the ticker
-   * @param nanos how long it may wait
-   * @return why not; null if it is
+   * @param writer whether the handshake granted the client write access
+   * @param arrival the ticker time at which the client connected
+   * @param nanos the maximum time to wait
+   * @return the reason for refusing the session, or null if it is admitted
    */
   @Nullable String admit(
       Session session, DiskClient client, boolean writer, long arrival, long nanos)
@@ -382,21 +406,21 @@ public final class NodeFences {
     }
     Optional<DiskClient> successor = users.successorOf(client);
     if (successor.isPresent()) {
-      return "%s has written to it since %s lost its connection, and has to open it anew"
+      return "%s has written to it since %s lost its connection; the disk has to be opened again"
           .formatted(successor.get(), client);
     }
     if (!(client instanceof DiskClient.Member) && isKeptForNodes()) {
-      return "nodes of a cluster have used it, so it is kept for them; start its server with"
-          + " --allow-anonymous if no node is to come back";
+      return "nodes of a cluster have used the disk, so it is reserved for them; start its"
+          + " server with --allow-anonymous if no node will use it again";
     }
     return null;
   }
 
   /**
-   * Waits until the users that keep the client from writing have gone.
+   * Waits until the users that prevent the client from writing have disconnected.
    *
-   * @param stays whether there is no use in waiting for one
-   * @return whether they have gone
+   * @param stays returns whether waiting for a user is pointless
+   * @return whether all of those users have disconnected
    */
   @GuardedBy("this")
   private boolean awaitWay(
@@ -428,7 +452,7 @@ public final class NodeFences {
     }
   }
 
-  /** The session has no thread any more. */
+  /** Unregisters a session whose threads have all finished. */
   synchronized void ended(Session session) {
     users.remove(session);
     notifyAll();

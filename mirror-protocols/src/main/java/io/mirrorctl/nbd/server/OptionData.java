@@ -12,9 +12,9 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * Reads the data of an option, trusting none of its lengths.
+ * A reader for the data of an option, which validates every length.
  *
- * <p>Every method throws {@link Malformed} if the data does not hold what is asked for.
+ * <p>Every method throws {@link Malformed} if the data does not contain the requested value.
  */
 final class OptionData {
   private final ByteBuffer data;
@@ -28,7 +28,7 @@ final class OptionData {
     return Short.toUnsignedInt(data.getShort());
   }
 
-  /** A count or length; what does not fit into an int is too large anyway. */
+  /** Reads a count or length. A value that does not fit into an int is rejected as too large. */
   int u32() throws Malformed {
     require(Integer.BYTES, "a 32-bit number");
     int value = data.getInt();
@@ -38,12 +38,12 @@ final class OptionData {
     return value;
   }
 
-  /** A string preceded by its 32-bit length. */
+  /** Reads a string that is preceded by its 32-bit length. */
   String string() throws Malformed {
     return string(u32());
   }
 
-  /** A string of so many bytes. */
+  /** Reads a string of the given length in bytes. */
   String string(int bytes) throws Malformed {
     if (bytes > Nbd.MAX_STRING) {
       throw new Malformed("a string of %d bytes".formatted(bytes));
@@ -62,7 +62,7 @@ final class OptionData {
     }
   }
 
-  /** One node or more, and nothing after them. */
+  /** Reads one or more node identities, up to the end of the data. */
   List<NodeIdentity> identities() throws Malformed {
     List<NodeIdentity> all = new ArrayList<>();
     do {
@@ -71,7 +71,7 @@ final class OptionData {
     return all;
   }
 
-  /** A node. */
+  /** Reads a node identity. */
   NodeIdentity identity() throws Malformed {
     require(NodeIdentity.BYTES, "a node");
     var cluster = new UUID(data.getLong(), data.getLong());
@@ -84,24 +84,24 @@ final class OptionData {
     }
   }
 
-  /** A client that is no node. */
+  /** Reads the identity of a client that is not a node. */
   DiskClient.Single single() throws Malformed {
-    require(2 * Long.BYTES, "who a client is");
+    require(2 * Long.BYTES, "a client ID");
     var id = new UUID(data.getLong(), data.getLong());
     int writes = u32();
     if (writes > 2) {
-      throw new Malformed("%d where 0, 1 or 2 says whether it writes".formatted(writes));
+      throw new Malformed("access mode %d is not 0, 1 or 2".formatted(writes));
     }
     return new DiskClient.Single(id, writes > 0, writes == 2, string());
   }
 
-  /** A session of a client's device. */
+  /** Reads the ID of a session of a client's device. */
   SessionId session() throws Malformed {
     require(SessionId.BYTES, "a session");
     return new SessionId(new UUID(data.getLong(), data.getLong()), data.getLong());
   }
 
-  /** A host that has an array attached. */
+  /** Reads the identity of a host that attaches an array. */
   DiskClient.Attached attached() throws Malformed {
     DiskClient.Single client = single();
     if (!client.writes()) {
@@ -110,7 +110,7 @@ final class OptionData {
     return new DiskClient.Attached(client.id(), client.returns(), client.name());
   }
 
-  /** Checks that nothing is left. */
+  /** Checks that all data has been consumed. */
   void end() throws Malformed {
     if (data.hasRemaining()) {
       throw new Malformed("%d bytes too many".formatted(data.remaining()));
@@ -123,7 +123,7 @@ final class OptionData {
     }
   }
 
-  /** The data does not have the form of the option. */
+  /** Signals that the data does not have the format that the option requires. */
   static final class Malformed extends Exception {
     private static final long serialVersionUID = 1L;
 

@@ -8,7 +8,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.UUID;
 
-/** The replies to one option, collected so that they leave in one write. */
+/** The replies to one option, collected so that they can be sent in a single write. */
 final class OptionReplies {
   private final int option;
   private final ByteArrayDataOutput out = ByteStreams.newDataOutput();
@@ -17,7 +17,7 @@ final class OptionReplies {
     this.option = option;
   }
 
-  /** What is to be sent. */
+  /** Returns the encoded replies. */
   ByteBuffer toBytes() {
     return ByteBuffer.wrap(out.toByteArray());
   }
@@ -91,7 +91,7 @@ final class OptionReplies {
     out.write(bytes, 0, length);
   }
 
-  /** A name or a description. */
+  /** Adds an information reply that contains the export's name or description. */
   OptionReplies text(int info, String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
     header(Nbd.REP_INFO, Short.BYTES + bytes.length);

@@ -4,37 +4,37 @@ import com.google.common.primitives.ImmutableLongArray;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** What a request ends with. */
+/** The result of an NBD request. */
 sealed interface Reply {
   Request request();
 
-  /** Success, nothing to say. */
+  /** A success without data. */
   record Done(Request request) implements Reply {}
 
-  /** Nothing the client may rely on has happened. */
+  /** A failure. The client cannot rely on any effect of the request. */
   record Failed(Request request, RequestError fault) implements Reply {}
 
   /**
    * The data of a read.
    *
    * @param payload the data, from position 0 to the limit
-   * @param runs how it is to be sent: adjoining runs that cover the whole length
+   * @param runs the adjacent runs in which the data is sent; together they cover the whole length
    */
   record Data(Request request, ByteBuffer payload, List<Run> runs) implements Reply {}
 
   /**
-   * How a range is allocated.
+   * The allocation status of a range.
    *
    * @param descriptors pairs of length in bytes and status flags
    */
   record Status(Request request, ImmutableLongArray descriptors) implements Reply {}
 
   /**
-   * A part of a read.
+   * A contiguous part of a read.
    *
-   * @param start byte in the payload
-   * @param length bytes
-   * @param zero whether all of them are zero
+   * @param start the byte offset in the payload
+   * @param length the length in bytes
+   * @param zero whether all of the bytes are zero
    */
   record Run(int start, int length, boolean zero) {}
 }

@@ -13,13 +13,16 @@ import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
 
 /**
- * Replies on their way out, put together so that one write carries them all: short ones are encoded
- * into one buffer, data leaves from where the device put it.
+ * A batch of outgoing replies that are sent in a single write. Short replies are encoded into one
+ * buffer, and read data is sent directly from the buffer that the device filled.
  *
  * <p>Threading: used by one thread at a time.
  */
 final class ReplyBatch implements Outbox.Packing<Reply> {
-  /** The most that one reply needs here: the chunk headers of a sparse read. */
+  /**
+   * The maximum staging space that one reply needs, which is for the chunk headers of a sparse
+   * read.
+   */
   private static final int SHORT_BYTES = 4096;
 
   private static final int MOST_TEXT = 512;
@@ -28,12 +31,14 @@ final class ReplyBatch implements Outbox.Packing<Reply> {
   private final int contextId;
   private final Gathered out;
 
-  /** Where {@link #out} takes short things. */
+  /** The buffer in which {@link #out} collects headers and short replies. */
   private final ByteBuffer staging;
 
   /**
-   * @param headers that were agreed on
-   * @param contextId of base:allocation
+   * Creates an empty batch.
+   *
+   * @param headers the negotiated header format
+   * @param contextId the ID of base:allocation
    */
   ReplyBatch(Headers headers, int contextId, AlignedBuffers memory) {
     this.out = new Gathered(memory);

@@ -5,17 +5,19 @@ import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A request as a client sent it.
+ * An NBD request as received from a client.
  *
- * @param flags command flags, 16 bits
- * @param type command, 16 bits
- * @param cookie the client's name for it, goes back in the reply
- * @param offset bytes; unsigned on the wire, so a negative one lies far outside
- * @param length bytes; unsigned on the wire, too
- * @param payload the data of a write that is to be executed, from position 0 to the limit; null for
- *     all else, and for a write of nothing
- * @param reserved bytes taken from the connection's share of memory for its payload
- * @param fault why it is refused; null if it is to be executed
+ * @param flags the 16-bit command flags
+ * @param type the 16-bit command type
+ * @param cookie the client's identifier for the request, which is echoed in the reply
+ * @param offset the offset in bytes; it is unsigned on the wire, so a negative value is far out of
+ *     range
+ * @param length the length in bytes, also unsigned on the wire
+ * @param payload the data of a write that will be executed, from position 0 to the limit; null for
+ *     all other requests and for an empty write
+ * @param reserved the number of bytes reserved for the payload from the connection's share of
+ *     memory
+ * @param fault the reason why the request is rejected, or null if it will be executed
  */
 record Request(
     int flags,
@@ -27,12 +29,12 @@ record Request(
     int reserved,
     @Nullable RequestError fault) {
 
-  /** As its header says, without anything after the header. */
+  /** Creates a request from its header, without a payload. */
   Request(int flags, int type, long cookie, long offset, long length) {
     this(flags, type, cookie, offset, length, null, 0, null);
   }
 
-  /** The same request, ready to be executed. */
+  /** Returns a copy that holds its payload and memory reservation, and is ready to be executed. */
   Request holding(@Nullable ByteBuffer data, int bytes) {
     return new Request(flags, type, cookie, offset, length, data, bytes, null);
   }
@@ -41,12 +43,12 @@ record Request(
     return (flags & flag) != 0;
   }
 
-  /** The same request, not to be executed and holding nothing. */
+  /** Returns a copy that is marked as rejected and holds no memory. */
   Request refused(RequestError why) {
     return new Request(flags, type, cookie, offset, length, null, 0, why);
   }
 
-  /** Whether it changes what the device holds. */
+  /** Returns whether the request modifies the device's contents. */
   boolean modifies() {
     return fault == null
         && (type == Nbd.CMD_WRITE || type == Nbd.CMD_TRIM || type == Nbd.CMD_WRITE_ZEROES);

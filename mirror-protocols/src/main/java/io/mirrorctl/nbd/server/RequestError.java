@@ -8,10 +8,10 @@ import io.mirrorctl.nbd.Nbd;
 import java.io.IOException;
 
 /**
- * Why a request fails.
+ * The reason why a request fails.
  *
- * @param error an error number of the protocol
- * @param text for people, sent where the client takes texts
+ * @param error an NBD error number
+ * @param text a human-readable message, which is sent if the client accepts messages
  */
 record RequestError(int error, String text) {
 
@@ -22,7 +22,10 @@ record RequestError(int error, String text) {
   static final RequestError SHUTDOWN =
       new RequestError(Nbd.ESHUTDOWN, "the export is being closed");
 
-  /** A client that has an array attached can wait, or continue through another node. */
+  /**
+   * Returns the error for a lack of memory. A client that has an array attached gets ESHUTDOWN,
+   * because it can wait or continue through another node.
+   */
   static RequestError outOfMemory(DiskClient client) {
     return new RequestError(
         client instanceof DiskClient.Attached ? Nbd.ESHUTDOWN : Nbd.ENOMEM,
@@ -30,8 +33,8 @@ record RequestError(int error, String text) {
   }
 
   /**
-   * The answer to a request that the device refused or failed. Where waiting may help, a client
-   * that has an array attached is asked to retry the request through another connection.
+   * Returns the error for a request that the device rejected or failed. If waiting may help, a
+   * client that has an array attached is asked to retry the request through another connection.
    */
   static RequestError of(IOException e, Request request, DiskClient client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();
@@ -44,11 +47,13 @@ record RequestError(int error, String text) {
           case IoFailure.READ_ONLY -> Nbd.EPERM;
           case IoFailure.INVALID -> Nbd.EINVAL;
           case IoFailure.CLOSED -> Nbd.ESHUTDOWN;
-          // the protocol keeps ENOTSUP for this one case
+          // The protocol reserves ENOTSUP for this one case.
           case IoFailure.NOT_SUPPORTED ->
               request.has(Nbd.CMD_FLAG_FAST_ZERO) ? Nbd.ENOTSUP : Nbd.EINVAL;
           case GONE, TIMEOUT ->
-              client instanceof DiskClient.Attached ? Nbd.ESHUTDOWN : Nbd.EIO; // it waits
+              client instanceof DiskClient.Attached
+                  ? Nbd.ESHUTDOWN
+                  : Nbd.EIO; // An attached client waits.
           case MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> Nbd.EIO;
         };
     return new RequestError(error, text);

@@ -13,14 +13,17 @@ import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Takes requests from the stream. What fails by its header costs no memory: its payload is read
- * past, so that the stream stays in step.
+ * A reader that decodes requests from a client's stream. A request that is rejected because of its
+ * header uses no memory; its payload is skipped, so that the stream stays synchronized.
  *
  * <p>Threading: used by one thread at a time. Blocks while the connection or the whole server has
- * as much payload in memory as it may have.
+ * reached its limit of payload in memory.
  */
 final class RequestReader {
-  /** A refused write is read past up to so many times the largest allowed one. */
+  /**
+   * The payload of a rejected write is skipped only if it is at most this many times the maximum
+   * request size.
+   */
   private static final int SKIPPABLE = 4;
 
   private final Input input;
@@ -31,11 +34,13 @@ final class RequestReader {
   private final Patience patience;
   private final DiskClient client;
 
-  /** Whether somebody relies on {@link #awaitsRest}. */
+  /** Whether {@link #awaitsRest} has started the stall timer. */
   private boolean awaited;
 
   /**
-   * @param patience with a request that has begun to arrive
+   * Creates a reader.
+   *
+   * @param patience the stall timer for a request that has begun to arrive
    */
   RequestReader(
       Input input,
@@ -54,15 +59,15 @@ final class RequestReader {
     this.client = client;
   }
 
-  /** Whether another request, or its beginning, has arrived. */
+  /** Returns whether at least the beginning of another request has arrived. */
   boolean moreArrived() {
     return input.buffered() > 0;
   }
 
   /**
-   * The next request; null if the stream ended before it.
+   * Returns the next request, or null at the end of the stream.
    *
-   * @throws ProtocolViolation if what came is no request
+   * @throws ProtocolViolation if the received data is not a request
    */
   @Nullable Request next() throws IOException, InterruptedException {
     if (input.buffered() < headers.requestBytes() && !awaitHeader()) {
@@ -71,7 +76,10 @@ final class RequestReader {
     return take(true);
   }
 
-  /** The next request, if all of it is here and memory for it, too; else null. */
+  /**
+   * Returns the next request if it has fully arrived and memory is available for it, or null
+   * otherwise.
+   */
   @Nullable Request tryNext() throws IOException, InterruptedException {
     if (!input.has(headers.requestBytes())) {
       return null;
@@ -81,8 +89,8 @@ final class RequestReader {
   }
 
   /**
-   * Whether the beginning of a request has arrived, and {@link #tryNext} will do for it as soon as
-   * the rest is here. From then on the client has to send that in time.
+   * Returns whether part of a request has arrived that {@link #tryNext} can handle once the rest
+   * arrives. If so, the client must send the rest within the stall limit.
    */
   boolean awaitsRest() {
     int arrived = input.buffered();
@@ -96,7 +104,10 @@ final class RequestReader {
     return awaits;
   }
 
-  /** The length of the request whose header is in the buffer; 0 if it is none or does not fit. */
+  /**
+   * Returns the total length of the request whose header is in the buffer, or 0 if the header is
+   * invalid or the request does not fit into the buffer.
+   */
   private int bytes() {
     ByteBuffer header = input.bytes();
     int begin = header.position();
@@ -110,9 +121,10 @@ final class RequestReader {
   }
 
   /**
-   * Takes the request whose header is in the buffer.
+   * Consumes the request whose header is in the buffer.
    *
-   * @param mayWait else it stays there if there is no memory for it now
+   * @param mayWait whether to wait for memory; if false and no memory is available, the request
+   *     stays in the buffer
    */
   private @Nullable Request take(boolean mayWait) throws IOException, InterruptedException {
     if (awaited) {
@@ -169,8 +181,9 @@ final class RequestReader {
   }
 
   /**
-   * Bytes of data after the header that begins there; unsigned. Writes have some even without the
-   * flag that extended headers ask for: QEMU leaves it out.
+   * Returns the unsigned payload length of the request whose header starts at the given position. A
+   * write has a payload even without the flag that extended headers require, because QEMU omits
+   * that flag.
    */
   private long payload(ByteBuffer header, int at) {
     boolean hasPayload =

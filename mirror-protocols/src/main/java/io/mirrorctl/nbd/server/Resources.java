@@ -11,9 +11,9 @@ import io.mirrorctl.net.SharedReader;
 import java.util.Optional;
 
 /**
- * What the connections of one server share.
+ * The resources that all connections of one NBD server share.
  *
- * @param fences which clients may use the export, on a server of one disk
+ * @param fences decides which clients may use the export; present only on a disk server
  */
 record Resources(
     Env env,
@@ -27,7 +27,7 @@ record Resources(
     Optional<NodeFences> fences,
     ShutdownAnnouncer shutdown) {
 
-  /** Of a connection to this device. */
+  /** Returns the resources and limits of a connection to the given device. */
   ConnectionTerms terms(BlockDevice device) {
     return new ConnectionTerms(
         env,

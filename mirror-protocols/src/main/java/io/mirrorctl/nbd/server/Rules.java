@@ -5,17 +5,19 @@ import io.mirrorctl.nbd.Nbd;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Which requests a client may make on the export it has chosen, decided from the request's header
- * alone, before any of its payload is taken.
+ * The rules that determine which requests a client may make on its export. A request is checked
+ * from its header alone, before any of its payload is read.
  *
- * @param device whose size counts, as it is at the moment of the request
- * @param flags the transmission flags the client was given
+ * @param device the device, whose size at the time of the request applies
+ * @param flags the transmission flags that were sent to the client
  * @param allocation whether the client selected base:allocation
- * @param maxRequest bytes of payload in either direction
+ * @param maxRequest the maximum payload in bytes, in either direction
  */
 record Rules(BlockDevice device, int flags, boolean allocation, int maxRequest) {
 
-  /** The error the request gets, or null if it may go to the device. */
+  /**
+   * Returns the error for an invalid request, or null if the request may be passed to the device.
+   */
   @Nullable RequestError check(Request request) {
     int type = request.type();
     long offset = request.offset();
@@ -51,7 +53,7 @@ record Rules(BlockDevice device, int flags, boolean allocation, int maxRequest) 
           yield RequestError.invalid("block status of an export without a selected context");
         }
         yield length == 0
-            ? RequestError.invalid("block status of no bytes at all")
+            ? RequestError.invalid("block status of an empty range")
             : range(type, offset, length);
       }
       default -> range(type, offset, length, request.has(Nbd.CMD_FLAG_DF));
@@ -76,7 +78,7 @@ record Rules(BlockDevice device, int flags, boolean allocation, int maxRequest) 
         && Long.compareUnsigned(length, maxRequest) > 0) {
       return new RequestError(
           dontFragment ? Nbd.EOVERFLOW : Nbd.EINVAL,
-          "%s bytes in one request; at most %d are taken"
+          "%s bytes in one request; at most %d are allowed"
               .formatted(Long.toUnsignedString(length), maxRequest));
     }
     long size = device.sizeBytes();
@@ -96,7 +98,7 @@ record Rules(BlockDevice device, int flags, boolean allocation, int maxRequest) 
     return null;
   }
 
-  /** Whether the client may not change anything. */
+  /** Returns whether the client has read-only access. */
   boolean isReadOnly() {
     return offered(Nbd.FLAG_READ_ONLY);
   }

@@ -20,11 +20,11 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * The server's side of TLS. Its files are read again when they have changed, so that certificates
- * can be renewed under a running server; files that cannot be used are reported in the log, and the
- * last good ones stay in force.
+ * The server side of TLS. The certificate files are reloaded when they change, so that certificates
+ * can be renewed while the server runs. Unusable files are logged, and the last valid certificates
+ * remain in use.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class ServerTls {
   private static final System.Logger LOG = System.getLogger(ServerTls.class.getName());
@@ -37,7 +37,7 @@ final class ServerTls {
   /**
    * Reads the files, if TLS is offered.
    *
-   * @throws IOException naming the file and what is wrong with it
+   * @throws IOException if a file is unusable; the message names the file and the problem
    */
   ServerTls(NbdTls settings) throws IOException {
     this.settings = settings;
@@ -51,15 +51,15 @@ final class ServerTls {
     return settings.mode() != NbdTls.Mode.OFF;
   }
 
-  /** Whether nothing else is served. */
+  /** Returns whether clients must use TLS. */
   boolean required() {
     return settings.mode() == NbdTls.Mode.REQUIRE;
   }
 
   /**
-   * Shakes hands on a line on which the client has been asked to begin.
+   * Performs the TLS handshake on a connection whose client has been asked to start it.
    *
-   * @throws ProtocolViolation if it does not come to an agreement
+   * @throws ProtocolViolation if the handshake fails
    */
   Transport accept(Line line) throws IOException {
     SSLContext from = context();
@@ -74,7 +74,7 @@ final class ServerTls {
     }
   }
 
-  /** For a connection that begins now. */
+  /** Returns the context for a new connection, after reloading the files if they have changed. */
   private synchronized SSLContext context() {
     List<String> now = look();
     if (!now.equals(stamps)) {
@@ -102,7 +102,7 @@ final class ServerTls {
         settings.clientAuthority());
   }
 
-  /** What differs when a file has been written or replaced. */
+  /** Returns a stamp for each file, which changes when the file is written or replaced. */
   private List<String> look() {
     return Stream.of(settings.certificates(), settings.key(), settings.clientAuthority())
         .flatMap(Optional::stream)

@@ -20,11 +20,11 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connection in the transmission phase: the requests of NBD, their memory, and what they do on
- * the device. How they come, run and are answered is the {@link Exchange}'s business.
+ * An NBD connection in the transmission phase. This class handles the NBD requests, their memory,
+ * and their effect on the device. The {@link Exchange} receives, schedules and answers them.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is not needed any more,
- * which may be before the session is over; the other methods are safe from anywhere.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the session ends. The other methods are thread-safe.
  */
 final class Session implements Exchange.Protocol<Request, Reply> {
   private final String peer;
@@ -41,13 +41,18 @@ final class Session implements Exchange.Protocol<Request, Reply> {
 
   private volatile boolean detached;
 
-  /** Changes of the device that were read and have not ended there. */
+  /**
+   * The number of modifying requests that have been received and have not yet completed on the
+   * device.
+   */
   private final AtomicInteger changes = new AtomicInteger();
 
   /**
-   * @param peer for people
-   * @param input what of the stream has been read already
-   * @param whenOver runs when the last thread has left and the socket is closed
+   * Creates a session.
+   *
+   * @param peer a human-readable name of the client
+   * @param input the part of the stream that has already been read
+   * @param whenOver runs when the last thread has finished and the socket is closed
    */
   Session(
       String peer,
@@ -95,12 +100,12 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     exchange.abandon();
   }
 
-  /** Whether this session takes no further requests. */
+  /** Returns whether this session accepts no further requests. */
   boolean isEnding() {
     return exchange.isEnding();
   }
 
-  /** Whether a change of the device is under way or about to be made. */
+  /** Returns whether a modifying request is in flight or about to be executed. */
   boolean isChanging() {
     return changes.get() > 0;
   }
@@ -113,59 +118,62 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     return exchange.ticker();
   }
 
-  /** Where the client is, for people. */
+  /** Returns the client's address in human-readable form. */
   String peer() {
     return peer;
   }
 
-  /** Whether the handshake allowed the client to change the device. */
+  /** Returns whether the handshake granted the client write access. */
   boolean mayWrite() {
     return mayWrite;
   }
 
-  /** The client's identity, as far as it has stated that. */
+  /** Returns the client's identity, as far as the client has stated it. */
   DiskClient client() {
     return client;
   }
 
-  /** Whether its client has begun this one in place of the other. */
+  /** Returns whether the client opened this session to replace the other session. */
   boolean replaces(Session other) {
     return client.isSameAs(other.client)
         && id.isPresent()
         && other.id.filter(earlier -> earlier.isEarlierThan(id.get())).isPresent();
   }
 
-  /** Whether it is this session of a client's device, or an earlier one. */
+  /**
+   * Returns whether this is the given session of a client's device, or an earlier session of that
+   * device.
+   */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();
   }
 
-  /** Whether the client has said that it does not come back. */
+  /** Returns whether the client has reported that it will not reconnect. */
   boolean hasDetached() {
     return detached;
   }
 
-  /** Refuses what comes from now on; what was read before goes on. */
+  /** Rejects new requests. Requests that have already been received continue. */
   void drain() {
     exchange.drain();
   }
 
-  /** Ends the session now: nothing is begun any more, the socket is closed. */
+  /** Ends the session immediately. No further request is started, and the socket is closed. */
   void cut(String why, Level level) {
     exchange.cut(why, level);
   }
 
-  /** Waits until every request read before is answered; false if the time was not enough. */
+  /** Waits until every request received so far has been answered. Returns false on timeout. */
   boolean awaitAnswered(long nanos) throws InterruptedException {
     return exchange.awaitAnswered(nanos);
   }
 
-  /** Waits until the last thread has left. */
+  /** Waits until the session's last thread has finished. */
   void awaitOver() throws InterruptedException {
     exchange.awaitOver();
   }
 
-  /** Waits until the last thread has left; false if the time was not enough. */
+  /** Waits until the session's last thread has finished. Returns false on timeout. */
   boolean awaitOver(long nanos) throws InterruptedException {
     return exchange.awaitOver(nanos);
   }
@@ -238,7 +246,9 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     return started.start(request, batch);
   }
 
-  /** A request that was started has ended. On a thread that must not be kept. */
+  /**
+   * Handles the completion of an asynchronous request. Runs on a thread that must not be blocked.
+   */
   private void answered(Reply reply) {
     endedAtDevice(reply);
     exchange.ended(reply);

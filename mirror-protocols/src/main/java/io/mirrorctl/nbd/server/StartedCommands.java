@@ -11,13 +11,16 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * Begins reads and writes on the device, many with one {@link Batch#submit}, without a thread that
- * waits for each.
+ * Starts reads and writes on the device asynchronously, many with a single {@link Batch#submit}, so
+ * that no thread has to wait for each request.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  */
 final class StartedCommands {
-  /** Longer ones are few, and a thread for each costs little beside them. */
+  /**
+   * The maximum length of an asynchronous request. Longer requests are rare, and a thread adds
+   * little to their cost.
+   */
   private static final int LONGEST = 128 << 10;
 
   private final BlockDevice device;
@@ -28,9 +31,12 @@ final class StartedCommands {
   private final Consumer<Reply> done;
 
   /**
-   * @param mayBegin whether writes may still begin
-   * @param undone called with requests that are to be executed by a thread, after all
-   * @param done called with the others' replies; neither may be kept
+   * Creates a starter for a device.
+   *
+   * @param mayBegin returns whether writes may still start
+   * @param undone called with each request that must be executed on a thread after all; must not
+   *     block
+   * @param done called with the reply to each other request; must not block
    */
   StartedCommands(
       BlockDevice device,
@@ -47,7 +53,10 @@ final class StartedCommands {
     this.done = done;
   }
 
-  /** Begins a request with the next submit; false if a thread has to execute it. */
+  /**
+   * Starts a request when the batch is next submitted. Returns false if a thread must execute the
+   * request instead.
+   */
   boolean start(Request request, Batch batch) {
     boolean plain =
         request.fault() == null
@@ -68,7 +77,7 @@ final class StartedCommands {
     return device.start(batch, request.offset(), request.payload(), new Write(request));
   }
 
-  /** It may have to wait before it begins. */
+  /** An asynchronous write, which may have to wait before it starts. */
   private final class Write extends Transfer.Write {
     private final Request request;
 

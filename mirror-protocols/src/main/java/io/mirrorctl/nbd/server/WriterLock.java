@@ -3,12 +3,13 @@ package io.mirrorctl.nbd.server;
 import java.time.Duration;
 
 /**
- * Whether clients of an export may write, where others use its device in a way that excludes that.
+ * A lock that decides whether clients of an export may write, for a device that others may be using
+ * in a way that excludes such writes.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public interface WriterLock {
-  /** Nobody else decides it. */
+  /** A lock that allows every client to write. */
   WriterLock OPEN =
       new WriterLock() {
         @Override
@@ -20,23 +21,26 @@ public interface WriterLock {
         public void leave() {}
       };
 
-  /** What becomes of a client. */
+  /** The access that a client is granted. */
   enum Answer {
-    /** It may write until it leaves. */
+    /** The client may write until it disconnects. */
     YES,
-    /** It can only read. */
+    /** The client may only read. */
     NO,
     /** The answer cannot be determined now. */
     UNKNOWN
   }
 
   /**
-   * A client comes that would write.
+   * Requests write access for a new client.
    *
    * @param patience how long to wait for an answer
    */
   Answer enter(Duration patience) throws InterruptedException;
 
-  /** A client that got YES has gone, with all its requests. Does not wait. */
+  /**
+   * Releases the lock for a client that was granted write access, after it has disconnected and its
+   * requests have completed. Does not block.
+   */
   void leave();
 }

@@ -8,16 +8,20 @@ import java.util.List;
 /**
  * Finds the parts of a read that need not be sent because they are zero.
  *
- * <p>Looking at the data is cheap (a page of real data differs in its first word, a page of zeroes
- * is compared at memory speed) and finds more than the device's allocation map, which costs a call.
+ * <p>Scanning the data is cheap: a page of real data usually differs in its first word, and a page
+ * of zeroes is compared at memory speed. A scan also finds more zeroes than the device's allocation
+ * map, which would cost an extra call.
  */
 final class ZeroRuns {
   private static final int PAGE = 4096;
 
-  /** A shorter hole inside of data costs more in chunks than it saves in bytes. */
+  /**
+   * The minimum length of a hole within data. A shorter hole costs more in chunks than it saves in
+   * bytes.
+   */
   private static final int SHORTEST = 16 << 10;
 
-  /** A client puts the pieces together; this is as many as it is asked to. */
+  /** The maximum number of runs in one reply, which the client has to reassemble. */
   static final int MOST_RUNS = 64;
 
   private static final MemorySegment ZEROES =
@@ -25,7 +29,7 @@ final class ZeroRuns {
 
   private ZeroRuns() {}
 
-  /** The runs of the data from position 0 to the limit: adjoining and covering all of it. */
+  /** Returns adjacent runs that cover the data from position 0 to the limit. */
   static List<Reply.Run> of(ByteBuffer data) {
     MemorySegment segment = MemorySegment.ofBuffer(data);
     int length = data.limit();
@@ -56,7 +60,10 @@ final class ZeroRuns {
     return runs;
   }
 
-  /** Zero bytes from {@code at} on, in whole pages or up to the end. */
+  /**
+   * Returns the number of zero bytes starting at {@code at}, in whole pages or up to the end of the
+   * data.
+   */
   private static int zeroLength(MemorySegment segment, ByteBuffer data, int at) {
     int length = data.limit();
     int end = at;

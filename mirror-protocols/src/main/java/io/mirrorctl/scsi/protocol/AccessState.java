@@ -1,19 +1,19 @@
 package io.mirrorctl.scsi.protocol;
 
 /**
- * How the ports of a group show a unit (SCSI: target port asymmetric access state). Each takes no
- * more commands than the one above it.
+ * The SCSI target port asymmetric access state, which defines how the ports of a group present a
+ * unit. Each state accepts at most the commands that the preceding state accepts.
  */
 public enum AccessState {
-  /** Takes all commands, at full speed. */
+  /** Accepts all commands, at full speed. */
   OPTIMIZED(0x0),
-  /** Takes all commands; initiators use it when no optimized group is left. */
+  /** Accepts all commands. Initiators use the group when no optimized group is left. */
   NON_OPTIMIZED(0x1),
-  /** Takes no command that needs the medium. */
+  /** Accepts no command that needs the medium. */
   STANDBY(0x2),
-  /** Reports what the unit is, and its groups. */
+  /** Reports only the unit's identity and its port groups. */
   UNAVAILABLE(0x3),
-  /** Goes from one state to another, and takes what an unavailable group does. */
+  /** The group is changing state, and accepts the same commands as an unavailable group. */
   TRANSITIONING(0xf);
 
   private final int code;
@@ -26,7 +26,7 @@ public enum AccessState {
     return code;
   }
 
-  /** Whether initiators can use the medium by such a group. */
+  /** Returns whether initiators can access the medium through a group in this state. */
   public boolean isActive() {
     return this == OPTIMIZED || this == NON_OPTIMIZED;
   }

@@ -1,23 +1,26 @@
 package io.mirrorctl.scsi.protocol;
 
-/** How much one command may be about, as the Block Limits page reports to initiators. */
+/** The size limits for a single command, as reported to initiators in the Block Limits page. */
 public final class BlockLimits {
-  /** Bytes of a command that is carried out whole; see {@code LongCommand} for others. */
+  /**
+   * The maximum number of bytes of a command that is executed in one piece. See {@code LongCommand}
+   * for larger commands.
+   */
   public static final int TRANSFER_BYTES = 16 << 20;
 
-  /** Blocks of a COMPARE AND WRITE. */
+  /** The maximum number of blocks of a COMPARE AND WRITE. */
   public static final int COMPARED = 255;
 
-  /** Blocks of a WRITE ATOMIC. */
+  /** The maximum number of blocks of a WRITE ATOMIC. */
   public static final int ATOMIC = 256;
 
-  /** Blocks of a WRITE SAME. */
+  /** The maximum number of blocks of a WRITE SAME. */
   public static final int WRITTEN_SAME = 32_768;
 
-  /** Blocks of an UNMAP in all. */
+  /** The maximum total number of blocks of an UNMAP. */
   public static final int UNMAPPED = 1 << 20;
 
-  /** Descriptors of an UNMAP. */
+  /** The maximum number of descriptors of an UNMAP. */
   public static final int UNMAP_DESCRIPTORS = 1024;
 
   private BlockLimits() {}

@@ -3,8 +3,8 @@ package io.mirrorctl.scsi.protocol;
 import java.nio.ByteBuffer;
 
 /**
- * A command descriptor block: numbers are big-endian, and anything past the received bytes reads as
- * zero.
+ * A SCSI command descriptor block. Numbers are big-endian, and anything past the received bytes
+ * reads as zero.
  */
 public final class Cdb {
   private static final int SHORTEST = 16;
@@ -21,21 +21,24 @@ public final class Cdb {
     return u8(0);
   }
 
-  /** READ, WRITE and their like of ten bytes or more: the same about other blocks, in 16 bytes. */
+  /**
+   * Returns the 16-byte form of this command for a different block range. Applies to READ, WRITE
+   * and similar commands of ten bytes or more.
+   */
   public Cdb about(long first, long blocks) {
     byte longest = (byte) (0x80 | (opcode() & 0x1f));
     ByteBuffer other = ByteBuffer.allocate(SHORTEST).put(longest).put((byte) u8(1));
     return new Cdb(other.putLong(first).putInt((int) blocks).array());
   }
 
-  /** The first bytes. */
+  /** Returns the given number of leading bytes. */
   public byte[] bytes(int length) {
     byte[] some = new byte[length];
     bytes.get(0, some);
     return some;
   }
 
-  /** The service action of opcodes that have some. */
+  /** Returns the service action, for the opcodes that have one. */
   public int serviceAction() {
     return u8(1) & 0x1f;
   }
@@ -56,12 +59,14 @@ public final class Cdb {
     return Integer.toUnsignedLong(bytes.getInt(at));
   }
 
-  /** Unsigned, so that what is too large is negative. */
+  /** Returns an unsigned 64-bit field. Values that are too large for a long are negative. */
   public long u64(int at) {
     return bytes.getLong(at);
   }
 
-  /** A number of up to eight bytes; as {@link #u64} if it has eight. */
+  /**
+   * Returns a field of up to eight bytes. A field of eight bytes is returned as by {@link #u64}.
+   */
   long number(int at, int length) {
     long number = 0;
     for (int i = at; i < at + length; i++) {
@@ -70,7 +75,7 @@ public final class Cdb {
     return number;
   }
 
-  /** Whether any bit of a mask is set in a byte. */
+  /** Returns whether any bit of a mask is set in the given byte. */
   public boolean has(int at, int mask) {
     return (u8(at) & mask) != 0;
   }

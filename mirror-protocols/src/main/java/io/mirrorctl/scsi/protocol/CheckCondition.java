@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi.protocol;
 
-/** Ends a command with CHECK CONDITION. */
+/** An exception that ends a command with the status CHECK CONDITION. */
 public final class CheckCondition extends Refusal {
   private static final long serialVersionUID = 1L;
 

@@ -7,18 +7,18 @@ import java.util.List;
 /**
  * The parameter list of an EXTENDED COPY (LID1).
  *
- * @param id by which its initiator asks for the result
- * @param asked whether the initiator may ask
- * @param units NAA designators of units
+ * @param id the list identifier with which the initiator queries the result
+ * @param asked whether the initiator may query the result
+ * @param units the NAA designators of the units
  */
 public record CopyList(int id, boolean asked, List<Long> units, List<Segment> segments) {
   public static final int MOST_UNITS = 16;
   public static final int MOST_SEGMENTS = 16;
 
-  /** Of all descriptors together. */
+  /** The maximum total size of all descriptors. */
   public static final int MOST_BYTES = 1024;
 
-  /** A unit is named by one of its designators. */
+  /** The descriptor type that identifies a unit by one of its designators. */
   public static final int IDENTIFICATION = 0xe4;
 
   public static final int BLOCK_TO_BLOCK = 0x02;
@@ -27,17 +27,20 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
   private static final int UNIT_BYTES = 32;
   private static final int SEGMENT_BYTES = 28;
 
-  /** For a unit that is named in a way in which none is named here. */
+  /**
+   * The placeholder for a unit that is identified by a kind of designator that no unit here has.
+   */
   private static final long NO_UNIT = 0;
 
   private static final int LIST_ID_USAGE = 0x18;
 
   /**
-   * A run of blocks to copy.
+   * A range of blocks to copy.
    *
-   * @param from index of a unit
-   * @param to the same; neither need be in the list
-   * @param blocks of the destination's size if so said, else of the source's
+   * @param from the index of the source unit
+   * @param to the index of the destination unit; neither index is guaranteed to be in the list
+   * @param blocks the number of blocks, in the destination's block size if {@code ofDestination} is
+   *     set and in the source's otherwise
    */
   public record Segment(
       int from, int to, boolean ofDestination, int blocks, long firstFrom, long firstTo) {}
@@ -48,9 +51,9 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
   }
 
   /**
-   * Reads a list.
+   * Parses a parameter list.
    *
-   * @param list from position 0 to the limit, not empty
+   * @param list a non-empty list, from position 0 to the limit
    */
   public static CopyList read(ByteBuffer list) throws CheckCondition {
     if (list.limit() < HEADER) {
@@ -62,7 +65,7 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
     if (bytes > MOST_BYTES || HEADER + bytes > list.limit()) {
       throw lengthError();
     }
-    if (list.getInt(12) != 0) { // data in the list itself
+    if (list.getInt(12) != 0) { // Inline data is not supported.
       throw new CheckCondition(Sense.inParameters(12));
     }
     int end = HEADER + unitBytes;

@@ -8,19 +8,19 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * What became of the copies that one nexus has asked one unit for, by their list identifiers.
+ * The results of the copies that one nexus has requested from one unit, keyed by list identifier.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class CopyResults {
-  /** The oldest is forgotten for the next one. */
+  /** The maximum number of results that are kept. Beyond this, the oldest result is discarded. */
   public static final int MOST = 16;
 
   private static final int TRANSFERRED_KIB = 1;
 
   private final Map<Integer, Result> results = new LinkedHashMap<>();
 
-  /** Of one copy, which may still be under way. */
+  /** The result of one copy, which may still be in progress. */
   public static final class Result {
     private static final int IN_PROGRESS = 0;
     private static final int DONE = 1;
@@ -34,7 +34,7 @@ public final class CopyResults {
       bytes.addAndGet(length);
     }
 
-    /** Whether anything has been copied. */
+    /** Returns whether any data has been copied. */
     public boolean hasBegun() {
       return bytes.get() > 0;
     }
@@ -47,7 +47,7 @@ public final class CopyResults {
       state = well ? DONE : FAILED;
     }
 
-    /** As parameter data. */
+    /** Encodes the result as parameter data. */
     public ByteBuffer encode() {
       ByteBuffer data = ByteBuffer.allocate(12);
       data.putInt(data.limit() - Integer.BYTES).put((byte) state).putShort((short) segments.get());
@@ -56,9 +56,9 @@ public final class CopyResults {
   }
 
   /**
-   * A copy begins.
+   * Registers a copy that is starting.
    *
-   * @throws CheckCondition if one with this identifier is under way
+   * @throws CheckCondition if a copy with the same identifier is in progress
    */
   public synchronized Result begin(CopyList list) throws CheckCondition {
     var result = new Result();

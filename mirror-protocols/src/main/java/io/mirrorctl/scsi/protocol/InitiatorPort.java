@@ -1,14 +1,14 @@
 package io.mirrorctl.scsi.protocol;
 
 /**
- * An initiator's end of a path.
+ * The initiator's end of a path.
  *
- * @param name of the initiator, such as {@code iqn.1993-08.org.debian:01:host}
- * @param isid what tells its sessions apart, 48 bits
+ * @param name the name of the initiator, such as {@code iqn.1993-08.org.debian:01:host}
+ * @param isid the 48-bit identifier that distinguishes the initiator's sessions
  */
 public record InitiatorPort(String name, long isid) {
 
-  /** As SCSI names it: {@code NAME,i,0xISID}. */
+  /** Returns the SCSI name of the port: {@code NAME,i,0xISID}. */
   @Override
   public String toString() {
     return "%s,i,0x%012x".formatted(name, isid);

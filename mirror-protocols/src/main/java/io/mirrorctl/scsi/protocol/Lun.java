@@ -1,8 +1,8 @@
 package io.mirrorctl.scsi.protocol;
 
-/** Numbers of units, as eight bytes on the wire (SAM-5, 4.7). */
+/** The encoding of logical unit numbers as eight bytes on the wire (SAM-5, 4.7). */
 public final class Lun {
-  /** No number is higher. */
+  /** The highest logical unit number. */
   public static final int HIGHEST = 0x3fff;
 
   private static final int ONE_BYTE = 256;
@@ -10,7 +10,7 @@ public final class Lun {
 
   private Lun() {}
 
-  /** The number; -1 if it is none that a unit can have here. */
+  /** Decodes a logical unit number. Returns -1 if no unit here can have that number. */
   public static int decode(long wire) {
     int first = (int) (wire >>> 48);
     if (wire << 16 != 0) {
@@ -23,7 +23,7 @@ public final class Lun {
     };
   }
 
-  /** As units are reported: the short way where it will do. */
+  /** Encodes a logical unit number for reporting, using the short form where possible. */
   public static long encode(int lun) {
     return (long) (lun < ONE_BYTE ? lun : FLAT << 14 | lun) << 48;
   }

@@ -5,12 +5,12 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.List;
 
 /**
- * Ports that show a unit alike (SCSI: target port group): those of one head.
+ * A SCSI target port group: the ports of one head, which all present a unit in the same way.
  *
- * @param tag 1 to 65535
- * @param state how they show the unit
- * @param preferred whether initiators are to prefer it whatever its state
- * @param ports their relative identifiers, which are the portal group tags of iSCSI
+ * @param tag the group's identifier, from 1 to 65535
+ * @param state the access state in which the ports present the unit
+ * @param preferred whether initiators should prefer the group regardless of its state
+ * @param ports the relative identifiers of the ports, which are the iSCSI portal group tags
  */
 public record PortGroup(int tag, AccessState state, boolean preferred, List<Integer> ports) {
   private static final int MOST_PORTS = 8;

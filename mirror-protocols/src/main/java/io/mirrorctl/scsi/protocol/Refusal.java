@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi.protocol;
 
-/** Ends a command with a status other than GOOD. */
+/** An exception that ends a SCSI command with a status other than GOOD. */
 public class Refusal extends Exception {
   private static final long serialVersionUID = 1L;
 
@@ -11,14 +11,19 @@ public class Refusal extends Exception {
   }
 
   /**
-   * @param why for people; initiators hear the status alone
+   * Creates a refusal.
+   *
+   * @param why a human-readable reason; initiators receive only the status
    */
   public Refusal(ScsiStatus status, String why) {
     super(why, null, false, false);
     this.status = status;
   }
 
-  /** For a thread that was interrupted, which only the end of a connection does; it stays so. */
+  /**
+   * Returns the refusal for an interrupted thread, and restores the thread's interrupt flag. Only
+   * the end of a connection causes such an interrupt.
+   */
   public static Refusal interrupted() {
     Thread.currentThread().interrupt();
     return new Refusal(ScsiStatus.BUSY);

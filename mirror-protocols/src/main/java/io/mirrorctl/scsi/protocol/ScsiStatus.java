@@ -1,6 +1,6 @@
 package io.mirrorctl.scsi.protocol;
 
-/** How a command ended, as reported to initiators. */
+/** The status with which a command ended, as reported to initiators. */
 public enum ScsiStatus {
   GOOD(0x00),
   CHECK_CONDITION(0x02),
@@ -8,7 +8,7 @@ public enum ScsiStatus {
   RESERVATION_CONFLICT(0x18),
   TASK_SET_FULL(0x28),
   TASK_ABORTED(0x40),
-  /** Its own nexus has ended it, and hears nothing more of it: no response is sent. */
+  /** The command was aborted by its own nexus, so no response is sent. */
   UNANSWERED(-1);
 
   private final int code;

@@ -3,23 +3,23 @@ package io.mirrorctl.scsi.protocol;
 import java.nio.ByteBuffer;
 
 /**
- * Why a command failed.
+ * The SCSI sense data that describes why a command failed.
  *
- * @param key sense key
- * @param code additional sense code and its qualifier, as 0xCCQQ
- * @param information a block or an offset, -1 for none
- * @param field what of the CDB or the parameter list is wrong, see {@link #inCdb}, or {@linkplain
- *     #withProgress how far} something is; -1 for unknown
+ * @param key the sense key
+ * @param code the additional sense code and its qualifier, as 0xCCQQ
+ * @param information a block number or an offset, or -1 for none
+ * @param field the invalid field of the CDB or the parameter list (see {@link #inCdb}), or a
+ *     {@linkplain #withProgress progress indication}; -1 if unknown
  */
 public record Sense(int key, int code, long information, int field) {
   public static final Sense NOT_READY = new Sense(0x2, 0x0400);
 
-  /** Target port in unavailable state: another one may reach the medium. */
+  /** Target port in unavailable state. Another port may be able to reach the medium. */
   public static final Sense PORT_UNAVAILABLE = new Sense(0x2, 0x040c);
 
   public static final Sense INTERNAL_FAILURE = new Sense(0x4, 0x4400);
 
-  /** A parameter list of the wrong length. */
+  /** Parameter list length error. */
   public static final Sense LENGTH_ERROR = new Sense(0x5, 0x1a00);
 
   public static final Sense LBA_OUT_OF_RANGE = new Sense(0x5, 0x2100);
@@ -36,43 +36,43 @@ public record Sense(int key, int code, long information, int field) {
     this(key, code, -1, -1);
   }
 
-  /** ILLEGAL REQUEST, invalid field in CDB. */
+  /** Returns ILLEGAL REQUEST, invalid field in CDB. */
   public static Sense inCdb(int at) {
     return new Sense(0x5, 0x2400, -1, FIELD_IN_CDB | at);
   }
 
   /**
-   * The same for one field of a byte.
+   * Returns ILLEGAL REQUEST, invalid field in CDB, for a bit field within a byte.
    *
-   * @param bit its highest one
+   * @param bit the highest bit of the field
    */
   public static Sense inCdb(int at, int bit) {
     return new Sense(0x5, 0x2400, -1, FIELD_IN_CDB | BIT | bit << 16 | at);
   }
 
-  /** ILLEGAL REQUEST, invalid field in parameter list. */
+  /** Returns ILLEGAL REQUEST, invalid field in parameter list. */
   public static Sense inParameters(int at) {
     return new Sense(0x5, 0x2600, -1, FIELD | at);
   }
 
   /**
-   * The same for something that goes on.
+   * Returns a copy with a progress indication for an operation in progress.
    *
-   * @param share what is done of it, in 1/65536
+   * @param share the completed fraction, in units of 1/65536
    */
   public Sense withProgress(int share) {
     return new Sense(key, code, information, FIELD | Math.min(share, 0xffff));
   }
 
-  /** The same with what belongs into the INFORMATION field. */
+  /** Returns a copy with the given value in the INFORMATION field. */
   public Sense withInformation(long value) {
     return new Sense(key, code, value, field);
   }
 
   /**
-   * As sent to initiators.
+   * Encodes the sense data for initiators.
    *
-   * @param descriptors whether in the descriptor format, else in the fixed one
+   * @param descriptors whether to use the descriptor format instead of the fixed format
    */
   public ByteBuffer encode(boolean descriptors) {
     return descriptors ? descriptors() : fixed();

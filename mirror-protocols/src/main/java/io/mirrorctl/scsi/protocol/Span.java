@@ -1,17 +1,17 @@
 package io.mirrorctl.scsi.protocol;
 
-/** Where a CDB names the blocks that it is about. */
+/** The layout of the block address and block count fields in a CDB. */
 public enum Span {
   NONE(0, 0, 0, 0),
   SIX(1, 3, 4, 1),
   TEN(2, 4, 7, 2),
   TWELVE(2, 4, 6, 4),
   SIXTEEN(2, 8, 10, 4),
-  /** COMPARE AND WRITE. */
+  /** The layout of COMPARE AND WRITE. */
   SIXTEEN_BYTE(2, 8, 13, 1),
-  /** WRITE ATOMIC. */
+  /** The layout of WRITE ATOMIC. */
   SIXTEEN_SHORT(2, 8, 12, 2),
-  /** A place alone. */
+  /** A block address without a block count. */
   SIXTEEN_FROM(2, 8, 0, 0);
 
   private final int firstAt;
@@ -26,18 +26,18 @@ public enum Span {
     this.blocksBytes = blocksBytes;
   }
 
-  /** The first block, unsigned. */
+  /** Returns the address of the first block, unsigned. */
   public long first(Cdb cdb) {
     return this == SIX ? cdb.u24(1) & 0x1fffff : cdb.number(firstAt, firstBytes);
   }
 
-  /** How many, as the CDB says it. */
+  /** Returns the number of blocks that the CDB specifies. */
   public long blocks(Cdb cdb) {
     long blocks = cdb.number(blocksAt, blocksBytes);
     return this == SIX && blocks == 0 ? 256 : blocks;
   }
 
-  /** Where the field of the number of blocks begins. */
+  /** Returns the offset of the block count field. */
   public int blocksAt() {
     return blocksAt;
   }

@@ -5,12 +5,14 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.List;
 
-/** What an UNMAP is about: ranges of blocks that lie inside the unit, and may overlap. */
+/**
+ * The parameter list of an UNMAP command: block ranges that lie within the unit and may overlap.
+ */
 public record UnmapList(List<Range> ranges) {
   private static final int HEADER = 8;
   private static final int DESCRIPTOR = 16;
 
-  /** Blocks, one at least. */
+  /** A range of at least one block. */
   public record Range(long first, long count) {}
 
   public UnmapList {
@@ -18,10 +20,10 @@ public record UnmapList(List<Range> ranges) {
   }
 
   /**
-   * Reads a parameter list, which is refused as a whole if any of it is wrong.
+   * Parses a parameter list. The whole list is refused if any part of it is invalid.
    *
-   * @param list from position 0 to the limit
-   * @param blocks of the unit
+   * @param list the list, from position 0 to the limit
+   * @param blocks the number of blocks of the unit
    */
   public static UnmapList read(ByteBuffer list, long blocks) throws CheckCondition {
     if (list.limit() == 0) {
@@ -56,32 +58,40 @@ public record UnmapList(List<Range> ranges) {
     return new UnmapList(ranges);
   }
 
-  /** What a list names, inside the unit or not; nothing if it is malformed. */
+  /**
+   * Returns the ranges of a list without checking that they lie within the unit. The result is
+   * empty if the list is malformed.
+   */
   public static UnmapList named(ByteBuffer list) {
     try {
       return read(list, Long.MAX_VALUE);
     } catch (CheckCondition e) {
-      return new UnmapList(List.of()); // its command is refused
+      return new UnmapList(List.of()); // The command will be refused.
     }
   }
 
-  /** Whether it has one of the blocks from {@code first} on and before {@code end}. */
+  /**
+   * Returns whether the list contains any block from {@code first}, inclusive, to {@code end},
+   * exclusive.
+   */
   public boolean overlaps(long first, long end) {
     return ranges.stream().anyMatch(one -> one.first() < end && first < one.first() + one.count());
   }
 
-  /** Blocks in all. */
+  /** Returns the total number of blocks. */
   public long blocks() {
     return ranges.stream().mapToLong(Range::count).sum();
   }
 
-  /** What is done to a range of blocks. */
+  /** An action on a range of blocks. */
   @FunctionalInterface
   public interface Action {
     void on(long first, long count) throws IOException;
   }
 
-  /** Goes through a part of the list, as if its ranges followed one another without gaps. */
+  /**
+   * Applies an action to a part of the list, which is addressed as if the ranges were concatenated.
+   */
   public void part(long from, long count, Action action) throws IOException {
     long start = 0;
     for (Range range : ranges) {

@@ -8,23 +8,26 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * Counts the commands that are judged by a unit's record, and keeps others out while it changes.
+ * A gate that counts the commands that are running under a unit's record, and blocks new commands
+ * while the record changes.
  *
- * <p>Threading: safe from any thread; one at a time closes it.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may close the gate.
  */
 final class CommandGate {
-  /** A disk that keeps commands must not stop the unit for longer. */
+  /** The maximum time for which a disk that does not complete its commands may stall the unit. */
   private static final long DRAIN = TimeUnit.SECONDS.toNanos(5);
 
   private final Env env;
 
-  /** Guards the waits alone, for moments. */
+  /** Guards only the waits, and is held briefly. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition opened = lock.newCondition();
   private final Condition drained = lock.newCondition();
 
-  /** How many commands are inside, and for moments some that find it closed. */
+  /**
+   * The number of commands inside the gate. It briefly includes commands that find the gate closed.
+   */
   private final AtomicInteger inside = new AtomicInteger();
 
   private volatile boolean closed;
@@ -33,17 +36,17 @@ final class CommandGate {
     this.env = env;
   }
 
-  /** Lets a command in if it is open. */
+  /** Admits a command if the gate is open, and returns whether it did. */
   boolean tryEnter() {
     inside.incrementAndGet();
-    if (closed) { // checked after counting, as the closing thread reads the count after closing
+    if (closed) { // Check after counting, because the closing thread reads the count after closing.
       leave();
       return false;
     }
     return true;
   }
 
-  /** The end of a command that was let in. */
+  /** Records the end of an admitted command. */
   void leave() {
     if (inside.decrementAndGet() == 0 && closed) {
       lock.lock();
@@ -56,10 +59,10 @@ final class CommandGate {
   }
 
   /**
-   * Lets a command in once it is open.
+   * Admits a command once the gate is open.
    *
-   * @param deadline by the ticker of the environment
-   * @return false if it is still closed then
+   * @param deadline the deadline, on the environment's ticker
+   * @return false if the gate is still closed at the deadline
    */
   boolean enter(long deadline) throws InterruptedException {
     while (!tryEnter()) {
@@ -71,9 +74,10 @@ final class CommandGate {
   }
 
   /**
-   * Lets no command in until {@link #open}, and waits for the commands inside.
+   * Closes the gate until {@link #open}, and waits for the admitted commands to end.
    *
-   * @return false if they do not come back from the device in time: it is open again then
+   * @return false if the device does not complete them in time, in which case the gate is open
+   *     again
    */
   boolean close() throws InterruptedException {
     closed = true;
@@ -88,7 +92,10 @@ final class CommandGate {
     return empty;
   }
 
-  /** Others get as long a time before it is closed anew. */
+  /**
+   * Leaves the gate open for up to the drain timeout, so that other commands get the same amount of
+   * time before it is closed again.
+   */
   void rest() throws InterruptedException {
     boolean _ = awaitEmpty();
   }
@@ -107,7 +114,7 @@ final class CommandGate {
     }
   }
 
-  /** Waits until then; false if what was waited for is still not so. */
+  /** Waits for a condition. Returns false if it still does not hold at the deadline. */
   private boolean await(Condition condition, BooleanSupplier reached, long deadline)
       throws InterruptedException {
     lock.lock();

@@ -5,20 +5,20 @@ import static com.google.common.base.Preconditions.checkArgument;
 import java.util.Optional;
 
 /**
- * What the heads of a unit have agreed on about themselves. Heads are named by the tags of their
+ * The roles on which the heads of a unit have agreed. Heads are identified by the tags of their
  * {@code PortGroup}s.
  *
- * @param preferred the head that is to be the master whenever it can; empty if none was chosen
+ * @param preferred the head that should be the master whenever possible; empty if none was chosen
  * @param master the current master; empty if there is none
  */
 public record HeadRoles(Optional<Integer> preferred, Optional<Master> master) {
   public static final HeadRoles NONE = new HeadRoles(Optional.empty(), Optional.empty());
 
   /**
-   * The master of a unit. It is none any more once its incarnation is gone.
+   * The master of a unit. It ceases to be the master when its incarnation ends.
    *
-   * @param group tag of its ports
-   * @param head its incarnation, as in {@link NexusSession}
+   * @param group the tag of the master's port group
+   * @param head the master's incarnation, as in {@link NexusSession}
    */
   public record Master(int group, long head) {
     public Master {

@@ -11,7 +11,9 @@ import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
 import java.util.Optional;
 
-/** A unit's record in a file: docs/reference/formats.md. */
+/**
+ * A store that keeps a unit's record in a file. The format is defined in docs/reference/formats.md.
+ */
 public final class LunFile implements LunStore {
   private final Path file;
 
@@ -26,7 +28,7 @@ public final class LunFile implements LunStore {
     } catch (NoSuchFileException e) {
       return Optional.empty();
     } catch (CharacterCodingException e) {
-      throw unusable("it is no text");
+      throw unusable("it is not a text file");
     } catch (FileSystemException e) {
       throw e;
     } catch (IOException e) {

@@ -6,54 +6,64 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * Decides when a head may judge commands by its {@link RecordCopy}, and when it may change the
- * record: docs/protocols/heads.md. Deadlines are by the ticker of the environment.
+ * The coordination that decides when a head may check commands against its {@link RecordCopy}, and
+ * when it may change the record; see docs/protocols/heads.md. Deadlines refer to the environment's
+ * ticker.
  *
- * <p>Threading: one thread at a time goes from {@link #takeTurn} to {@link #endTurn}; any thread
- * calls the rest.
+ * <p>Threading: only one thread at a time may be between {@link #takeTurn} and {@link #endTurn}.
+ * Any thread may call the other methods.
  */
 public interface LunGate {
   /**
-   * Has the copy go on with the record. If that is lost, or another head keeps the gate for long,
-   * this returns all the same.
+   * Loads the record into the copy and starts serving. This method returns even if the record is
+   * lost or another head holds the gate for a long time.
    *
-   * @param onDeaths gets the incarnations that are gone, whenever one may hold something; must not
-   *     block
+   * @param onDeaths receives a test for the incarnations that are gone, whenever such an
+   *     incarnation may still hold something; must not block
    * @throws IOException if the record cannot be used, or this node is out of its cluster
    */
   void begin(Consumer<LongPredicate> onDeaths) throws IOException;
 
-  /** Whether no other head ever has a copy at the same time. */
+  /** Returns whether no other head ever has a copy at the same time. */
   boolean isAlone();
 
-  /** Whether no other head can go on without this one at this moment. Asked for each command. */
+  /**
+   * Returns whether no other head can proceed without this head at this moment. Called for each
+   * command.
+   */
   boolean hasLease();
 
-  /** Waits until no other head can change the record; false if one still can at the deadline. */
+  /**
+   * Waits until no other head can change the record. Returns false if one still can at the
+   * deadline.
+   */
   boolean takeTurn(long deadline) throws IOException, InterruptedException;
 
-  /** With the turn: waits until no other head has a command inside; false if one still has. */
+  /**
+   * Waits until no other head has a command in progress. Returns false if one still has at the
+   * deadline. The caller must hold the turn.
+   */
   boolean takeExclusive(long deadline) throws IOException;
 
-  /** Whether nothing that dead heads have sent can reach the medium any more. */
+  /** Returns whether no I/O sent by dead heads can still reach the medium. */
   boolean isSettled() throws IOException;
 
-  /** Undoes {@link #takeExclusive}, and keeps the turn. */
+  /** Undoes {@link #takeExclusive}, but keeps the turn. */
   void giveBack() throws IOException;
 
   /**
-   * Lets all heads go on, by the version that the copy has now.
+   * Lets all heads continue under the version that the copy has now.
    *
-   * @param exclusive whether {@link #takeExclusive} still counts
+   * @param exclusive whether exclusive access from {@link #takeExclusive} is still held
    */
   void endTurn(boolean exclusive) throws IOException;
 
-  /** Draws the consequences of a change that has failed; returns what its initiator gets. */
+  /** Handles a failed change, and returns the refusal for its initiator. */
   Refusal failed(IOException why);
 
-  /** See {@link LunState#renew}. */
+  /** Replaces a lost record; see {@link LunState#renew}. */
   void renew() throws IOException;
 
-  /** Ends the copy, and lets other heads go on without this one. */
+  /** Closes the copy, and lets the other heads continue without this head. */
   void close();
 }

@@ -5,15 +5,15 @@ import java.util.Optional;
 import java.util.function.LongPredicate;
 
 /**
- * All that the heads of a unit, and its initiators, have to agree on about it.
+ * The state of a logical unit on which all its heads and initiators must agree.
  *
- * @param version one more with each change
- * @param identity the unit's NAA designator, for as long as it exists
- * @param modes as they are now
- * @param savedModes as they are after a reset
- * @param holds what ends with sessions and heads
- * @param roles which head does what; says nothing if there is only one
- * @param change what made this version of the one before
+ * @param version a counter that increases by one with each change
+ * @param identity the unit's NAA designator, which never changes
+ * @param modes the current mode settings
+ * @param savedModes the mode settings that apply after a reset
+ * @param holds the state that ends with sessions and heads
+ * @param roles the roles of the heads; meaningless if there is only one head
+ * @param change the change that produced this version from the previous one
  */
 public record LunRecord(
     long version,
@@ -28,11 +28,13 @@ public record LunRecord(
 
   private static final Change START = new Change(Cause.START, Optional.empty());
 
-  /** Why a record was changed: what is reported to others depends on that. */
+  /**
+   * The reason for a change of the record, which determines what is reported to other initiators.
+   */
   public enum Cause {
-    /** The unit, or the head that serves it, is new. */
+    /** The unit, or the head that serves it, has started. */
     START,
-    /** Another head is preferred, or the master. */
+    /** The preferred head or the master has changed. */
     ROLES,
     MODES,
     REGISTER,
@@ -40,7 +42,9 @@ public record LunRecord(
     RELEASE,
     CLEAR,
     PREEMPT,
-    /** As PREEMPT, and ends the commands of initiators that lost their registration. */
+    /**
+     * Like PREEMPT, but also aborts the commands of the initiators that lost their registration.
+     */
     PREEMPT_AND_ABORT,
     /** RESERVE(6), RELEASE(6), PREVENT ALLOW MEDIUM REMOVAL, or the end of a session. */
     HOLD,
@@ -50,19 +54,21 @@ public record LunRecord(
   }
 
   /**
-   * A change.
+   * A change of the record.
    *
-   * @param by whose command it was; empty if nobody's
+   * @param by the session whose command caused the change; empty if no command did
    */
   public record Change(Cause cause, Optional<NexusSession> by) {
 
-    /** Whether it was this session's, or one's with the same ports. */
+    /**
+     * Returns whether the change was made by the given session or by a session with the same ports.
+     */
     public boolean isBy(NexusSession session) {
       return by.isPresent() && by.get().registrant().equals(session.registrant());
     }
   }
 
-  /** Of a unit that is new. */
+  /** Returns the initial record of a new unit. */
   public static LunRecord first(long identity) {
     return new LunRecord(
         1,
@@ -76,7 +82,10 @@ public record LunRecord(
         START);
   }
 
-  /** What a head goes on with that finds no other: without what ended with the last one. */
+  /**
+   * Returns the record with which a head starts when no other head is serving. It omits the state
+   * that ended with the previous head.
+   */
   public LunRecord started() {
     return with(SessionHolds.NONE)
         .with(savedModes, savedModes)
@@ -84,7 +93,10 @@ public record LunRecord(
         .next(START);
   }
 
-  /** What a restart must not lose: equal for all versions that differ in nothing else. */
+  /**
+   * Returns the state that must survive a restart. The result is equal for all versions that differ
+   * only in other state.
+   */
   LunRecord lasting() {
     HeadRoles unled = roles.ledBy(Optional.empty());
     return new LunRecord(
@@ -99,12 +111,15 @@ public record LunRecord(
         START);
   }
 
-  /** Without what ends with a session. */
+  /** Returns this record without the state that ends with the given session. */
   public LunRecord without(NexusSession session) {
     return with(holds.without(session));
   }
 
-  /** Without what ends with heads of which this is true, by their incarnations. */
+  /**
+   * Returns this record without the state that ends with the heads whose incarnations match the
+   * predicate.
+   */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))
         .with(roles.ledBy(roles.master().filter(one -> !gone.test(one.head()))));
@@ -136,15 +151,15 @@ public record LunRecord(
   }
 
   /**
-   * What follows by a change: the next version, or this one if nothing is changed, which a reset
-   * always does.
+   * Applies a transition. Returns the next version, or this record if nothing changed. A reset
+   * always produces a new version.
    */
   LunRecord changed(Change why, LunState.Transition to) throws Refusal {
     LunRecord now = to.of(this);
     return why.cause() != Cause.RESET && now.equals(this) ? this : now.next(why);
   }
 
-  /** The next version. */
+  /** Returns the next version of this record. */
   public LunRecord next(Change made) {
     return new LunRecord(
         version + 1, identity, modes, savedModes, sanitizing, reservations, holds, roles, made);

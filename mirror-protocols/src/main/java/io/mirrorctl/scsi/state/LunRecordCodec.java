@@ -14,8 +14,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A unit's record as lines of text: docs/reference/formats.md. Equal records are equal texts, and a
- * text that would not be written like this is refused, so nothing that is read gets lost.
+ * The encoder and decoder for a unit's record as lines of text; see docs/reference/formats.md.
+ * Equal records have equal texts. A text that the encoder would not produce is refused, so no
+ * information is lost by reading it.
  */
 public final class LunRecordCodec {
   private static final int VERSION = 1;
@@ -102,7 +103,10 @@ public final class LunRecordCodec {
     return HexFormat.of().toHexDigits(number);
   }
 
-  /** A name as one word: what could be taken for an end of a word stands as %XXXX. */
+  /**
+   * Encodes a name as a single word. Characters that could be mistaken for a word boundary are
+   * written as %XXXX.
+   */
   private static String escaped(String name) {
     var word = new StringBuilder();
     for (int i = 0; i < name.length(); i++) {
@@ -117,9 +121,10 @@ public final class LunRecordCodec {
   }
 
   /**
-   * Reads what {@link #encode} has written.
+   * Decodes the output of {@link #encode}.
    *
-   * @throws IOException if it is anything else; the message does not say where it lies
+   * @throws IOException if the text is anything else; the message does not say where the text is
+   *     stored
    */
   public static LunRecord decode(String text) throws IOException {
     LunRecord record;
@@ -129,7 +134,7 @@ public final class LunRecordCodec {
       throw new IOException(e.getMessage(), e);
     }
     if (!encode(record).equals(text)) {
-      throw new IOException("it is not written as this program writes it");
+      throw new IOException("it is not in the format that this program writes");
     }
     return record;
   }
@@ -239,6 +244,7 @@ public final class LunRecordCodec {
   }
 
   private static boolean flag(String word) {
-    return word.equals("true"); // a third word is noticed when the record is written again
+    // Any other invalid word is detected when the record is encoded again.
+    return word.equals("true");
   }
 }

@@ -17,27 +17,31 @@ import java.util.function.LongPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The record of a unit, as its commands use and change it. While a command is inside, the record
- * stays as it is, on all heads. The {@link LunGate} stands for the other heads; a node alone has
- * the {@link OpenGate}.
+ * The record of a unit, as used and changed by the unit's commands. While a command is admitted,
+ * the record does not change on any head. The {@link LunGate} represents the other heads; a
+ * standalone node uses the {@link OpenGate}.
  *
- * <p>Threading: safe from any thread. A command that is inside neither changes the record nor waits
- * for an initiator.
+ * <p>Threading: safe to call from any thread. An admitted command must neither change the record
+ * nor wait for an initiator.
  */
 public class LunState implements Closeable {
-  /** Why a unit is refused for as long as {@link #isLost}. */
+  /** The reason with which a unit is refused while {@link #isLost} is true. */
   public static final String LOST = "its record is lost, and with it what initiators had reserved";
 
   private static final System.Logger LOG = System.getLogger(LunState.class.getName());
 
-  /** After this long an initiator gets BUSY, before it gives up on the command. */
+  /**
+   * The time after which an initiator receives BUSY, which is before it would give up on the
+   * command.
+   */
   private static final long PATIENCE = TimeUnit.SECONDS.toNanos(25);
 
   /** Polling interval for changes that come with no notification. */
   private static final Duration LOOK = Duration.ofMillis(100);
 
   private static final String NOT_LEFT =
-      "another node does not let go of it, as a disk does not answer there, or its death is not sure";
+      "another node does not release it, because a disk does not answer there or the"
+          + " node's death is not confirmed";
   private static final String OTHER_CHANGE = "another change to it is still in progress";
   private static final String OVER = "this node no longer serves it";
 
@@ -47,13 +51,13 @@ public class LunState implements Closeable {
   private final boolean isAlone;
   private final Env env;
 
-  /** A pure function of the record. */
+  /** A pure function that computes the new record from the current one. */
   @FunctionalInterface
   public interface Transition {
     LunRecord of(LunRecord record) throws Refusal;
   }
 
-  /** Over a gate that has yet to begin. */
+  /** Creates the state over a gate that has not been started yet. */
   protected LunState(RecordCopy copy, LunGate gate) {
     this.copy = copy;
     this.commands = copy.commands();
@@ -63,10 +67,10 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Serves a unit that has one head at a time.
+   * Opens the state of a unit that has one head at a time.
    *
-   * @param identity of a unit without a record
-   * @throws IOException if the store has a record that cannot be used, or takes none
+   * @param identity the identity to use if the unit has no record
+   * @throws IOException if the store has a record that cannot be used, or cannot save a record
    */
   public static LunState open(LunStore store, long identity, Env env) throws IOException {
     var copy = new RecordCopy(store, identity, env);
@@ -74,8 +78,8 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Takes part in serving a unit. The first head goes on with its record, without what ended with
-   * the last one. See {@link LunGate#begin}.
+   * Starts participating in serving a unit. The first head continues with the stored record,
+   * without the state that ended with the previous head. See {@link LunGate#begin}.
    */
   public static LunState open(RecordCopy copy, LunGate gate) throws IOException {
     var state = new LunState(copy, gate);
@@ -91,48 +95,54 @@ public class LunState implements Closeable {
     }
   }
 
-  /** The record as it was a moment ago: for looks that nothing depends on. */
+  /** Returns a recent snapshot of the record, for reads on which no decision depends. */
   public LunRecord record() {
     return copy.record();
   }
 
   /**
-   * Whether this head lets commands in, at once or after a change of the record. Others may all the
-   * same.
+   * Returns whether this head admits commands, either immediately or after a change of the record.
+   * Other heads may admit commands regardless.
    */
   public boolean isServed() {
     return copy.isKnown() && !copy.isOver();
   }
 
   /**
-   * Whether the record is lost, and with it what initiators had reserved. Nobody reads or writes
-   * then.
+   * Returns whether the record is lost, and with it the reservations of the initiators. No
+   * initiator can read or write in that case.
    */
   public boolean isLost() {
     return copy.isLost();
   }
 
-  /** How long the record may become, in bytes, where it is kept. */
+  /** Returns the maximum size of the record in its store, in bytes. */
   public int mostBytes() {
     return copy.store().mostBytes();
   }
 
-  /** Calls a listener with each old and new record, before any command is judged by the new one. */
+  /**
+   * Registers a listener that receives the old and the new record of each change, before any
+   * command is checked against the new record.
+   */
   public void listen(BiConsumer<LunRecord, LunRecord> listener) {
     copy.listen(listener);
   }
 
   /**
-   * Lets a command in without waiting.
+   * Admits a command without waiting.
    *
-   * @return the record by which it is judged, until {@link #leave}; null if it has to wait, by
-   *     {@link #enter}
+   * @return the record that applies to the command until {@link #leave}, or null if the command has
+   *     to wait by calling {@link #enter}
    */
   public @Nullable LunRecord tryEnter() {
     return commands.tryEnter() ? recordOrLeave() : null;
   }
 
-  /** A head that is alone asks nothing: its medium refuses commands once the unit is closed. */
+  /**
+   * Returns the record, or leaves the gate and returns null if this head may not serve. A sole head
+   * skips the check, because its medium refuses commands once the unit is closed.
+   */
   private @Nullable LunRecord recordOrLeave() {
     if (!isAlone && (copy.isOver() || !gate.hasLease())) {
       commands.leave();
@@ -142,9 +152,9 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Lets a command in once the record is not being changed.
+   * Admits a command once the record is not being changed.
    *
-   * @throws Refusal BUSY if that takes too long
+   * @throws Refusal BUSY if the wait takes too long
    */
   public LunRecord enter() throws Refusal, InterruptedException {
     LunRecord now = tryEnter();
@@ -165,30 +175,35 @@ public class LunState implements Closeable {
     throw busy(copy.isOver() ? OVER : "this node does not serve it now");
   }
 
-  /** The end of a command that was let in, by any thread: it does nothing any more. */
+  /**
+   * Records that an admitted command has ended and will have no further effect. Any thread may call
+   * this method.
+   */
   public void leave() {
     commands.leave();
   }
 
   /**
-   * Changes the record. When this returns, the new one is durable, and no command judged by an
-   * older one is at the device, on any head; what its listeners work out is known to all commands
-   * that come in later.
+   * Changes the record. When this method returns, the new record is durable, and no command that
+   * was admitted under an older record is at the device on any head. The effects of the listeners
+   * are visible to all commands that are admitted later.
    *
-   * @param to judges by the record as it is, as nothing else runs; what it returns becomes the next
-   *     version; an equal one changes nothing, except by a reset
-   * @return the record as it is now
-   * @throws Refusal by the function, or BUSY if commands do not come back from the device; nothing
-   *     has changed then. Or as {@link LunGate#failed} says
+   * @param to computes the next version from the current record while nothing else runs; an equal
+   *     result changes nothing, except for a reset
+   * @return the current record
+   * @throws Refusal if the transition throws it, or BUSY if the device does not complete its
+   *     commands; nothing has changed in these cases. The refusal may also come from {@link
+   *     LunGate#failed}.
    */
   public LunRecord change(Change why, Transition to) throws Refusal, InterruptedException {
     long deadline = env.ticker().read() + PATIENCE;
     LunRecord seen = enter();
     try {
       if (seen.changed(why, to).equals(seen)) {
-        return seen; // a command that may change nothing blocks no others
+        return seen; // A command that changes nothing must not block other commands.
       }
-      if (isLost()) { // asked inside: once it is found again, what was seen is not the record
+      if (isLost()) { // Check while admitted: once the record is found again, the snapshot is no
+                      // longer the record.
         throw busy(LOST);
       }
     } finally {
@@ -214,12 +229,13 @@ public class LunState implements Closeable {
     String obstacle = NOT_LEFT;
     boolean exclusive = false;
     try {
-      if (!isServed()) { // since this change began
+      if (!isServed()) { // The unit stopped being served after this change began.
         throw busy(copy.isOver() ? OVER : LOST);
       }
       while (gate.takeExclusive(deadline)) {
         exclusive = true;
-        // first: commands may wait for what a dead node had, and nobody is to wait for those
+        // Check this first, because commands may be waiting for resources of a dead node, and the
+        // change must not wait for those commands.
         boolean settled = gate.isSettled();
         if (settled && commands.close()) {
           try {
@@ -248,7 +264,10 @@ public class LunState implements Closeable {
     }
   }
 
-  /** Waits until the dead are taken over; false once the deadline has passed. */
+  /**
+   * Waits until the takeover from dead nodes is complete. Returns false once the deadline has
+   * passed.
+   */
   private boolean isSettledBy(long deadline) throws InterruptedException, IOException {
     while (!gate.isSettled() && !isPast(deadline)) {
       env.sleep(LOOK);
@@ -265,15 +284,16 @@ public class LunState implements Closeable {
   }
 
   /**
-   * A session is over, and its commands have ended: what it held is free as soon as the record can
-   * be changed. Does not wait, and cannot fail.
+   * Handles the end of a session whose commands have ended. Whatever the session held is released
+   * as soon as the record can be changed. This method does not block and cannot fail.
    *
-   * @return complete when that is so, or the unit is served no more
+   * @return a future that completes when the holds are released or the unit is no longer served
    */
   public CompletableFuture<Void> ended(NexusSession session) {
     var why = new Change(Cause.HOLD, Optional.of(session));
     LunRecord seen = record();
-    if (isAlone) { // it only frees, so commands may stay inside, and a restart frees it too
+    if (isAlone) { // This only releases holds, so commands may stay admitted, and a restart
+                   // releases them too.
       copy.free(why, session);
     } else if (!seen.without(session).equals(seen)) {
       return CompletableFuture.runAsync(
@@ -282,7 +302,7 @@ public class LunState implements Closeable {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** Gives up what sessions held at heads that are gone. */
+  /** Releases the holds of the sessions at heads that are gone. */
   private void freeForHeads(LongPredicate gone) {
     LunRecord seen = record();
     if (!seen.withoutHeads(gone).equals(seen)) {
@@ -291,7 +311,7 @@ public class LunState implements Closeable {
     }
   }
 
-  /** Changes the record as soon as that is possible. */
+  /** Changes the record, retrying until the change succeeds or the unit is no longer served. */
   private void free(Change why, Transition to) {
     while (!copy.isOver()) {
       try {
@@ -300,34 +320,38 @@ public class LunState implements Closeable {
       } catch (Refusal e) {
         LOG.log(Level.DEBUG, "{0} will be retried: {1}", why, e.getMessage());
       } catch (InterruptedException e) {
-        return; // the process ends
+        return; // The process is exiting.
       }
     }
   }
 
   /**
-   * Has all heads go on with a new record if the old one is lost, as nothing were reserved.
+   * Makes all heads continue with a new record without reservations if the old record is lost.
    *
-   * @throws IOException if that cannot be now, and why
+   * @throws IOException if that is not possible now; the message gives the reason
    */
   public void renew() throws IOException {
     gate.renew();
   }
 
-  /** See {@link RecordCopy#restore}. */
+  /** Rewrites the record if the store has lost it; see {@link RecordCopy#restore}. */
   public boolean restore() throws IOException {
     return copy.restore();
   }
 
   /**
-   * With one head: goes on with a record that was found beside the array and is newer. Nobody has
-   * read or written by the old one, as the array was not there.
+   * Adopts a newer record that was found on the array's disks. Applies only to a unit with one
+   * head. No initiator has read or written under the old record, because the array was not
+   * available.
    */
   public void goOnWith(LunRecord newer) throws IOException {
     copy.goOnWith(newer);
   }
 
-  /** Serves the unit no more; other heads may. Its sessions here have ended. */
+  /**
+   * Stops serving the unit on this head; other heads may continue to serve it. The unit's sessions
+   * on this head must have ended.
+   */
   @Override
   public void close() {
     gate.close();

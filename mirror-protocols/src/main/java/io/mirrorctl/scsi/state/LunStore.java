@@ -3,35 +3,40 @@ package io.mirrorctl.scsi.state;
 import java.io.IOException;
 import java.util.Optional;
 
-/** Keeps the record of one unit. Threading: one thread at a time. */
+/**
+ * The persistent store for the record of one unit. Threading: may be used by one thread at a time.
+ */
 public interface LunStore {
 
   /**
-   * What was saved last; empty if nothing was, or it is gone.
+   * Returns the record that was saved last, or an empty result if none was saved or it is gone.
    *
-   * @throws IOException if there is a record that cannot be read or understood
+   * @throws IOException if there is a record that cannot be read or parsed
    */
   Optional<LunRecord> load() throws IOException;
 
   /**
-   * Whether a record that is gone is lost. Else the unit is new, or an operator has removed the
-   * record and so accepts that nothing is reserved any more.
+   * Returns whether a missing record counts as lost. Otherwise a missing record means that the unit
+   * is new, or that an operator has removed the record and thereby accepted the loss of all
+   * reservations.
    */
   default boolean canLose() {
     return false;
   }
 
-  /** How long a record may be, in bytes. */
+  /** Returns the maximum size of a record, in bytes. */
   default int mostBytes() {
     return Integer.MAX_VALUE;
   }
 
-  /** Keeps a record instead of the one before; durable when it returns. */
+  /**
+   * Saves a record in place of the previous one. The record is durable when this method returns.
+   */
   void save(LunRecord record) throws IOException;
 
   /**
-   * Keeps the next version, if a restart would lose something without it. If that fails, the old
-   * one is kept. A store that other heads read keeps each version instead.
+   * Saves the next version if a restart would otherwise lose state. If saving fails, the old
+   * version is kept. A store that other heads read saves every version instead.
    */
   default void replace(LunRecord old, LunRecord next) throws IOException {
     if (next.lasting().equals(old.lasting())) {
@@ -39,8 +44,9 @@ public interface LunStore {
     }
     try {
       save(next);
-    } catch (IOException e) { // the new one may be kept all the same
-      boolean interrupted = Thread.interrupted(); // else nothing can be saved
+    } catch (IOException e) { // The new version may have been saved despite the failure.
+      // Nothing can be saved while the interrupt flag is set.
+      boolean interrupted = Thread.interrupted();
       try {
         save(old);
       } catch (IOException again) {
@@ -54,7 +60,7 @@ public interface LunStore {
     }
   }
 
-  /** Keeps a record unless there is one; returns whether it did. */
+  /** Saves a record unless one exists, and returns whether it did so. */
   default boolean restore(LunRecord record) throws IOException {
     if (load().isPresent()) {
       return false;

@@ -1,10 +1,10 @@
 package io.mirrorctl.scsi.state;
 
 /**
- * What initiators can change in the mode pages.
+ * The mode page settings that initiators can change.
  *
- * @param descriptorSense D_SENSE: sense data come in the descriptor format
- * @param writeProtected SWP: writes are refused
+ * @param descriptorSense D_SENSE: whether sense data uses the descriptor format
+ * @param writeProtected SWP: whether writes are refused
  */
 public record ModeSettings(boolean descriptorSense, boolean writeProtected) {
   public static final ModeSettings DEFAULT = new ModeSettings(false, false);

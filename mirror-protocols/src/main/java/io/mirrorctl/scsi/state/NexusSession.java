@@ -1,10 +1,12 @@
 package io.mirrorctl.scsi.state;
 
 /**
- * One life of a nexus, from its login to its loss: a later one with the same ports is another.
+ * One session of a nexus, from its login to its loss. A later session with the same ports is a
+ * different session.
  *
- * @param registrant its ports
- * @param head incarnation of the head that serves it, unique among all that ever served the unit
- * @param number tells the sessions of that head apart
+ * @param registrant the ports of the session
+ * @param head the incarnation of the head that serves the session, which is unique among all heads
+ *     that have ever served the unit
+ * @param number distinguishes the sessions of that head
  */
 public record NexusSession(Registrant registrant, long head, long number) {}

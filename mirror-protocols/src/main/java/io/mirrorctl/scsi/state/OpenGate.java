@@ -9,7 +9,7 @@ import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
-/** The gate of a unit that has one head at a time: it grants everything at once. */
+/** The gate of a unit that only one head serves at a time. It grants every request immediately. */
 public final class OpenGate implements LunGate {
   private static final System.Logger LOG = System.getLogger(OpenGate.class.getName());
 
@@ -31,14 +31,14 @@ public final class OpenGate implements LunGate {
     copy.changes().take();
     try {
       if (copy.isLost()) {
-        start(true); // somebody may have brought the record back
+        start(true); // The record may have been restored in the meantime.
       }
     } finally {
       copy.changes().end();
     }
   }
 
-  /** Goes on with the record in the store, without what ended with the last head. */
+  /** Starts serving with the stored record, minus the state that ended with the previous head. */
   private void start(boolean mayBeNew) throws IOException {
     Optional<LunRecord> found = store.load();
     if (found.isEmpty()) {
@@ -83,7 +83,10 @@ public final class OpenGate implements LunGate {
   @Override
   public void endTurn(boolean exclusive) {}
 
-  /** The store has the old record again, so the unit goes on with that. */
+  /**
+   * Refuses the change. The store holds the old record again, so the unit continues with that
+   * record.
+   */
   @Override
   public Refusal failed(IOException why) {
     LOG.log(
@@ -93,7 +96,10 @@ public final class OpenGate implements LunGate {
     return new CheckCondition(Sense.INTERNAL_FAILURE);
   }
 
-  /** Does not wait for the commands inside: no other head waits for them here. */
+  /**
+   * Closes the gate without waiting for running commands, because no other head is waiting for
+   * them.
+   */
   @Override
   public void close() {
     copy.end();

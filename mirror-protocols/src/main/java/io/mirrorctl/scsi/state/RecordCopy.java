@@ -10,16 +10,18 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * One head's copy of a unit's record, with the commands that are judged by it. Its {@link LunGate}
- * keeps it up to date.
+ * One head's copy of a LUN record, together with the commands that are checked against it. Its
+ * {@link LunGate} keeps it up to date.
  *
- * <p>Threading: any thread reads it. One at a time drains, changes and opens it.
+ * <p>Threading: any thread may read it. Only one thread at a time may drain, change and open it.
  */
 public final class RecordCopy {
   private enum Phase {
-    /** The record is not known, and no command comes in. */
+    /** The record is not known yet, and no command is admitted. */
     WAITING,
-    /** No head knows the record. Commands come in, and all that need the medium are refused. */
+    /**
+     * No head knows the record. Commands are admitted, but those that need the medium are refused.
+     */
     LOST,
     KNOWN
   }
@@ -30,7 +32,9 @@ public final class RecordCopy {
   private final Turns changes;
   private final List<BiConsumer<LunRecord, LunRecord>> listeners = new CopyOnWriteArrayList<>();
 
-  /** Guards the record's replacement and {@link #isNewest}; held across the store's I/O. */
+  /**
+   * Guards the replacement of the record and {@link #isNewest}. It is held during the store's I/O.
+   */
   private final ReentrantLock keeping = new ReentrantLock(true);
 
   /** Whether no other head can have changed the record. */
@@ -41,7 +45,9 @@ public final class RecordCopy {
   private volatile boolean over;
 
   /**
-   * @param identity of the unit, for as long as its record is not known
+   * Creates a copy whose record is not known yet.
+   *
+   * @param identity the identity of the unit until its record is known
    */
   public RecordCopy(LunStore store, long identity, Env env) {
     this.store = store;
@@ -63,12 +69,15 @@ public final class RecordCopy {
     return phase == Phase.LOST;
   }
 
-  /** Whether this head serves the unit no more. */
+  /** Returns whether this head has stopped serving the unit. */
   public boolean isOver() {
     return over;
   }
 
-  /** The turns of this head's changes; taken before anything of the gate. */
+  /**
+   * Returns the lock that serializes this head's changes. It is acquired before any lock of the
+   * gate.
+   */
   public Turns changes() {
     return changes;
   }
@@ -89,7 +98,10 @@ public final class RecordCopy {
     listeners.add(listener);
   }
 
-  /** Returns with no command inside, however long that takes; none comes in until it is opened. */
+  /**
+   * Waits, without a timeout, until no command is running. No command is admitted until the copy is
+   * opened again.
+   */
   public void drain() {
     boolean interrupted = false;
     while (true) {
@@ -99,7 +111,7 @@ public final class RecordCopy {
         }
         commands.rest();
       } catch (InterruptedException e) {
-        interrupted = true; // kept for later
+        interrupted = true; // The interrupt status is restored afterwards.
       }
     }
     if (interrupted) {
@@ -107,12 +119,12 @@ public final class RecordCopy {
     }
   }
 
-  /** Wakes the commands that wait. */
+  /** Admits commands again and wakes those that are waiting. */
   public void open() {
     commands.open();
   }
 
-  /** Opens it with the newest record; listeners do not hear of that. */
+  /** Opens the copy with the newest record, without notifying the listeners. */
   public void serve(LunRecord newest) {
     keeping.lock();
     try {
@@ -125,13 +137,16 @@ public final class RecordCopy {
     open();
   }
 
-  /** Opens it without a record. */
+  /** Marks the record as lost and opens the copy. */
   public void lose() {
     phase = Phase.LOST;
     open();
   }
 
-  /** While it is drained: it is as a new one. Listeners hear of that if it had a record. */
+  /**
+   * Resets the copy, which must be drained, to its initial state. The listeners are notified if it
+   * had a record.
+   */
   public void forget() {
     boolean known = isKnown();
     phase = Phase.WAITING;
@@ -140,7 +155,10 @@ public final class RecordCopy {
     }
   }
 
-  /** Another head may change the record from now on, so this one does not {@link #restore} it. */
+  /**
+   * Records that another head may change the record from now on, so this head must not {@link
+   * #restore} it.
+   */
   public void outdate() {
     keeping.lock();
     try {
@@ -150,19 +168,22 @@ public final class RecordCopy {
     }
   }
 
-  /** This head serves the unit no more. */
+  /** Records that this head has stopped serving the unit. */
   public void end() {
     over = true;
   }
 
-  /** Goes on with another version, of which the listeners hear. */
+  /** Switches to another version of the record and notifies the listeners. */
   public void publish(LunRecord next) {
     LunRecord old = record;
     record = next;
     listeners.forEach(listener -> listener.accept(old, next));
   }
 
-  /** Makes the next version, unless the transition changes nothing; returns the record. */
+  /**
+   * Stores and publishes the next version, unless the transition changes nothing. Returns the
+   * resulting record.
+   */
   LunRecord change(Change why, LunState.Transition to) throws Refusal, IOException {
     keeping.lock();
     try {
@@ -177,7 +198,7 @@ public final class RecordCopy {
     }
   }
 
-  /** Frees what a session held, in this copy alone. */
+  /** Releases the holds of a session in this copy only. */
   void free(Change why, NexusSession session) {
     keeping.lock();
     try {
@@ -201,7 +222,10 @@ public final class RecordCopy {
     }
   }
 
-  /** Writes the record again if the store has lost it and this copy is the newest; else false. */
+  /**
+   * Rewrites the record if the store has lost it and this copy is the newest. Returns false
+   * otherwise.
+   */
   public boolean restore() throws IOException {
     keeping.lock();
     try {

@@ -5,14 +5,15 @@ import io.mirrorctl.scsi.protocol.Sense;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
 
 /**
- * Refuses what initiators add to a unit's record that is kept where texts may not be long. Of their
- * registrations and holds there may be many; room for all else, of which there is one each, stays
- * free, so that the unit can always be reserved, released, wiped and given another master.
+ * Enforces the size limit of a LUN record whose store accepts only short texts. Initiators can add
+ * any number of registrations and holds, so those are refused near the limit. Space remains
+ * reserved for the items that exist only once, so that the unit can always be reserved, released,
+ * wiped and given another master.
  */
 public final class RecordRoom {
   /**
-   * A SANITIZE with its pattern, a reservation, two holds, the roles, and the session that made the
-   * last change.
+   * The space reserved for a SANITIZE with its pattern, a reservation, two holds, the roles, and
+   * the session that made the last change.
    */
   private static final int RESERVE = 12 << 10;
 
@@ -24,7 +25,7 @@ public final class RecordRoom {
 
   private RecordRoom() {}
 
-  /** Returns if there is room for what a command makes of a record. */
+  /** Checks that the record that a command produces fits within the size limit. */
   public static void check(LunRecord old, LunRecord now, Cause cause, int mostBytes)
       throws CheckCondition {
     boolean addsOneOfMany = cause == Cause.REGISTER || cause == Cause.HOLD;
@@ -35,7 +36,9 @@ public final class RecordRoom {
     }
   }
 
-  /** All characters are ASCII. */
+  /**
+   * Returns the encoded size in bytes, which equals the length because all characters are ASCII.
+   */
   private static int length(LunRecord record) {
     return LunRecordCodec.encode(record).length();
   }

@@ -4,9 +4,10 @@ import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.TargetPort;
 
 /**
- * A nexus as persistent reservations know it: the same after each login by these ports.
+ * The identity of a nexus for persistent reservations, which is the same for every login between
+ * the same ports.
  *
- * @param initiator whose key it is
- * @param port by which it comes
+ * @param initiator the initiator port that owns the key
+ * @param port the target port through which it connects
  */
 public record Registrant(InitiatorPort initiator, TargetPort port) {}

@@ -19,13 +19,13 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What PERSISTENT RESERVE OUT asks for, as a function of a unit's reservations.
+ * A PERSISTENT RESERVE OUT request, expressed as a function of a unit's reservations.
  *
- * @param who the registrant that asks
- * @param others the same initiator at our other ports, if it registers at all of them
- * @param type code of the reservation that is meant, whether there is such a type or not
- * @param key by which the asker is registered
- * @param actionKey the key that is to be registered or preempted, 0 for none
+ * @param who the requesting registrant
+ * @param others the same initiator at the other target ports, if it registers with all ports
+ * @param type the reservation type code, which may be invalid
+ * @param key the key with which the requester is registered
+ * @param actionKey the key to register or preempt, or 0 for none
  */
 public record RegistrationRequest(
     Action action, Registrant who, List<Registrant> others, int type, long key, long actionKey) {
@@ -33,10 +33,10 @@ public record RegistrationRequest(
 
   private static final Sense INVALID_RELEASE = new Sense(0x5, 0x2604);
 
-  /** Where the CDB has the type. */
+  /** The offset of the reservation type in the CDB. */
   private static final int TYPE_AT = 2;
 
-  /** Where the parameter list has the action's key. */
+  /** The offset of the service action key in the parameter list. */
   private static final int ACTION_KEY_AT = 8;
 
   /** A service action. */
@@ -66,7 +66,7 @@ public record RegistrationRequest(
     }
   }
 
-  /** What the reservations are afterwards. */
+  /** Returns the reservations that result from this request. */
   public Reservations apply(Reservations now) throws Refusal {
     @Nullable Long own = now.keys().get(who);
     boolean ignoresKey = action == Action.REGISTER_AND_IGNORE_EXISTING_KEY;
@@ -102,14 +102,18 @@ public record RegistrationRequest(
     return now.next(keys, now.held());
   }
 
-  /** Some hosts register by a new ISID at each login, and leave the old ones. */
+  /**
+   * Logs the initiator with the most registrations. Some hosts register with a new ISID at each
+   * login and never remove their old registrations.
+   */
   private static void nameTheMost(Set<Registrant> all) {
     all.stream().collect(groupingBy(one -> one.initiator().name(), counting())).entrySet().stream()
         .max(Map.Entry.comparingByValue())
         .ifPresent(most ->
             LOG.log(
                 Level.WARNING,
-                "a LUN takes no more registrations: it has {0}, and {1} of them are of {2}; a host that is registered can remove them with CLEAR",
+                "a LUN takes no more registrations: it has {0}, and {1} of them belong"
+                    + " to {2}; a registered host can remove them with CLEAR",
                 Reservations.MOST_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));
@@ -165,7 +169,7 @@ public record RegistrationRequest(
     return now.next(keys, takes ? Optional.of(held()) : now.held());
   }
 
-  /** What the asker wants to hold. */
+  /** Returns the reservation that the requester asks for. */
   private Held held() throws CheckCondition {
     ReservationType wanted = ReservationType.of(type);
     if (wanted == null) {

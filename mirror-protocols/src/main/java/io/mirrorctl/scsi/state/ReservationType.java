@@ -2,7 +2,10 @@ package io.mirrorctl.scsi.state;
 
 import org.jspecify.annotations.Nullable;
 
-/** What a persistent reservation keeps others from. */
+/**
+ * The type of a persistent reservation, which determines the access that other initiators are
+ * denied.
+ */
 public enum ReservationType {
   WRITE_EXCLUSIVE(1, false, false),
   EXCLUSIVE_ACCESS(3, true, false),
@@ -21,27 +24,27 @@ public enum ReservationType {
     this.forRegistrants = forRegistrants;
   }
 
-  /** As commands name it. */
+  /** Returns the code of this type in SCSI commands. */
   public int code() {
     return code;
   }
 
-  /** Whether others may not even read. */
+  /** Returns whether other initiators are also denied read access. */
   public boolean exclusiveAccess() {
     return exclusiveAccess;
   }
 
-  /** Whether all registrants may do what the holder may. */
+  /** Returns whether all registrants have the same access as the holder. */
   public boolean forRegistrants() {
     return forRegistrants;
   }
 
-  /** Whether all registrants hold it. */
+  /** Returns whether all registrants hold the reservation. */
   boolean heldByAll() {
     return this == WRITE_EXCLUSIVE_ALL_REGISTRANTS || this == EXCLUSIVE_ACCESS_ALL_REGISTRANTS;
   }
 
-  /** Null if there is none with this code. */
+  /** Returns the type with the given code, or null if there is none. */
   static @Nullable ReservationType of(int code) {
     for (ReservationType type : values()) {
       if (type.code == code) {

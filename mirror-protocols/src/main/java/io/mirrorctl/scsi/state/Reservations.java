@@ -9,9 +9,9 @@ import java.util.Optional;
 /**
  * The persistent reservation of a unit and its registrants.
  *
- * @param generation how often registrations have changed, 32 bits
- * @param keys of the registrants, in the order in which they came; none is 0
- * @param held empty if nobody has reserved the unit
+ * @param generation a 32-bit count of the changes to the registrations
+ * @param keys the registrants' keys in registration order; no key is 0
+ * @param held the reservation, or empty if the unit is not reserved
  */
 public record Reservations(
     int generation, ImmutableMap<Registrant, Long> keys, Optional<Held> held) {
@@ -20,9 +20,9 @@ public record Reservations(
   public static final Reservations NONE = new Reservations(0, ImmutableMap.of(), Optional.empty());
 
   /**
-   * A reservation.
+   * A persistent reservation.
    *
-   * @param holder the registrant that made it; none if all registrants hold it
+   * @param holder the registrant that created it, or empty if all registrants hold it
    */
   public record Held(ReservationType type, Optional<Registrant> holder) {
     public Held {
@@ -48,15 +48,15 @@ public record Reservations(
         && held.get().holder.map(one::equals).orElseGet(() -> isRegistered(one));
   }
 
-  /** With another reservation, which changes no registration. */
+  /** Returns a copy with another reservation and the same registrations. */
   public Reservations with(Optional<Held> reservation) {
     return new Reservations(generation, keys, reservation);
   }
 
   /**
-   * After a change of registrations.
+   * Returns the next generation, after a change of the registrations.
    *
-   * @param reservation ends here if nobody is left to hold it
+   * @param reservation the reservation, which is dropped if no holder remains
    */
   public Reservations next(Map<Registrant, Long> registered, Optional<Held> reservation) {
     return new Reservations(

@@ -6,16 +6,18 @@ import io.mirrorctl.scsi.protocol.Sense;
 import java.math.BigInteger;
 
 /**
- * A SANITIZE that runs, or has failed. Until it has succeeded nobody reads or writes.
+ * The state of a SANITIZE that is in progress or has failed. No initiator can read or write until
+ * it has succeeded.
  *
- * @param action service action: 1 overwrite, 2 block erase, 3 cryptographic erase
- * @param unrestrictedExit AUSE: whether a failed one can be left without another that succeeds
- * @param invert whether each pass inverts the pattern of the one before
- * @param passes how often all is overwritten
- * @param pattern of an overwrite, in hexadecimal
- * @param blocks of the unit when it began
- * @param done blocks of all passes that are durable
- * @param failed whether it has ended without success
+ * @param action the service action: 1 overwrite, 2 block erase, 3 cryptographic erase
+ * @param unrestrictedExit the AUSE bit: whether the failure mode can be exited without a successful
+ *     SANITIZE
+ * @param invert whether each pass inverts the pattern of the previous pass
+ * @param passes the number of times that the unit is overwritten
+ * @param pattern the overwrite pattern in hexadecimal
+ * @param blocks the number of blocks in the unit when the operation began
+ * @param done the number of blocks durably wiped, summed over all passes
+ * @param failed whether the operation has failed
  */
 public record Sanitizing(
     int action,
@@ -36,7 +38,7 @@ public record Sanitizing(
     checkArgument(done >= 0 && done / passes <= blocks, "%s blocks done", done);
   }
 
-  /** Blocks of all passes. */
+  /** Returns the number of blocks summed over all passes. */
   public long total() {
     return passes * blocks;
   }
@@ -50,7 +52,7 @@ public record Sanitizing(
     return new Sanitizing(action, unrestrictedExit, invert, passes, pattern, blocks, done, true);
   }
 
-  /** What an initiator hears that wants something else. */
+  /** Returns the sense data with which other commands are refused. */
   public Sense sense() {
     if (failed) {
       return new Sense(0x3, FAILED);

@@ -8,11 +8,11 @@ import java.util.function.LongPredicate;
 import java.util.stream.Stream;
 
 /**
- * What ends with a session, a reset or a head.
+ * The non-persistent holds on a unit, which end with a session, a reset or a head.
  *
- * @param reserved the session that has the unit by RESERVE(6)
- * @param preventing the sessions that keep the medium in
- * @param ejected the session that took the medium out, if it is out
+ * @param reserved the session that has reserved the unit with RESERVE(6)
+ * @param preventing the sessions that prevent medium removal
+ * @param ejected the session that ejected the medium, if it is ejected
  */
 public record SessionHolds(
     Optional<NexusSession> reserved,
@@ -21,7 +21,7 @@ public record SessionHolds(
   public static final SessionHolds NONE =
       new SessionHolds(Optional.empty(), ImmutableSet.of(), Optional.empty());
 
-  /** What is left when a session has ended; an ejected medium stays out. */
+  /** Returns the holds that remain after a session has ended. An ejected medium stays ejected. */
   SessionHolds without(NexusSession session) {
     return new SessionHolds(
         reserved.filter(one -> !one.equals(session)),
@@ -29,7 +29,10 @@ public record SessionHolds(
         ejected);
   }
 
-  /** What is left when heads are gone, by their incarnations; the medium is back then. */
+  /**
+   * Returns the holds that remain after the heads with the matching incarnations are gone. A medium
+   * that was ejected through such a head is loaded again.
+   */
   SessionHolds withoutHeads(LongPredicate gone) {
     return new SessionHolds(
         reserved.filter(one -> !gone.test(one.head())),

@@ -7,22 +7,22 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Lets one thread at a time go on, first come, first served. Unlike a lock of the JDK it waits by
- * the node's own clock.
+ * A mutex that admits threads in FIFO order. Unlike the JDK's locks, it measures timeouts with the
+ * node's own clock.
  */
 public final class Turns {
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
 
-  /** The first thread has the turn. */
+  /** The queued threads. The first thread holds the mutex. */
   private final Queue<Thread> queue = new ArrayDeque<>();
 
   public Turns(Env env) {
     this.env = env;
   }
 
-  /** Returns with the turn. */
+  /** Waits uninterruptibly until the calling thread holds the mutex. */
   public void take() {
     lock.lock();
     try {
@@ -37,9 +37,9 @@ public final class Turns {
   }
 
   /**
-   * The same, by a deadline of the environment's ticker.
+   * Waits for the mutex until a deadline on the environment's ticker.
    *
-   * @return false if others have it until then
+   * @return false if other threads held the mutex until the deadline
    */
   public boolean take(long deadline) throws InterruptedException {
     lock.lock();
@@ -64,7 +64,7 @@ public final class Turns {
     }
   }
 
-  /** The turn of the calling thread is over. */
+  /** Releases the mutex that the calling thread holds. */
   public void end() {
     lock.lock();
     try {

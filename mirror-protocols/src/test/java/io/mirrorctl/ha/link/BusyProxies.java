@@ -48,9 +48,9 @@ import java.util.concurrent.locks.LockSupport;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Initiators that read and write with short pauses at the second head of a unit, whose master is
- * the first one and has an array; with threads and a timer of their own that can be counted. Each
- * has a part of the unit, and knows what can be there.
+ * A group of initiators that read and write, with short pauses, through the second head of a unit.
+ * The first head is the master and has the array. The group has its own threads and timer, so that
+ * they can be counted. Each initiator owns a part of the unit and tracks its possible contents.
  */
 final class BusyProxies implements Closeable {
   private static final int BLOCK = 512;
@@ -70,13 +70,15 @@ final class BusyProxies implements Closeable {
   private final LocalMirror array;
   private volatile boolean over;
 
-  /** The listener of the first head, and that of the second. */
+  /** The listeners of the first and the second head. */
   final CommandProxy first;
 
   final CommandProxy second;
 
   /**
-   * @param directory for the disks of the array
+   * Creates the heads and the initiators.
+   *
+   * @param directory the directory for the disks of the array
    */
   BusyProxies(Path directory) throws IOException {
     array = LocalMirror.create(NewArray.of("data", disk(directory, "a"), disk(directory, "b")));
@@ -109,7 +111,7 @@ final class BusyProxies implements Closeable {
     return new LogicalUnit(disk, shape, state, heads, env);
   }
 
-  /** Counts on each command for a little while from whenever it is asked. */
+  /** A caller that always reports that it relies on the command for a short time from now. */
   private final class Caller implements ScsiCommand.Caller {
     private static final long NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
@@ -162,12 +164,15 @@ final class BusyProxies implements Closeable {
     }
   }
 
-  /** The blocks of one initiator, each of which holds the number of its write all over. */
+  /**
+   * The blocks of one initiator. Each block is filled with the number of the write that produced
+   * it.
+   */
   private final class Part {
     private final int begin;
     private long last;
 
-    /** By block: the last write that has succeeded, and those since then. */
+    /** For each block, the last successful write and all writes attempted since then. */
     private final List<Set<Long>> possible = new ArrayList<>();
 
     Part(int number) {
@@ -231,7 +236,10 @@ final class BusyProxies implements Closeable {
     }
   }
 
-  /** As a session does: at once if that is possible, or else on a thread that may wait. */
+  /**
+   * Runs a command as a session does: immediately if possible, and otherwise on a thread that may
+   * block.
+   */
   private ScsiResult run(ScsiCommand command, @Nullable ByteBuffer data) {
     var caller = new Caller();
     Batch batch = Batch.withoutFiles();
@@ -243,29 +251,31 @@ final class BusyProxies implements Closeable {
       }
     }
     ScsiResult result = command.execute(data == null ? null : data.position(0), caller);
-    while (result == null) { // it counts on it again when the heads have heard of each other
+    while (result
+        == null) { // The initiator relies on the command again once the heads have heard from each
+                   // other.
       LockSupport.parkNanos(PAUSE);
       result = command.execute(data == null ? null : data.position(0), caller);
     }
     return result;
   }
 
-  /** How many commands have succeeded. */
+  /** Returns the number of commands that have succeeded. */
   int good() {
     return good.get();
   }
 
-  /** How many have not, as the link was broken. */
+  /** Returns the number of commands that failed because the link was down. */
   int broken() {
     return broken.get();
   }
 
-  /** What was wrong with the ends of commands, or with what they have read. */
+  /** Returns the errors found in the results of commands or in the data that they read. */
   Queue<String> faults() {
     return faults;
   }
 
-  /** Returns when all commands, and all that was begun for them, have ended. */
+  /** Waits until all commands, and all work that was started for them, have completed. */
   void end() {
     over = true;
     initiators.forEach(CompletableFuture::join);

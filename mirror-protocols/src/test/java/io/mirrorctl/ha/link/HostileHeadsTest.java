@@ -40,7 +40,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Whoever connects to a head and is not the other one, or does not speak as it must. */
+/** Tests peers that connect to a head but are not the expected head or violate the protocol. */
 class HostileHeadsTest {
   @TempDir static Path dir;
   private static Certificates certificates;
@@ -54,14 +54,17 @@ class HostileHeadsTest {
     certificates.sign("n2", "ec", "DNS:n2");
   }
 
-  /** Waits for the first head, which does not connect by itself. */
+  /**
+   * Starts the second head, which waits for the first head. The first head does not connect
+   * automatically.
+   */
   @BeforeEach
   void start() throws IOException {
     head = new TestHead(2, certificates);
     head.other = Optional.of(TestHead.peer(1));
   }
 
-  /** The real head still gets its connection. */
+  /** Verifies that the real head can still connect, and closes the heads. */
   @AfterEach
   void close() throws IOException {
     try (var first = new TestHead(1, certificates)) {
@@ -77,7 +80,7 @@ class HostileHeadsTest {
     return SocketChannel.open(new InetSocketAddress(at.host(), at.port()));
   }
 
-  /** Returns when the head has room for one more. */
+  /** Connects with a valid certificate, waiting until the head accepts another connection. */
   private Transport dialWithCertificate() throws IOException {
     var tls = new LinkTls(TestHead.config(certificates, "n1"));
     return await()
@@ -93,7 +96,10 @@ class HostileHeadsTest {
     return new LinkHandshake(transport, new Input(transport, memory));
   }
 
-  /** What all heads of one release say alike, and those of others may not. */
+  /**
+   * Covers the values that are the same for all heads of one release but may differ in other
+   * releases.
+   */
   @Tag("slow")
   @ParameterizedTest
   @CsvSource({
@@ -115,7 +121,10 @@ class HostileHeadsTest {
     assertThat(head.told).isEmpty();
   }
 
-  /** A head closes a connection whose handshake takes too long, and may be asked again. */
+  /**
+   * Asserts that the head refuses the greeting. The head closes a connection whose handshake takes
+   * too long, so the attempt may be repeated.
+   */
   private void assertRefused(Hello other, Hello expected, String why) {
     await()
         .untilAsserted(() -> {
@@ -130,7 +139,7 @@ class HostileHeadsTest {
     await().untilAsserted(() -> assertThat(head.trouble()).isEqualTo(why));
   }
 
-  /** With the certificate of the first head, which is good. */
+  /** Returns a context for an older TLS version, with the valid certificate of the first head. */
   private static SSLContext olderTls() throws IOException {
     LinkConfig files = TestHead.config(certificates, "n1");
     return TlsContexts.server(files.certificate(), files.key(), Optional.of(files.authorities()));
@@ -192,7 +201,7 @@ class HostileHeadsTest {
         transport.write(ByteBuffer.wrap(garbage));
         transport.close();
       } catch (IOException e) {
-        // the head has hung up by then
+        // The head has closed the connection by then.
       }
     }
     assertThat(head.told).isEmpty();
@@ -206,13 +215,13 @@ class HostileHeadsTest {
       try (SocketChannel socket = dial()) {
         socket.write(ByteBuffer.wrap(garbage));
       } catch (IOException e) {
-        // the head has hung up by then
+        // The head has closed the connection by then.
       }
     }
     assertThat(head.told).isEmpty();
   }
 
-  /** Says what a head says first, and then nothing. */
+  /** Connects and sends a head's greeting, and then sends nothing more. */
   private Transport dialAndSayHello() throws IOException {
     Transport transport = dialWithCertificate();
     byte[] hello = Hello.of(TestHead.peer(1), TestHead.TERMS).encode();
@@ -253,13 +262,13 @@ class HostileHeadsTest {
     int read(ByteBuffer into) throws IOException;
   }
 
-  /** Returns when the head has closed the connection, whatever it has said before. */
+  /** Waits until the head has closed the connection, and discards anything that it sent before. */
   private static void awaitEnd(Stream stream) {
     ByteBuffer said = ByteBuffer.allocate(1 << 12);
     try {
       while (stream.read(said.clear()) >= 0) {}
     } catch (IOException e) {
-      // reset
+      // The connection was reset.
     }
   }
 }

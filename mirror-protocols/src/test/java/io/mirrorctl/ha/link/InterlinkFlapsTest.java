@@ -24,15 +24,21 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * A link that breaks again and again, with commands and data on their way, leaves nothing behind.
+ * Verifies that a link that fails repeatedly, with commands and data in flight, leaks no resources.
  */
 class InterlinkFlapsTest {
   private static final int LENGTH = 1 << 20;
 
-  /** What the JVM opens once and keeps, for the virtual threads of the wire among others. */
+  /**
+   * The number of descriptors that the JVM opens once and keeps, including those for the virtual
+   * threads of the test's wire.
+   */
   private static final int KEPT = 8;
 
-  /** The threads of a head that is not connected: for the watch, the door, and the way out. */
+  /**
+   * The number of threads of a head that is not connected: one each for monitoring, accepting
+   * connections and connecting.
+   */
   private static final int AT_REST = 3;
 
   private static final ConditionFactory SOON =
@@ -87,17 +93,21 @@ class InterlinkFlapsTest {
         assertThat(second.threads.getActiveCount()).isEqualTo(AT_REST);
       });
       SOON.untilAsserted(() -> {
-        System.gc(); // the only way to see that nobody holds their buffers
+        // A collection is the only way to verify that nothing references the sessions' buffers.
+        System.gc();
         assertThat(sessions).allMatch(session -> session.refersTo(null));
       });
     }
     SOON.untilAsserted(() -> assertThat(sockets()).isLessThanOrEqualTo(before + KEPT));
-    // tests before this one may give some back later
+    // Earlier tests may still release some of these resources.
     SOON.untilAsserted(
         () -> assertThat(AlignedBuffers.shared().idleBytes()).isGreaterThanOrEqualTo(idle));
   }
 
-  /** With more buffers than are used at a time: so each one that is not given back is missing. */
+  /**
+   * Fills the pool with more buffers than are used at a time, so that every leaked buffer is
+   * noticed.
+   */
   private static void fillPool() {
     List<ByteBuffer> all = new ArrayList<>();
     for (int bytes = AlignedBuffers.ALIGNMENT; bytes <= 128 << 10; bytes *= 2) {
@@ -129,7 +139,7 @@ class InterlinkFlapsTest {
     assertThat(ended).hasSize(begun);
   }
 
-  /** Whether that was told, too. */
+  /** Returns whether the link is down and that has also been reported. */
   private static boolean isDown(TestHead head) {
     return head.session == null && head.told.getLast().equals("down");
   }
@@ -147,9 +157,10 @@ class InterlinkFlapsTest {
   private static boolean isSocket(Path file) {
     try {
       String target = Files.readSymbolicLink(file).toString();
-      return target.startsWith("socket:") || target.contains("[event"); // a selector's
+      // This descriptor belongs to a selector.
+      return target.startsWith("socket:") || target.contains("[event");
     } catch (IOException e) {
-      return false; // closed meanwhile
+      return false; // The descriptor was closed in the meantime.
     }
   }
 }

@@ -29,7 +29,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What the other head sends. */
+/** Fuzzes the data that the other head sends. */
 class InterlinkFuzzTest {
   private static final int LENGTH = 100;
 
@@ -66,8 +66,9 @@ class InterlinkFuzzTest {
   }
 
   /**
-   * All that the other head says in a connection, on which buffer 0 is lent to be read, buffer 1 to
-   * be written, and a push and a pull are under way.
+   * Treats the input as everything that the other head sends on a connection. On that connection,
+   * buffer 0 is lent for reading, buffer 1 is lent for writing, and a push and a pull are in
+   * flight.
    */
   static void interlinkSays(byte[] input) throws Exception {
     try (ServerSocketChannel door = ServerSocketChannel.open()) {
@@ -116,11 +117,11 @@ class InterlinkFuzzTest {
       ByteBuffer answers = ByteBuffer.allocate(1 << 16);
       while (there.read(answers.clear()) >= 0) {}
     } catch (IOException e) {
-      // closed before all was said, as may be
+      // The connection was closed before all input was sent, which is allowed.
     }
   }
 
-  /** Serves no target, so all commands are refused. */
+  /** A listener that serves no target, so all commands are refused. */
   private record Told(List<String> told, CommandProxy proxy) implements LinkListener {
     Told(List<String> told) {
       this(told, new CommandProxy(_ -> Optional.empty(), Env.system()));

@@ -30,7 +30,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two heads that meet. */
+/** Tests two heads that connect to each other. */
 class InterlinkTest {
   @TempDir static Path dir;
   private static Certificates certificates;
@@ -62,7 +62,10 @@ class InterlinkTest {
     wire.close();
   }
 
-  /** Pings wait for the data before them, which takes seconds on a busy machine. */
+  /**
+   * Keeps the link from timing out. Pings queue behind earlier data, which can take seconds on a
+   * busy machine.
+   */
   private void keepConnected() {
     for (TestHead head : List.of(first, second)) {
       LinkSession _ = head.connected();
@@ -119,7 +122,7 @@ class InterlinkTest {
     assertThat(second.told).hasSize(5).doesNotContain("down");
   }
 
-  /** A second time it would end the next connection. */
+  /** A second report would close the next connection. */
   @Test
   void theEndIsToldOnceWhenARelievedThreadFails() throws IOException {
     var disk = new CountDownLatch(1);
@@ -135,7 +138,7 @@ class InterlinkTest {
     assertThat(here.send(1, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
     await().untilTrue(isHeld);
     assertThat(here.send(2, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
-    await().until(() -> second.heard(0) == 2); // by another thread
+    await().until(() -> second.heard(0) == 2); // Another thread has read the message.
 
     disk.countDown();
     await().until(() -> second.told.contains("down"));
@@ -145,7 +148,9 @@ class InterlinkTest {
         .isEqualTo(Collections.frequency(second.told, "up"));
   }
 
-  /** Each writer that it holds would keep the other head from hearing anything for a while. */
+  /**
+   * If each blocked writer also blocked a reader, the other head would receive nothing for a while.
+   */
   @Tag("slow")
   @Test
   void aDiskThatHoldsEachWriterHoldsOnlyOneReader() {
@@ -209,7 +214,7 @@ class InterlinkTest {
     Loan written = there.lend(room, Access.WRITE);
     read.end();
     written.end();
-    ByteBuffer next = ByteBuffer.allocate(1000); // may get the same number
+    ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
     List<Loan> others = new ArrayList<>();
     for (int i = 0; i < LinkSession.BUFFERS; i++) {
       others.add(there.lend(next, Access.WRITE));
@@ -246,7 +251,7 @@ class InterlinkTest {
 
     for (Place wrong :
         List.of(
-            lent, // to be read, not written
+            lent, // This buffer was lent for reading, not for writing.
             new Place(lent.buffer(), lent.use() + 1, 0, 100),
             new Place(LinkSession.BUFFERS, 1, 0, 100),
             new Place(-1, 1, 0, 100))) {
@@ -299,7 +304,7 @@ class InterlinkTest {
     Loan loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
     Queue<LinkAnswer> ended = new ConcurrentLinkedQueue<>();
 
-    wire.hold(); // with more on its way than sockets take
+    wire.hold(); // More data is in flight than the sockets can buffer.
     before.push(ByteBuffer.allocate(32 << 20), loan.place(), ended::add);
     await().until(() -> first.told.contains("down") && second.told.contains("down"));
     assertThat(ended).containsExactly(LinkAnswer.DISCONNECTED);

@@ -15,7 +15,7 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Heads whose certificates are not those of the node that is expected. */
+/** Tests heads whose certificates are not those of the expected node. */
 class LinkCertificatesTest {
   @TempDir static Path dir;
   private static Certificates ours;
@@ -38,11 +38,11 @@ class LinkCertificatesTest {
   }
 
   /**
-   * Has the second head use these files, with which nobody gets a connection, and then good ones in
-   * their place, with which both do.
+   * Configures the second head with files that prevent a connection, and then replaces them with
+   * valid files, with which both heads connect.
    *
-   * @param why the first head's reason
-   * @param whySecond the second one's
+   * @param why the reason that the first head reports
+   * @param whySecond the reason that the second head reports
    */
   private static void checkRefused(LinkConfig bad, String why, String whySecond) throws Exception {
     Path own = Files.createTempDirectory(dir, "second");

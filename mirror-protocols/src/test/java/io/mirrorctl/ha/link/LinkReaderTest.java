@@ -17,13 +17,13 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** Which thread reads an interlink while disks block, in simulated time. */
+/** Tests, in simulated time, which thread reads an interlink while disks block. */
 class LinkReaderTest implements LinkReader.Source {
   private final Simulation simulation = new Simulation(1);
   private final Env env = simulation.node("head").threadedEnv();
   private final LinkReader reader = new LinkReader(env, this);
 
-  /** What each read brings. */
+  /** The frames that successive reads return. */
   private final BlockingQueue<Runnable> frames = new LinkedBlockingQueue<>();
 
   private final List<Thread> readers = new ArrayList<>();
@@ -60,7 +60,7 @@ class LinkReaderTest implements LinkReader.Source {
     simulation.run(Duration.ofMillis(10));
   }
 
-  /** A command arrives, whose submit blocks until the result is completed. */
+  /** Delivers a command whose submission blocks until the returned future is completed. */
   private CompletableFuture<Void> command() {
     var disk = new CompletableFuture<Void>();
     frames.add(() -> reader.begin(_ -> disk.join()));

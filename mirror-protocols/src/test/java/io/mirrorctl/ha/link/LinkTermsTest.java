@@ -19,11 +19,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** That nothing in which heads can differ is left out. */
+/** Tests that the link terms include every setting in which heads can differ. */
 class LinkTermsTest {
   private static final LinkPeer HEAD = TestHead.peer(2);
 
-  /** All records like this one in all but one thing. */
+  /** Returns all records that differ from the given one in exactly one component. */
   private static Stream<Record> variantsOf(Record one) {
     RecordComponent[] components = one.getClass().getRecordComponents();
     List<Record> variants = new ArrayList<>();
@@ -66,7 +66,7 @@ class LinkTermsTest {
                               .addAll(list.subList(1, list.size()))
                               .build()))
               .toList();
-      case Endpoint _ -> List.of(); // where it is reached, which it does not say
+      case Endpoint _ -> List.of(); // This is the head's address, which the terms do not include.
       default -> throw new AssertionError("no other value for " + value);
     };
   }
@@ -98,7 +98,7 @@ class LinkTermsTest {
     assertThat(expected.from(Hello.of(HEAD, TestHead.TERMS))).isEqualTo(Optional.empty());
   }
 
-  /** If another text is right, the protocol has another version too. */
+  /** If the expected text changes, the protocol version must change too. */
   @Test
   void headsOfAllReleasesWithThisVersionSayTheSame() {
     assertThat(Hello.of(HEAD, TestHead.TERMS).encode())

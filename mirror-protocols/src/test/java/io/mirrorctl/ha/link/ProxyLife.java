@@ -4,7 +4,10 @@ import com.google.common.base.Throwables;
 import java.io.IOException;
 import java.util.function.BiFunction;
 
-/** Runs a {@link ProxyWorld} with the classes of its own loader; gives what did not hold. */
+/**
+ * Runs a {@link ProxyWorld} with the classes of its own class loader, and returns the violation, if
+ * any.
+ */
 public final class ProxyLife implements BiFunction<String, Long, String> {
   @Override
   public String apply(String profile, Long seed) {

@@ -9,7 +9,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Lives of {@link ProxyWorld}. {@code -Dproxy.seed=NUMBER} runs one alone. */
+/**
+ * Runs the {@link ProxyWorld} simulation with many seeds. {@code -Dproxy.seed=NUMBER} runs only one
+ * seed.
+ */
 class ProxySimulationTest {
   private static final int LIVES = Integer.getInteger("proxy.lives", 5);
 

@@ -43,11 +43,11 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A life of two heads in proxy mode, from a seed. Each initiator writes to a block of its own by
- * the head that is not the master. When that path breaks, or it is told BUSY, it writes by the
- * master, as multipath does, and newer data behind that. Some give up only the write, and keep the
- * path. The interlink is held up and cut, and the heads and the array stand still for a while. It
- * throws if old data land behind newer ones.
+ * A seeded simulation of two heads in proxy mode. Each initiator writes to its own block through
+ * the head that is not the master. When that path breaks or returns BUSY, the initiator repeats the
+ * write through the master, as multipath does, and then writes newer data. Some initiators abandon
+ * only the write and keep the path. The interlink is delayed and cut, and the heads and the array
+ * stall at times. The simulation throws an exception if old data overwrites newer data.
  */
 final class ProxyWorld {
   private static final String TARGET = "iqn.2026-01.test:disks";
@@ -55,18 +55,21 @@ final class ProxyWorld {
   private static final int BLOCK = 4096;
   private static final Duration LIFE = Duration.ofMinutes(3);
 
-  /** What the manual asks of initiators: from the end of a path to the next one. */
+  /**
+   * The delay that the manual requires of initiators between the failure of one path and the use of
+   * the next.
+   */
   private static final Duration RECOVERY = Duration.ofSeconds(5);
 
-  /** For how long an answered ping proves that a path is in use. */
+  /** How long an answered ping proves that a path is in use. */
   private static final long LEASE = Duration.ofSeconds(4).toNanos();
 
   private static final Duration PATIENCE = Duration.ofSeconds(12);
 
-  /** After so long an initiator gives up a command alone, and keeps the path. */
+  /** The timeout after which an initiator abandons a single command but keeps the path. */
   private static final Duration COMMAND_LIMIT = Duration.ofSeconds(30);
 
-  /** For how long a write may wait before it begins. */
+  /** The maximum time that a write may wait before it starts. */
   private static final long LONGEST_WAIT = Duration.ofSeconds(25).toNanos();
 
   private final Simulation simulation;
@@ -85,10 +88,10 @@ final class ProxyWorld {
   private int ends;
   private boolean ending;
 
-  /** Until when the array begins nothing, by the master's clock. */
+  /** The time, by the master's clock, until which the array starts no requests. */
   private long still;
 
-  /** How many writes have gone which way. */
+  /** The number of writes that took each path. */
   private int proxied;
 
   private int direct;
@@ -128,7 +131,7 @@ final class ProxyWorld {
     }
   }
 
-  /** Ends the life if that does not hold, on whichever thread it was noticed. */
+  /** Ends the run if the condition is false, whichever thread detects that. */
   @FormatMethod
   private void check(boolean holds, @FormatString String message, Object... args) {
     if (!holds) {
@@ -154,7 +157,7 @@ final class ProxyWorld {
   }
 
   private void strike() {
-    if (!isStill()) { // else no write would wait there for long
+    if (!isStill()) { // Otherwise no write would wait there for long.
       begin(random.nextInt(6));
     }
     simulation.after(Duration.ofSeconds(1).plus(below(9000)), this::strike);
@@ -179,9 +182,12 @@ final class ProxyWorld {
     simulation.after(below(9000), node::resume);
   }
 
-  // ---- the heads
+  // ---- Heads
 
-  /** As the interlink does: a new connection when both have noticed the end of the last one. */
+  /**
+   * Reconnects as the interlink does, after both heads have noticed the end of the previous
+   * connection.
+   */
   private void connect() {
     wire = new SimulatedWire(simulation);
     ends = 0;
@@ -190,11 +196,12 @@ final class ProxyWorld {
   }
 
   private void serve(Env env, SimulatedWire.End end, int other, CommandProxy proxy) {
-    sleep(env, 500); // they ping each other at different times
+    sleep(env, 500); // This makes the heads ping each other at different times.
     var memory = ByteBuffer.allocate(2 * Frame.LONGEST).order(ByteOrder.LITTLE_ENDIAN);
     var now = Moment.now(env.ticker(), env.wallClock());
     var peer = TestHead.peer(other);
-    boolean isNew = env.random().nextBoolean(); // else the other head is of an earlier release
+    // If this is false, the other head runs an earlier release.
+    boolean isNew = env.random().nextBoolean();
     var session = new LinkSession(env, end, new Input(end, memory), peer, proxy, now, isNew);
     var looks = env.repeat("look", Duration.ofMillis(100), () -> session.look(env.ticker().read()));
     session.run();
@@ -209,7 +216,8 @@ final class ProxyWorld {
   }
 
   /**
-   * The master's array: some writes wait before they get their range, which others then wait for.
+   * The master's array. Some writes are delayed before they lock their range, and other writes then
+   * wait for them.
    */
   private final class OrderedDisk extends ForwardingDevice {
     private final ReentrantLock[] ranges = new ReentrantLock[INITIATORS];
@@ -247,17 +255,19 @@ final class ProxyWorld {
     }
   }
 
-  // ---- initiators
+  // ---- Initiators
 
   /** A session at the head that is not the master. */
   private final class Path {
     private final NexusSession session;
     private boolean broken;
 
-    /** The initiator does not use it any more, and answers pings. */
+    /** Whether the initiator has stopped using the path but still answers pings. */
     private boolean idle;
 
-    /** When the last ping was sent that the initiator has answered, by that head's clock. */
+    /**
+     * The time, by that head's clock, at which the last ping that the initiator answered was sent.
+     */
     private long answered = atSlave.ticker().read();
 
     Path(int initiator, long number) {
@@ -293,7 +303,7 @@ final class ProxyWorld {
           proxied++;
         }
         path.broken = !path.idle;
-        for (int i = 0; i < 3; i++) { // the same again, and newer ones
+        for (int i = 0; i < 3; i++) { // Repeat the same write, and then send newer ones.
           writeDirectly(initiator, number + i);
           acknowledge(initiator, number + i);
           direct++;
@@ -312,7 +322,8 @@ final class ProxyWorld {
   }
 
   /**
-   * Writes by the head that is not the master; false if the initiator has to take the other one.
+   * Writes through the head that is not the master. Returns false if the initiator has to switch to
+   * the master.
    */
   private boolean write(Path path, int initiator, long number)
       throws InterruptedException, ExecutionException {
@@ -327,7 +338,7 @@ final class ProxyWorld {
       host.sleep(Duration.ofMillis(20));
     }
     if (heard.isDone() && !path.broken) {
-      return heard.get(); // BUSY: it goes on by the other path at once
+      return heard.get(); // After BUSY, the initiator immediately continues on the other path.
     }
     if (keepsPath && !path.broken) {
       path.idle = true;
@@ -368,7 +379,8 @@ final class ProxyWorld {
           continue;
         }
         ScsiResult result = toMaster.execute(forwarded);
-        boolean again = result == null || result.status() == ScsiStatus.CHECK_CONDITION; // news
+        // A check condition here is a unit attention.
+        boolean again = result == null || result.status() == ScsiStatus.CHECK_CONDITION;
         if (!again) {
           return result.status() == ScsiStatus.GOOD;
         }
@@ -448,7 +460,7 @@ final class ProxyWorld {
       return cdb;
     }
 
-    /** As a head of an earlier release. */
+    /** Behaves like a head of an earlier release. */
     @Override
     public long version() {
       return 0;

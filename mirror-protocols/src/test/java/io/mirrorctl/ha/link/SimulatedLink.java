@@ -11,7 +11,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.time.Duration;
 
-/** One connection between the interlinks of two simulated heads, which may fall silent or break. */
+/** One interlink connection between two simulated heads, which can stall or break. */
 public final class SimulatedLink {
   private static final Endpoint.Tcp NOWHERE = new Endpoint.Tcp("", 0);
 
@@ -20,10 +20,10 @@ public final class SimulatedLink {
   private final Side second;
 
   /**
-   * A head at one end of it.
+   * The head at one end of the connection.
    *
-   * @param group tag of its portal group, which is the node's number
-   * @param proxy told what comes
+   * @param group the tag of its portal group, which equals the node number
+   * @param proxy receives the incoming messages
    */
   public record End(SimulatedNode node, Env env, int group, long incarnation, CommandProxy proxy) {}
 
@@ -33,17 +33,17 @@ public final class SimulatedLink {
     this.second = new Side(second, wire.second, first);
   }
 
-  /** Nothing arrives for so long, and nobody is told. */
+  /** Stalls all delivery for the given time, without notifying either head. */
   public void fallSilent(Duration time) {
     wire.hold(time);
   }
 
-  /** It breaks, and both heads hear of that. */
+  /** Breaks the connection, and notifies both heads. */
   public void breakOff() {
     wire.first.abort();
   }
 
-  /** Whether both heads know that it has ended, as far as they live. */
+  /** Returns whether each head that is still alive knows that the connection has ended. */
   public boolean isOver() {
     return first.isOver() && second.isOver();
   }
@@ -60,7 +60,8 @@ public final class SimulatedLink {
     private void serve(SimulatedWire.End wire, End other) {
       Env env = head.env;
       try {
-        env.sleep(Duration.ofMillis(env.random().nextInt(500))); // they ping at different times
+        // This makes the heads ping at different times.
+        env.sleep(Duration.ofMillis(env.random().nextInt(500)));
       } catch (InterruptedException e) {
         throw new AssertionError(e);
       }

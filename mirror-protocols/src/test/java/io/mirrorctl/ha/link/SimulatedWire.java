@@ -11,7 +11,7 @@ import java.util.Queue;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** A connection between two simulated nodes. What is sent arrives in order, and sometimes late. */
+/** A connection between two simulated nodes. Data arrives in order, but is sometimes delayed. */
 final class SimulatedWire {
   private static final Duration USUAL = Duration.ofMillis(1);
 
@@ -19,7 +19,7 @@ final class SimulatedWire {
   final End first = new End();
   final End second = new End();
 
-  /** Until when nothing arrives. */
+  /** The time until which nothing is delivered. */
   private Duration heldUntil = Duration.ZERO;
 
   SimulatedWire(Simulation simulation) {
@@ -28,12 +28,15 @@ final class SimulatedWire {
     second.other = first;
   }
 
-  /** What is under way, or sent meanwhile, arrives after so much time; nobody is told. */
+  /**
+   * Delays all data that is in flight or sent in the meantime by the given time, without notifying
+   * either side.
+   */
   void hold(Duration time) {
     heldUntil = simulation.time().plus(time);
   }
 
-  /** One side of it. */
+  /** One end of the connection. */
   final class End extends Transport {
     private final ReentrantLock lock = new ReentrantLock();
     private final Condition changed = lock.newCondition();
@@ -88,7 +91,7 @@ final class SimulatedWire {
       return true;
     }
 
-    /** In the order in which it was sent: each event brings the first there is. */
+    /** Delivers the oldest pending data, so that data arrives in the order in which it was sent. */
     private void arrive() {
       Duration late = heldUntil.minus(simulation.time());
       if (late.isPositive()) {
@@ -104,7 +107,7 @@ final class SimulatedWire {
       }
     }
 
-    /** The other side hears of it behind all that was sent. */
+    /** The other end sees the close after all data that was sent. */
     @Override
     public void abort() {
       lock.lock();

@@ -24,7 +24,10 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.ThreadPoolExecutor;
 import org.jspecify.annotations.Nullable;
 
-/** A head that writes down all it is told, with threads of its own that can be counted. */
+/**
+ * A test head that records all its notifications, and has its own threads so that they can be
+ * counted.
+ */
 public final class TestHead implements LinkView, LinkListener, Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
@@ -43,14 +46,14 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   final ThreadPoolExecutor threads = (ThreadPoolExecutor) Executors.newCachedThreadPool();
   final Interlink link;
 
-  /** {@code up}, {@code down}, and messages by number and first byte. */
+  /** The recorded events: {@code up}, {@code down}, and messages by number and first byte. */
   final List<String> told = new CopyOnWriteArrayList<>();
 
   volatile LinkTerms terms = TERMS;
   volatile Optional<LinkPeer> other = Optional.empty();
   volatile @Nullable LinkSession session;
 
-  /** Done behind each message by the thread that has read it. */
+  /** A task that the reading thread runs after each message. */
   volatile Runnable work = () -> {};
 
   /** The threads that have read messages, in the order of the messages. */
@@ -60,12 +63,12 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   private final LinkPeer self;
   private final LinkListener also;
 
-  /** With the certificate of its name, n1 or n2. */
+  /** Creates a head with the certificate for its name, n1 or n2. */
   TestHead(int node, Certificates certificates) throws IOException {
     this(node, config(certificates, "n" + node));
   }
 
-  /** The same, and another one is told all, too. */
+  /** Creates a head that also forwards all notifications to another listener. */
   public TestHead(int node, Certificates certificates, LinkListener also) throws IOException {
     this(node, config(certificates, "n" + node), also);
   }
@@ -109,12 +112,12 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
         certificates.file("ca-cert.pem"));
   }
 
-  /** As the cluster knows it, but for its address. */
+  /** Returns the peer as the cluster knows it, except for its address. */
   static LinkPeer peer(int node) {
     return new LinkPeer(node, "n" + node, 10L + node, new Endpoint.Tcp("127.0.0.1", 1));
   }
 
-  /** Has it meet another one, at its own address. */
+  /** Introduces another head to this one, at that head's own address. */
   public void meet(TestHead head) {
     meet(head, head.link.address());
   }
@@ -124,13 +127,13 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
     other = Optional.of(new LinkPeer(peer.node(), peer.name(), peer.incarnation(), at));
   }
 
-  /** Waits for the next connection, or takes the one there is. */
+  /** Returns the current connection, or waits for the next one. */
   LinkSession connected() {
     await().until(() -> session != null);
     return session;
   }
 
-  /** From now on the other head is never silent for too long, however slow the machine is. */
+  /** Stops the clock, so that the other head never times out, however slow the machine is. */
   void stopClock() {
     stoppedAt = OptionalLong.of(SteadyTime.env().ticker().read());
   }
@@ -143,12 +146,12 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
     return session != null;
   }
 
-  /** Whether a message has come that begins with this byte. */
+  /** Returns whether a message that begins with this byte has arrived. */
   public boolean hasHeard(int first) {
     return heard(first) > 0;
   }
 
-  /** How many of these have come. */
+  /** Returns how many messages that begin with this byte have arrived. */
   public long heard(int first) {
     return told.stream()
         .filter(one -> one.startsWith("message ") && one.endsWith(" " + first))
@@ -197,7 +200,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
     also.down(was, why);
   }
 
-  /** Returns when all its threads have ended. */
+  /** Closes the head, and returns when all its threads have ended. */
   @Override
   public void close() throws IOException {
     link.close();

@@ -75,7 +75,7 @@ class ClientHandshakeTest {
     assertThatExceptionOfType(ProtocolViolation.class).isThrownBy(() -> negotiate(recording));
   }
 
-  // ---- words of servers
+  // ---- Server messages
 
   private static Words fixed() throws IOException {
     return new Words().greeting(Nbd.FLAG_FIXED_NEWSTYLE | Nbd.FLAG_NO_ZEROES);
@@ -191,7 +191,7 @@ class ClientHandshakeTest {
         withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_UNKNOWN, text).bytes());
     refused(
         IoFailure.READ_ONLY,
-        "does not let us have",
+        "denies access to",
         withoutChunks().reply(Nbd.OPT_GO, Nbd.REP_ERR_POLICY).bytes());
     refused(
         IoFailure.GONE,
@@ -224,7 +224,7 @@ class ClientHandshakeTest {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(
             () -> negotiate(fixed().reply(Nbd.OPT_STARTTLS, Nbd.REP_ERR_POLICY).bytes(), uri))
-        .withMessageContaining("does not do TLS");
+        .withMessageContaining("does not support TLS");
     byte[] slipped =
         fixed()
             .reply(Nbd.OPT_STARTTLS, Nbd.REP_ACK)

@@ -18,7 +18,7 @@ import java.util.Random;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
 
-/** The small parts of the client, each for itself. */
+/** Unit tests of the client's small components. */
 class ClientPartsTest {
   @Test
   void writesAreUnflushedUntilAFlushThatStartedLaterHasSucceeded() {
@@ -163,7 +163,7 @@ class ClientPartsTest {
 
   private final AtomicLong now = new AtomicLong();
 
-  /** An outage with a limit of 10 s, on a clock that stands still. */
+  /** Returns an outage with a limit of 10 s, on a clock that does not advance automatically. */
   private Outage outage() {
     var ticker =
         new Ticker() {

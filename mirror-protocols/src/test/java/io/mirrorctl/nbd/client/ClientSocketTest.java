@@ -20,15 +20,15 @@ class ClientSocketTest {
   private static final int STATE = 3;
   private static final int TIMER = 5;
 
-  /** What the kernel's tables call a connection that is not over. */
+  /** The state of an established connection in the kernel's tables. */
   private static final String ESTABLISHED = "01";
 
-  /** What they call the timer of keepalive. */
+  /** The code of the keepalive timer in the kernel's tables. */
   private static final int KEEPALIVE = 2;
 
   private static final int TICKS_A_SECOND = 100;
 
-  /** Else a server whose host has lost its power is there for hours. */
+  /** Otherwise a server whose host has lost power would appear connected for hours. */
   @Test
   void aSilentServerIsAskedAfterSecondsWhetherItIsThere() throws IOException {
     try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
@@ -48,10 +48,11 @@ class ClientSocketTest {
 
     assertThatThrownBy(() -> ClientSocket.connect(new Endpoint.Tcp(LocalNames.UNANSWERED, 1), soon))
         .hasMessageEndingWith("no name server answers")
-        .hasCauseInstanceOf(UnknownHostException.class); // which proves nothing about the server
+        .hasCauseInstanceOf(
+            UnknownHostException.class); // This error proves nothing about the server.
   }
 
-  /** Its kind, and when it ends. */
+  /** Returns the type and the expiry time of the connection's timer. */
   private static String timerOfConnectionTo(int port) throws IOException {
     for (String table : new String[] {"tcp", "tcp6"}) {
       for (String line : Files.readAllLines(Path.of("/proc/self/net", table))) {

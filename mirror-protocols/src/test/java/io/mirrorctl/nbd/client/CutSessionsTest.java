@@ -40,7 +40,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** One node has a disk server cut the session that another node has lost (invariant P4). */
+/**
+ * Tests that a node can make a disk server cut the session that another node has lost (invariant
+ * P4).
+ */
 @Timeout(GiveUp.SECONDS)
 class CutSessionsTest {
   private static final int BLOCK = 512;
@@ -123,7 +126,7 @@ class CutSessionsTest {
     holdWrites();
     try (RawClient lost = using(new SessionId(DEVICE, 1));
         NbdDevice other = connect(server.uri(), 2)) {
-      for (int i = 0; i < 200; i++) { // more than begin at a time
+      for (int i = 0; i < 200; i++) { // These are more writes than the server starts concurrently.
         lost.sendWrite(0, i, 0, block(1));
       }
       hold.awaitHeld(1);
@@ -134,7 +137,7 @@ class CutSessionsTest {
       cut(other, session);
 
       write(other, 2).get();
-      lost.receiveAll(); // the server has hung up
+      lost.receiveAll(); // The server has closed the connection.
     }
     server.close();
     assertThat(disk.peek(0, BLOCK)).isEqualTo(block(2));
@@ -164,7 +167,7 @@ class CutSessionsTest {
     }
   }
 
-  /** It has no such session, and would confirm. */
+  /** The other server has no such session, and would confirm the cut. */
   @Test
   void anotherServerIsNotAsked() throws Exception {
     server = new FencedServer(directory, disk).start();
@@ -213,7 +216,7 @@ class CutSessionsTest {
     }
   }
 
-  /** A server that has just started may be slow, above all with TLS. */
+  /** A server that has just started may be slow, especially with TLS. */
   @Test
   void nothingIsAbandonedOnceTheServerHasGreeted() throws Exception {
     server = new FencedServer(directory, disk).start();
@@ -239,11 +242,14 @@ class CutSessionsTest {
         clients.register(listener.accept()).write(greeting.rewind());
       }
     } catch (IOException _) {
-      // the test is over
+      // The test has finished.
     }
   }
 
-  /** Java remembers for 10 s that a container had no name while it was restarted. */
+  /**
+   * Java caches for 10 s that a container's name did not resolve while the container was
+   * restarting.
+   */
   @Test
   void nothingIsAbandonedWhileTheNameOfTheServerIsUnknown() throws Exception {
     server = new FencedServer(directory, disk).start();
@@ -265,7 +271,7 @@ class CutSessionsTest {
     }
   }
 
-  /** The server never hears that the first node has given its connection up. */
+  /** The server never learns that the first node has abandoned its connection. */
   @Test
   void anAbandonedWriteIsNotSentAgainWhenTheWayIsBack() throws Exception {
     try (OtherHost host = OtherHost.start()) {

@@ -38,14 +38,14 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.random.RandomGenerator;
 
 /**
- * A small NBD server over any device, for tests: keeps to the protocol, but says and does what it
- * is told to, also things no server should.
+ * A small NBD server for tests, which can export any device. It follows the protocol by default,
+ * but a test can make it do anything, including things that no server should do.
  *
- * <p>Requests run at once and are answered as they end. Threading: the settings may be changed at
- * any time and hold from the next connection or request on.
+ * <p>Requests run concurrently, and are answered as they complete. Threading: the settings may be
+ * changed at any time, and apply from the next connection or request.
  */
 final class FakeServer implements Closeable {
-  /** All that this server knows. */
+  /** All flags that this server supports. */
   static final int ALL_FLAGS =
       Nbd.FLAG_HAS_FLAGS
           | Nbd.FLAG_SEND_FLUSH
@@ -54,20 +54,20 @@ final class FakeServer implements Closeable {
           | Nbd.FLAG_SEND_WRITE_ZEROES
           | Nbd.FLAG_SEND_FAST_ZERO;
 
-  /** A request as it came. */
-  @SuppressWarnings("ArrayRecordComponent") // never compared
+  /** A request as it was received. */
+  @SuppressWarnings("ArrayRecordComponent") // Instances are never compared.
   record Request(int flags, int command, long cookie, long offset, int length, byte[] data) {
     boolean hasFlag(int flag) {
       return (flags & flag) != 0;
     }
   }
 
-  /** Takes requests before the server sees them. */
+  /** An interceptor that receives requests before the server handles them. */
   interface Script {
     /**
-     * Called by the thread of each request; may wait.
+     * Handles a request on the request's own thread, and may block.
      *
-     * @return whether it has been dealt with
+     * @return whether the request has been handled
      */
     boolean handle(Request request, Answers out) throws Exception;
   }
@@ -91,13 +91,13 @@ final class FakeServer implements Closeable {
   volatile boolean structured = true;
   volatile boolean contexts = true;
 
-  /** Asks who its clients are, and refuses whom they name; says so, at least. */
+  /** Whether the server claims to identify its clients and to reject the nodes that they fence. */
   volatile boolean knowsNodes;
 
   volatile Optional<BlockSizes> sizes = Optional.empty();
   volatile Script script = (_, _) -> false;
 
-  /** Further connections are hung up on. */
+  /** The maximum number of connections. Further connections are closed. */
   volatile int mostConnections = Integer.MAX_VALUE;
 
   FakeServer(Path dir, BlockDevice disk) throws IOException {
@@ -111,22 +111,24 @@ final class FakeServer implements Closeable {
     return NbdUri.parse("nbd+unix:///fake?socket=" + socket);
   }
 
-  /** Connections that were accepted so far. */
+  /** Returns the number of connections that have been accepted. */
   int accepted() {
     return accepted.get();
   }
 
-  /** Clients that have said goodbye before they left. */
+  /**
+   * Returns the number of clients that sent a disconnect request before they closed the connection.
+   */
   int goodbyes() {
     return goodbyes.get();
   }
 
-  /** The requests that have come so far, goodbyes excepted. */
+  /** Returns the requests that have been received, except disconnect requests. */
   List<Request> requests() {
     return requests;
   }
 
-  /** Listens, again after {@link #crash}. */
+  /** Starts listening, initially or after {@link #crash}. */
   void start() throws IOException {
     Files.deleteIfExists(socket);
     ServerSocketChannel listening = ServerSocketChannel.open(StandardProtocolFamily.UNIX);
@@ -137,21 +139,25 @@ final class FakeServer implements Closeable {
     accepting = CompletableFuture.runAsync(() -> accept(listening, pool), pool);
   }
 
-  /** Drops all connections and listens no more; requests under way may end or not. */
+  /** Drops all connections and stops listening. Requests in flight may or may not complete. */
   void crash() throws IOException {
     listener.close();
-    accepting.join(); // who connects before that may be accepted, and never hear of it
+    // A client that connects before this point may be accepted, and would never notice the crash.
+    accepting.join();
     dropConnections();
     threads.shutdownNow();
   }
 
-  /** As {@link #crash} with a power cut, and comes back. The device must be a {@link SimDisk}. */
+  /**
+   * Simulates a {@link #crash} with a power failure, and restarts. The device must be a {@link
+   * SimDisk}.
+   */
   void crashAndComeBack(RandomGenerator random) throws IOException {
     powerCut(random);
     start();
   }
 
-  /** As {@link #crash} with a power cut. The device must be a {@link SimDisk}. */
+  /** Simulates a {@link #crash} with a power failure. The device must be a {@link SimDisk}. */
   void powerCut(RandomGenerator random) throws IOException {
     SimDisk before = (SimDisk) disk;
     before.powerCut(random);
@@ -159,14 +165,14 @@ final class FakeServer implements Closeable {
     disk = before.reopen();
   }
 
-  /** Drops one of the connections that are there now. */
+  /** Drops one of the current connections. */
   void dropOneConnection() throws IOException {
     connections.iterator().next().close();
   }
 
   /**
-   * Serves a connection that somebody else has accepted: agrees to everything, then answers each
-   * write when only its header has come.
+   * Serves a connection that the caller has accepted. Agrees to all options, and then answers each
+   * write as soon as its header has arrived.
    */
   void greetAndAnswerEagerly(SocketChannel connection) throws IOException {
     var in = new DataInputStream(Channels.newInputStream(connection));
@@ -178,7 +184,7 @@ final class FakeServer implements Closeable {
     var request =
         new Request(requestFlags, command, in.readLong(), in.readLong(), in.readInt(), new byte[0]);
     new Answers(out, chunks).done(request);
-    // the rest stays unread until the client hangs up
+    // The rest remains unread until the client disconnects.
     in.readNBytes(1);
     try {
       Thread.sleep(2000);
@@ -187,7 +193,7 @@ final class FakeServer implements Closeable {
     }
   }
 
-  /** Drops all connections that are there now. */
+  /** Drops all current connections. */
   void dropConnections() throws IOException {
     for (SocketChannel connection : List.copyOf(connections)) {
       connection.close();
@@ -212,7 +218,7 @@ final class FakeServer implements Closeable {
         pool.execute(() -> serve(connection, pool));
       }
     } catch (IOException | RejectedExecutionException e) {
-      // crashed
+      // The server has crashed.
     }
   }
 
@@ -223,15 +229,15 @@ final class FakeServer implements Closeable {
       boolean chunks = negotiate(in, out);
       transmit(in, new Answers(out, chunks), pool);
     } catch (IOException | RejectedExecutionException e) {
-      // the client or the test has dropped it
+      // The client or the test has dropped the connection.
     } finally {
       connections.remove(connection);
     }
   }
 
-  // ---- negotiation
+  // ---- Negotiation
 
-  /** Returns whether replies come in chunks. */
+  /** Runs the negotiation, and returns whether structured replies are used. */
   private boolean negotiate(DataInputStream in, DataOutputStream out) throws IOException {
     out.writeLong(Nbd.INIT_MAGIC);
     out.writeLong(Nbd.OPTION_MAGIC);
@@ -308,7 +314,7 @@ final class FakeServer implements Closeable {
     out.write(whole.toByteArray());
   }
 
-  // ---- transmission
+  // ---- Transmission
 
   private void transmit(DataInputStream in, Answers out, ExecutorService pool) throws IOException {
     while (true) {
@@ -337,13 +343,13 @@ final class FakeServer implements Closeable {
         carryOut(request, out);
       }
     } catch (InterruptedException | IOException e) {
-      // crashed meanwhile
+      // The server has crashed in the meantime.
     } catch (Exception e) {
       throw new AssertionError(e);
     }
   }
 
-  /** Does what is asked, with the error of the disk if it has one. */
+  /** Executes a request, and replies with the disk's error if there is one. */
   void carryOut(Request request, Answers out) throws IOException {
     BlockDevice now = disk;
     Set<WriteOption> options = EnumSet.noneOf(WriteOption.class);
@@ -393,7 +399,7 @@ final class FakeServer implements Closeable {
     }
   }
 
-  /** The way back to the client of one connection. */
+  /** The writer for the replies on one connection. */
   static final class Answers {
     private final DataOutputStream out;
     private final boolean chunks;
@@ -403,19 +409,19 @@ final class FakeServer implements Closeable {
       this.chunks = chunks;
     }
 
-    /** What would be sent for the request. */
+    /** Returns the correct reply to the request. */
     byte[] honestly(FakeServer server, Request request) throws IOException {
       var bytes = new ByteArrayOutputStream();
       server.carryOut(request, new Answers(new DataOutputStream(bytes), chunks));
       return bytes.toByteArray();
     }
 
-    /** Whatever bytes the test likes. */
+    /** Sends arbitrary bytes. */
     synchronized void raw(byte[] bytes) throws IOException {
       out.write(bytes);
     }
 
-    /** The first of some bytes. */
+    /** Sends a prefix of the given bytes. */
     void raw(byte[] bytes, int length) throws IOException {
       raw(Arrays.copyOf(bytes, length));
     }
@@ -460,7 +466,7 @@ final class FakeServer implements Closeable {
       }
     }
 
-    /** The data of a read: with chunks in two halves, the second one first. */
+    /** Sends the data of a read. With structured replies, sends two halves in reverse order. */
     void data(Request request, byte[] data) throws IOException {
       if (!chunks) {
         ByteBuffer whole = ByteBuffer.allocate(Nbd.SIMPLE_REPLY_BYTES + data.length);

@@ -25,7 +25,10 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A fake server on a disk that may lose what was not flushed, and a device on it. */
+/**
+ * A test base class that provides a fake server on a disk that may lose unflushed data, and a
+ * device that is connected to that server.
+ */
 abstract class FakeServerSetup {
   static final int BLOCK = 512;
   static final long SIZE = 8 << 20;
@@ -34,10 +37,13 @@ abstract class FakeServerSetup {
   FakeServer server;
   NbdDevice device;
 
-  /** Whether blocks are read and written by transfers, for which no thread waits in the device. */
+  /**
+   * Whether blocks are read and written with asynchronous transfers, for which no thread waits in
+   * the device.
+   */
   boolean byTransfers;
 
-  /** For calls that have to wait while the test goes on. */
+  /** The executor for calls that have to block while the test continues. */
   ExecutorService background;
 
   @BeforeEach
@@ -79,7 +85,7 @@ abstract class FakeServerSetup {
     way().write(block * BLOCK, filled(value), WriteOption.ONLY_DURABLE);
   }
 
-  /** What a block is filled with. */
+  /** Returns the value with which a block is filled. */
   int read(long block) throws IOException {
     ByteBuffer into = ByteBuffer.allocate(BLOCK);
     way().read(block * BLOCK, into);
@@ -114,7 +120,10 @@ abstract class FakeServerSetup {
     });
   }
 
-  /** The request fails like this, for a reason that has these words. */
+  /**
+   * Asserts that the request fails with the given kind of failure, and with a reason that contains
+   * the given words.
+   */
   static void failure(Future<?> future, IoFailure kind, String words) {
     assertThatExceptionOfType(ExecutionException.class)
         .isThrownBy(future::get)

@@ -256,7 +256,7 @@ class NbdDeviceOtherDiskTest {
             .isThrownBy(() ->
                 new ClientHandshake(socket, address(), NbdClientTls.DEFAULT, deadline)
                     .fence(node(1, 6), List.of(node(2, 7)), Optional.of(new UUID(7, 8))))
-            .withMessageContaining("other storage");
+            .withMessageContaining("storage has changed");
       } finally {
         socket.abort();
       }

@@ -226,7 +226,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
       ByteBuffer large = ByteBuffer.allocateDirect(4 << 20);
       assertThatExceptionOfType(DeviceException.class)
           .isThrownBy(() -> device.write(0, large, WriteOption.NONE))
-          .withMessageContaining("that it does not have yet");
+          .withMessageContaining("that has not been fully sent");
     }
   }
 

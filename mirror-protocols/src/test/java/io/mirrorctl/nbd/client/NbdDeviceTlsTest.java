@@ -146,7 +146,7 @@ class NbdDeviceTlsTest {
     try (NbdDevice device = connect(server.uri(), known())) {
       exercise(device);
     }
-    refused("may want a certificate", server.uri(), certificates.trusting());
+    refused("may require a client certificate", server.uri(), certificates.trusting());
   }
 
   @Test
@@ -155,7 +155,7 @@ class NbdDeviceTlsTest {
     try (NbdDevice device = connect(uri, known())) {
       device.flush();
     }
-    refused("may want a certificate", uri, certificates.trusting());
+    refused("may require a client certificate", uri, certificates.trusting());
     refused(
         "may not accept this client's certificate",
         uri,
@@ -199,7 +199,7 @@ class NbdDeviceTlsTest {
     server.close();
     server = ForeignServer.nbdkit(dir, "memory", "1M");
     NbdUri secret = NbdUri.parse(server.uri().toString().replace("nbd+", "nbds+"));
-    refused("does not do TLS", secret, certificates.trusting());
+    refused("does not support TLS", secret, certificates.trusting());
   }
 
   @Test

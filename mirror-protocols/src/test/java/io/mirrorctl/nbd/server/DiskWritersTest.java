@@ -93,7 +93,7 @@ class DiskWritersTest {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(() -> open(user).close())
         .withMessageContaining(who + " has it open for writing, from user ")
-        .withMessageContaining("; stop that one first")
+        .withMessageContaining("; stop that client first")
         .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.BUSY));
   }
 

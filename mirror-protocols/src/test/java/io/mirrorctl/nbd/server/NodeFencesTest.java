@@ -130,7 +130,9 @@ class NodeFencesTest {
       hold.awaitHeld(1);
       OptionReply answer = fence(survivor, node(2, 7));
       assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_PLATFORM);
-      assertThat(answer.text()).contains("node 2 (incarnation 7)").contains("still in the disk");
+      assertThat(answer.text())
+          .contains("node 2 (incarnation 7)")
+          .contains("still in flight on the disk");
       assertThatIOException()
           .isThrownBy(() -> server.using(node(2, 7)))
           .withMessageContaining("fenced");
@@ -154,7 +156,7 @@ class NodeFencesTest {
       assertThatIOException()
           .isThrownBy(() -> server.using(node(2, incarnation)))
           .withMessageContaining("node 2 (incarnation " + incarnation + ")")
-          .withMessageContaining("fenced here: up to incarnation 7");
+          .withMessageContaining("fenced on this server, up to incarnation 7");
     }
     server.using(node(2, 8)).close();
     server.using(node(3, 7)).close();
@@ -262,7 +264,7 @@ class NodeFencesTest {
       assertThat(client.error(1)).isZero();
       assertThatIOException()
           .isThrownBy(() -> server.using(node(1, 6)))
-          .withMessageContaining("no node of a cluster has it open for writing");
+          .withMessageContaining("not a cluster node has it open for writing");
     }
     assertThat(onDisk(0)).isEqualTo((byte) 3);
   }

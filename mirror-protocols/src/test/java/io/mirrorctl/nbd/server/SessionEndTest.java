@@ -185,7 +185,7 @@ class SessionEndTest {
       hold.awaitHeld(4);
       // the limit of requests is reached, so an end behind them would not be seen
       try (RawClient second =
-          RawClient.refused(server.address(), "vol", "another connection is so busy")) {
+          RawClient.refused(server.address(), "vol", "another connection is too busy")) {
         hold.release();
         for (int i = 0; i < 6; i++) {
           assertThat(client.chunk().error()).isZero();

@@ -76,7 +76,7 @@ class LunRecordCodecTest {
     refused(
         TEXT.replace("generation", "colour blue\ngeneration"), "line 7 should be \"generation\"");
     refused(TEXT.replace("modes true false", "modes true false 3"), "line 4: 3 values, not 2");
-    refused(TEXT.replace("modes true false", "modes true maybe"), "it is not written as this");
+    refused(TEXT.replace("modes true false", "modes true maybe"), "it is not in the format");
     refused(TEXT.replace("reservation 3", "reservation 4"), "reservation of unknown type 4");
     refused(TEXT.replace("change PREEMPT", "change PAINT"), "PAINT");
     refused(TEXT.replace("preferred 2", "preferred 0"), "port group 0");
