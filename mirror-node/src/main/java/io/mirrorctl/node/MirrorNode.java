@@ -29,22 +29,23 @@ import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /**
- * A node in this process: what {@code mirrorctl node} runs, as an object. It has arrays in use, for
- * itself or together with the other nodes of its cluster, reads and writes them, and offers them
- * over NBD. When its cluster has put it out, or its disks do not answer, it brings its arrays back
- * by itself as soon as it can.
+ * A node that runs in this process: the object form of {@code mirrorctl node}. It uses arrays,
+ * either alone or together with the other nodes of its cluster, reads and writes them, and exports
+ * them over NBD. If the node is ejected from its cluster or its disks stop responding, it restarts
+ * its arrays automatically as soon as it can.
  *
- * <p>A process can have several nodes; they share nothing but threads. Commands of {@code
- * mirrorctl} find a node that was given a control socket ({@link NodeConfig#withSocket}), for
- * instance to watch it. Where a message advises {@code --force}, the method with that word does it.
+ * <p>A process can run several nodes, which share nothing but threads. {@code mirrorctl} commands
+ * can reach a node that has a control socket ({@link NodeConfig#withSocket}), for example to
+ * monitor it. Where a message recommends {@code --force}, use the method that has "Force" in its
+ * name.
  *
- * <p>Threading: any thread; methods block. Failure: an {@link IOException} says in one sentence
- * what failed, why, and what to do; nothing has changed then, unless a method says otherwise. Run
- * the process with {@code --enable-native-access=ALL-UNNAMED}, as disks are read and written
- * through the C library.
+ * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one
+ * sentence what failed, why, and what to do; nothing has changed in that case, unless the method
+ * says otherwise. Run the process with {@code --enable-native-access=ALL-UNNAMED}, because disks
+ * are read and written through the C library.
  *
  * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A
- * program that uses TLS before it starts its first node has to call {@link
+ * program that uses TLS before it starts its first node must call {@link
  * io.mirrorctl.net.TlsKeys#keep} first.
  */
 public final class MirrorNode implements Closeable {
@@ -54,44 +55,46 @@ public final class MirrorNode implements Closeable {
     this.node = node;
   }
 
-  /** Starts a node that has its arrays for itself. */
+  /** Starts a standalone node, which uses its arrays exclusively. */
   public static MirrorNode local(String name) throws IOException {
     return start(NodeConfig.of(name));
   }
 
   /**
-   * Starts a node and joins a cluster, which begins with its first node. Clustered arrays are in
-   * use together with the other nodes then, all others by this one alone.
+   * Starts a node and joins a cluster. The first node to join creates the cluster. The node shares
+   * clustered arrays with the other nodes, and uses all other arrays exclusively.
    *
-   * @throws IOException if it is not in the cluster, after a minute or two at most
+   * @throws IOException if the node cannot join, after at most a minute or two
    */
   public static MirrorNode join(ClusterConfig cluster) throws IOException {
     return start(NodeConfig.of(cluster));
   }
 
   /**
-   * The same for programs of the first release.
+   * Starts a node and joins a cluster, using the configuration type of the first release.
    *
    * @deprecated {@link ClusterConfig} has moved
    */
   @Deprecated
-  @SuppressWarnings("InlineMeSuggester") // nobody's sources are to name the conversion
+  @SuppressWarnings(
+      "InlineMeSuggester") // Callers' source code must not refer to the conversion method.
   public static MirrorNode join(io.mirrorctl.cli.cluster.ClusterConfig cluster) throws IOException {
     return join(cluster.moved());
   }
 
-  /** Starts a node with all that can be set. */
+  /** Starts a node with a complete configuration. */
   public static MirrorNode start(NodeConfig config) throws IOException {
     return start(config, Env.system());
   }
 
   /**
-   * The same for programs of the first release.
+   * Starts a node, using the configuration type of the first release.
    *
    * @deprecated {@link NodeConfig} has moved
    */
   @Deprecated
-  @SuppressWarnings("InlineMeSuggester") // nobody's sources are to name the conversion
+  @SuppressWarnings(
+      "InlineMeSuggester") // Callers' source code must not refer to the conversion method.
   public static MirrorNode start(io.mirrorctl.cli.daemon.NodeConfig config) throws IOException {
     return start(config.moved());
   }
@@ -105,19 +108,19 @@ public final class MirrorNode implements Closeable {
     }
   }
 
-  /** The name of the node. */
+  /** Returns the name of the node. */
   public String name() {
     return node.name();
   }
 
   /**
-   * Makes an array of disks that hold nothing, and takes it into use. On a node of a cluster the
-   * array is for all nodes: the others {@link #assemble} it.
+   * Creates an array on blank disks and starts it. On a cluster node the array is clustered, and
+   * the other nodes can {@link #assemble} it.
    *
-   * @param wanted its disks named as for {@link #assemble}
-   * @return as {@link #device}
-   * @throws IOException also if a disk holds anything and {@link NewArray#withForce} does not say
-   *     that it may be lost
+   * @param wanted the array to create, whose disks are named as for {@link #assemble}
+   * @return the array's block device; see {@link #device}
+   * @throws IOException if creation fails, including when a disk holds data and {@link
+   *     NewArray#withForce} is not set
    */
   public BlockDevice create(NewArray wanted) throws IOException {
     return advising(
@@ -129,12 +132,12 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Takes an array into use that {@link #create} or {@code mirrorctl create} made.
+   * Starts an array that {@link #create} or {@code mirrorctl create} has created.
    *
-   * @param array under which name this node is to know it
-   * @param disks its members: paths of files or block devices, or {@code nbd://} and {@code
-   *     nbds://} URLs; all that the array has
-   * @return as {@link #device}
+   * @param array the name of the array on this node
+   * @param disks all members of the array, as paths of files or block devices, or as {@code nbd://}
+   *     and {@code nbds://} URLs
+   * @return the array's block device; see {@link #device}
    */
   public BlockDevice assemble(String array, String... disks) throws IOException {
     return startArray(array, disks, false);
@@ -179,25 +182,25 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * An array in use, to be read and written. It stays usable when the array goes out of use and
-   * comes back: its requests fail in between, and if something had been written that was not
-   * flushed, the next flush does once, as it may be lost. Closing it does nothing.
+   * Returns the block device of a running array. The device remains usable if the array is stopped
+   * and started again. Requests fail in between, and if there were unflushed writes, the next flush
+   * fails once because they may have been lost. Closing the device has no effect.
    */
   public BlockDevice device(String array) throws IOException {
     return node.device(array);
   }
 
   /**
-   * Adds a disk: as a member where one is missing, else as a spare. A member is filled in the
-   * background, which {@link #awaitInSync} waits for.
+   * Adds a disk as a member if one is missing, and as a spare otherwise. A member is rebuilt in the
+   * background; {@link #awaitInSync} waits for the rebuild.
    *
-   * @throws IOException also if the disk holds anything
+   * @throws IOException if the disk cannot be added, including when it holds data
    */
   public DiskChange add(String array, String disk) throws IOException {
     return add(array, disk, false);
   }
 
-  /** As {@link #add}; what the disk holds is lost. */
+  /** Works like {@link #add}, but overwrites any data on the disk. */
   public DiskChange addWithForce(String array, String disk) throws IOException {
     return add(array, disk, true);
   }
@@ -209,16 +212,16 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Fills a new disk, or a spare, while the old one stays in use. When the new one holds all data,
-   * the old one is faulty, and {@link #remove} lets go of it.
+   * Rebuilds a new disk, or a spare, while the old disk stays in use. When the new disk is in sync,
+   * the old disk becomes faulty and can be removed with {@link #remove}.
    *
-   * @throws IOException also if the new disk holds anything
+   * @throws IOException if the replacement cannot start, including when the new disk holds data
    */
   public DiskChange replace(String array, String old, String with) throws IOException {
     return replace(array, old, with, false);
   }
 
-  /** As {@link #replace}; what the new disk holds is lost. */
+  /** Works like {@link #replace}, but overwrites any data on the new disk. */
   public DiskChange replaceWithForce(String array, String old, String with) throws IOException {
     return replace(array, old, with, true);
   }
@@ -235,31 +238,35 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Stops using a member; a spare takes its place.
+   * Stops using a member. A spare, if there is one, replaces it.
    *
-   * @throws IOException also if no other member holds all data
+   * @throws IOException if the member cannot be failed, including when no other member is in sync
    */
   public DiskChange fail(String array, String disk) throws IOException {
     String name = Disks.name(disk);
     return DiskChange.failed(node.ask(new NodeRequest.Fail(array, name)), name);
   }
 
-  /** Takes a former member back; only what changed since is copied, if the bitmap still knows. */
+  /**
+   * Re-adds a former member. Only the chunks that have changed are copied, if the bitmap still
+   * records them.
+   */
   public DiskChange reAdd(String array, String disk) throws IOException {
     String name = Disks.name(disk);
     return DiskChange.given(node.ask(new NodeRequest.ReAdd(array, name)), name);
   }
 
-  /** Lets go of a faulty member or a spare, and closes it. */
+  /** Removes a faulty member or a spare, and closes it. */
   public DiskChange remove(String array, String disk) throws IOException {
     String name = Disks.name(disk);
     return DiskChange.removed(node.ask(new NodeRequest.Remove(array, name)), name);
   }
 
   /**
-   * Waits until every member holds all data.
+   * Waits until every member is in sync.
    *
-   * @throws IOException if that is not so in time, or a disk is missing for it
+   * @throws IOException if the timeout expires, or if a disk is missing so that the array cannot
+   *     get in sync
    */
   public ArrayDetail awaitInSync(String array, Duration limit) throws IOException {
     return node.ask(
@@ -267,23 +274,23 @@ public final class MirrorNode implements Closeable {
             array, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(limit.toMillis())));
   }
 
-  /** Gives an array up here: requests under way end, and its disks are closed. */
+  /** Stops an array on this node. Requests in flight end, and the disks are closed. */
   public void stop(String array) throws IOException {
     var _ = node.ask(new NodeRequest.Stop(array));
   }
 
   /**
-   * Offers all arrays of this node over NBD, by their names, also those that come later.
+   * Exports all current and future arrays of this node over NBD, under their names.
    *
-   * @param address {@code host:port}, where port 0 takes a free one, or {@code unix:PATH}
-   * @return where clients find them
+   * @param address {@code host:port}, where port 0 selects a free port, or {@code unix:PATH}
+   * @return the address to which clients connect
    */
   public Endpoint serveNbd(String address) throws IOException {
     return node.export(Endpoint.parse(address)).getFirst();
   }
 
   /**
-   * As {@link #serveNbd}, for programs of the first release.
+   * Works like {@link #serveNbd}, but returns the type of the first release.
    *
    * @deprecated {@link Endpoint} has moved
    */
@@ -293,17 +300,17 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Calls a listener for each event on this node from now on, in order, on a thread of its own. A
-   * listener that is too slow loses events, and is notified of how many.
+   * Calls a listener for each future event on this node, in order and on a dedicated thread. A
+   * listener that is too slow loses events and is notified of how many it lost.
    *
-   * @return ends that when it is closed; the end of the node does, too
+   * @return a handle whose closing unregisters the listener; closing the node also does that
    */
   public Closeable onEvent(Consumer<NodeEvent> listener) {
     return node.listen(listener);
   }
 
   /**
-   * As {@link #onEvent}, for programs of the first release.
+   * Works like {@link #onEvent}, but uses the event type of the first release.
    *
    * @deprecated {@link NodeEvent} has moved
    */
@@ -319,13 +326,13 @@ public final class MirrorNode implements Closeable {
     return node.ask(new NodeRequest.Problems());
   }
 
-  /** An array in use: its state, its disks, what is being copied. */
+  /** Returns the details of a running array: its state, its disks and any copying in progress. */
   public ArrayDetail detail(String array) throws IOException {
     return node.ask(new NodeRequest.Detail(array));
   }
 
   /**
-   * As {@link #detail}, for programs of the first release.
+   * Works like {@link #detail}, but returns the type of the first release.
    *
    * @deprecated {@link ArrayDetail} has moved
    */
@@ -335,16 +342,16 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * The cluster as this node knows it.
+   * Returns this node's view of the cluster.
    *
-   * @throws IOException also if the node belongs to none
+   * @throws IOException if the request fails, including when the node does not belong to a cluster
    */
   public ClusterMembers cluster() throws IOException {
     return node.ask(new NodeRequest.Members());
   }
 
   /**
-   * As {@link #cluster}, for programs of the first release.
+   * Works like {@link #cluster}, but returns the type of the first release.
    *
    * @deprecated {@link ClusterMembers} has moved
    */
@@ -353,17 +360,17 @@ public final class MirrorNode implements Closeable {
     return io.mirrorctl.cli.cluster.ClusterMembers.of(cluster());
   }
 
-  /** As a killed process would end: see {@link TestCluster#kill}. */
+  /** Stops the node as if its process had been killed; see {@link TestCluster#kill}. */
   void kill() {
     node.kill();
   }
 
   /**
-   * Stops the arrays and leaves the cluster; takes no longer than about a minute where ZooKeeper or
-   * a disk does not answer.
+   * Stops the arrays and leaves the cluster. This takes at most about a minute, even if ZooKeeper
+   * or a disk does not respond.
    *
-   * @throws IOException if something was not left as it should; all is closed, and the others take
-   *     care of it
+   * @throws IOException if the shutdown was not clean; everything is still closed, and the other
+   *     nodes perform the recovery
    */
   @Override
   public void close() throws IOException {

@@ -8,14 +8,17 @@ import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The time of one node, which can be paused: a thread that reads it then waits until it resumes,
- * and gets a later time. A node reads the time before each access to a shared disk and whenever it
- * checks on the others, so it stands still like a stopped process.
+ * A clock for one node that can be paused. A thread that reads a paused clock blocks until the
+ * clock resumes, and then gets a later time. A node reads the time before each access to a shared
+ * disk and whenever it checks on the other nodes, so it stalls like a stopped process.
  */
 final class PausableClock {
   private final Env system = Env.system();
 
-  /** Its own, as a thread that other nodes have too must not stand; gone when nobody uses it. */
+  /**
+   * A private timer, because a thread shared with other nodes must not stall. Its thread exits when
+   * idle.
+   */
   private final ScheduledThreadPoolExecutor timer =
       new ScheduledThreadPoolExecutor(
           1, Thread.ofPlatform().name("mirror-test-timer").daemon(true).factory());
@@ -28,7 +31,10 @@ final class PausableClock {
     timer.setRemoveOnCancelPolicy(true);
   }
 
-  /** The machine's clock, threads and chance, under this clock's control. */
+  /**
+   * Returns an environment with the system's clock, threads and randomness, under the control of
+   * this clock.
+   */
   Env env() {
     return new Env(
         new Ticker() {

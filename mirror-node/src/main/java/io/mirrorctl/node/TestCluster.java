@@ -22,14 +22,15 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * A whole cluster in this process, for tests of programs that use mirrors: a ZooKeeper, nodes, and
- * files as disks. Nodes can be killed, paused and cut off, and the others do then what they would
- * do in earnest.
+ * A complete cluster in this process, for testing programs that use mirrors. It consists of a
+ * ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected, and
+ * the other nodes react as they would in production.
  *
- * <p>Sessions last 9 s by default: the others take that long, and a little more, to continue
- * without a node. Shorter sessions are lost on a busy machine.
+ * <p>The default session timeout is 9 s, so the other nodes need slightly longer than that to
+ * continue without a node. Shorter sessions expire on a busy machine.
  *
- * <p>Threading: one thread at a time makes and changes the cluster; nodes are used by any.
+ * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the
+ * nodes.
  */
 public final class TestCluster implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(9);
@@ -46,7 +47,7 @@ public final class TestCluster implements AutoCloseable {
   private final Map<String, Place> places = new LinkedHashMap<>();
   private final Map<String, List<Path>> arrays = new LinkedHashMap<>();
 
-  /** A node, its way to ZooKeeper, and its time. */
+  /** A node with its connection to ZooKeeper and its clock. */
   private record Place(MirrorNode node, TcpProxy link, PausableClock clock) {}
 
   private TestCluster(Path directory, Duration session) throws IOException {
@@ -65,18 +66,18 @@ public final class TestCluster implements AutoCloseable {
   /**
    * Starts a cluster.
    *
-   * @param directory for its disks and the data of ZooKeeper: an empty one, such as JUnit's
-   *     {@code @TempDir}; in {@code /dev/shm} all is kept in memory
-   * @param nodes their names
+   * @param directory an empty directory for the disks and ZooKeeper's data, such as JUnit's
+   *     {@code @TempDir}; under {@code /dev/shm} everything stays in memory
+   * @param nodes the names of the nodes
    */
   public static TestCluster start(Path directory, String... nodes) throws IOException {
     return start(directory, SESSION, nodes);
   }
 
   /**
-   * The same with other sessions.
+   * Starts a cluster with a custom session timeout.
    *
-   * @param session from 1 s on
+   * @param session the session timeout, at least 1 s
    */
   public static TestCluster start(Path directory, Duration session, String... nodes)
       throws IOException {
@@ -128,16 +129,16 @@ public final class TestCluster implements AutoCloseable {
     return place;
   }
 
-  /** A node; another object after {@link #restart}. */
+  /** Returns a node. After {@link #restart}, the result is a different object. */
   public MirrorNode node(String name) {
     return place(name).node();
   }
 
   /**
-   * Makes an array of two new disks, full of zeroes, and takes it into use on every node.
+   * Creates an array on two new, zero-filled disks and assembles it on every node.
    *
-   * @param diskBytes size of each disk, of which the array gets a little less; 8 MiB are enough for
-   *     one
+   * @param diskBytes the size of each disk; the array is slightly smaller, and 8 MiB per disk is
+   *     enough
    * @return the disks
    */
   public List<Path> create(String array, long diskBytes) throws IOException {
@@ -153,8 +154,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Ends a node as SIGKILL would: it leaves nothing in order, and its I/O has ended when this
-   * returns. The others learn of it by the end of its session.
+   * Terminates a node as SIGKILL would, without any cleanup. Its I/O has ended when this method
+   * returns. The other nodes notice when its session expires.
    */
   public void kill(String name) {
     Place place = place(name);
@@ -164,15 +165,15 @@ public final class TestCluster implements AutoCloseable {
     place.link().close();
   }
 
-  /** Starts a node again that was killed or closed, with the arrays that were created. */
+  /** Restarts a node that was killed or closed, and assembles all created arrays on it. */
   public void restart(String name) throws IOException {
     kill(name);
     launch(name);
   }
 
   /**
-   * Stops a node as SIGSTOP would: it does nothing, and calls to it block, until {@link #resume}.
-   * After a session the others go on without it.
+   * Pauses a node as SIGSTOP would. It does nothing, and calls to it block, until {@link #resume}.
+   * After the session timeout, the other nodes continue without it.
    */
   public void pause(String name) {
     Place place = place(name);
@@ -181,8 +182,8 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Lets a paused node go on, as SIGCONT would. It learns then whether the others have gone on
-   * without it, and comes back by itself; {@link #awaitUp} waits for that.
+   * Resumes a paused node as SIGCONT would. If the other nodes have continued without it, the node
+   * notices that and rejoins automatically; {@link #awaitUp} waits for the rejoin.
    */
   public void resume(String name) {
     Place place = place(name);
@@ -191,23 +192,26 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Cuts a node off from ZooKeeper, not from its disks. It stops using them before the others go on
-   * without it.
+   * Disconnects a node from ZooKeeper, but not from its disks. The node stops using the disks
+   * before the other nodes continue without it.
    */
   public void cut(String name) {
     place(name).link().cut();
   }
 
-  /** Ends {@link #cut}; the node comes back by itself if the others have gone on without it. */
+  /**
+   * Reverses {@link #cut}. The node rejoins automatically if the other nodes have continued without
+   * it.
+   */
   public void heal(String name) {
     place(name).link().restore();
   }
 
   /**
-   * Waits until exactly these nodes are up, by what each of them knows, and have all arrays in use
-   * that were created.
+   * Waits until each of the given nodes reports that exactly these nodes are up, and is running all
+   * created arrays.
    *
-   * @throws IOException if that is not so after a minute
+   * @throws IOException if that has not happened after a minute
    */
   public void awaitUp(String... names) throws IOException {
     Env env = Env.system();
@@ -215,7 +219,7 @@ public final class TestCluster implements AutoCloseable {
     while (!areUp(Set.of(names))) {
       if (env.millis() > end) {
         throw new IOException(
-            "after %d s it is still not so that just %s are up"
+            "timed out after %d s waiting until just %s are up"
                 .formatted(PATIENCE.toSeconds(), String.join(", ", names)));
       }
       try {
@@ -243,7 +247,10 @@ public final class TestCluster implements AutoCloseable {
     return views.stream().distinct().count() == 1 && views.getFirst().size() == names.size();
   }
 
-  /** Lives of nodes, as a name alone may mean one that is over. */
+  /**
+   * Returns the incarnations of the nodes that are up, because a name alone may refer to an
+   * incarnation that has ended.
+   */
   private static Set<String> up(ClusterMembers members) {
     return members.nodes().stream()
         .filter(node -> node.state().equals("up"))
@@ -251,7 +258,7 @@ public final class TestCluster implements AutoCloseable {
         .collect(toSet());
   }
 
-  /** Ends all at once, as by {@link #kill}; the files stay. */
+  /** Terminates all nodes immediately, like {@link #kill}. The files are kept. */
   @Override
   public void close() {
     places.keySet().forEach(this::kill);

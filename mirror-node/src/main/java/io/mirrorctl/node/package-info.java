@@ -1,6 +1,6 @@
 /**
- * Nodes for Java programs: {@link io.mirrorctl.node.MirrorNode} is the door, and {@link
- * io.mirrorctl.node.TestCluster} that for their tests.
+ * Nodes for Java programs. {@link io.mirrorctl.node.MirrorNode} is the entry point, and {@link
+ * io.mirrorctl.node.TestCluster} supports their tests.
  *
  * <p>API: all.
  */

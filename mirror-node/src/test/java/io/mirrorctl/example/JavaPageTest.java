@@ -24,7 +24,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The other programs of this package are what docs/java.md shows, and they run. */
+/**
+ * Tests that the other programs in this package match those shown in docs/java.md, and that they
+ * run.
+ */
 @Tag("slow")
 class JavaPageTest {
   private static final Pattern SHOWN = Pattern.compile("(?s)```java\n(.*?)```");

@@ -15,13 +15,14 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * What heads tell initiators of their LUN. By one version of its record, and with the same heads
- * there, all have to tell the same, byte by byte, but for the port that was asked.
+ * Compares the responses that heads give to initiators about their LUN. For the same version of the
+ * LUN record and the same set of heads, all responses must be byte-identical, except for the data
+ * about the queried port.
  */
 final class HeadAnswers {
   private static final String IDENTIFICATION = "INQUIRY, page 83";
 
-  /** Commands that return data, by what they ask. */
+  /** The commands that return data, by name. */
   private static final ImmutableMap<String, String> QUESTIONS =
       ImmutableMap.<String, String>builder()
           .put("INQUIRY", "12 00 00 1000 00")
@@ -40,16 +41,16 @@ final class HeadAnswers {
           .put("READ FULL STATUS", "5e 03 0000000000 1000 00")
           .build();
 
-  /** Bits of a designator that say what it names, and the value for the port that was asked. */
+  /** The association bits of a designator, and their value for the queried port. */
   private static final int ASSOCIATION = 0x30;
 
   private static final int OF_PORT = 0x10;
 
   /**
-   * What an answer may depend on.
+   * The inputs on which a response may depend.
    *
-   * @param version of the record
-   * @param heads that there are, as the head knows them
+   * @param version the version of the record
+   * @param heads the set of heads, as known to the responding head
    */
   private record Case(String question, long version, Object heads) {}
 
@@ -59,17 +60,22 @@ final class HeadAnswers {
   private long sessions;
   private int compared;
 
-  /** The record begins anew, with versions that there were before. */
+  /**
+   * Discards all recorded responses, because the record has been recreated and its versions repeat.
+   */
   void forget() {
     known.clear();
   }
 
-  /** How many answers there were to compare with one of another head. */
+  /** Returns the number of responses that were compared with another head's response. */
   int compared() {
     return compared;
   }
 
-  /** Asks a head, on one of its threads; says what it tells otherwise than another one did. */
+  /**
+   * Queries a head on one of its threads, and describes any response that differs from another
+   * head's.
+   */
   Optional<String> differences(SimulatedHead head) {
     var port = new InitiatorPort("iqn.2026-01.test:asker", ++sessions);
     try (Nexus nexus = head.unit.target().connect(port, head.number)) {
@@ -110,7 +116,7 @@ final class HeadAnswers {
     return HexFormat.of().formatHex(question.equals(IDENTIFICATION) ? withoutPort(bytes) : bytes);
   }
 
-  /** The identification page without the designators of the port that was asked. */
+  /** Returns the identification page without the designators of the queried port. */
   private static byte[] withoutPort(byte[] page) {
     var rest = new ByteArrayOutputStream();
     int left = 0;

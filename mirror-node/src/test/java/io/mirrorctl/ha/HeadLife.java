@@ -4,8 +4,9 @@ import com.google.common.base.Throwables;
 import java.util.function.BiFunction;
 
 /**
- * Runs a {@link HeadWorld} with the classes of its own loader; gives what did not hold, null if all
- * did. In the profile {@link #CALM} nothing goes wrong; {@link #ALONE} is a {@link LoneHeadWorld}.
+ * Runs a {@link HeadWorld} with the classes of its own class loader, and returns the violation, or
+ * null if there is none. The {@link #CALM} profile injects no faults, and the {@link #ALONE}
+ * profile runs a {@link LoneHeadWorld}.
  */
 public final class HeadLife implements BiFunction<String, Long, String> {
   static final String CALM = "calm";

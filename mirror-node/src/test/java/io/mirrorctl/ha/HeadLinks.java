@@ -9,8 +9,8 @@ import java.util.SplittableRandom;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Connects the two heads of a {@link HeadWorld} that have been there longest, as their interlinks
- * do. Now and then the link falls silent or breaks.
+ * Simulates the interlink between the two longest-running heads of a {@link HeadWorld}. The link
+ * occasionally stalls or breaks.
  */
 final class HeadLinks {
   private static final Duration LOOK = Duration.ofMillis(300);
@@ -23,11 +23,13 @@ final class HeadLinks {
   private List<SimulatedHead> linked = List.of();
   private boolean calm;
 
-  /** Until when two heads that have lost each other do not meet again. */
+  /** The time until which two disconnected heads cannot reconnect. */
   private Duration apartUntil = Duration.ZERO;
 
   /**
-   * @param heads past and present
+   * Creates the link simulation.
+   *
+   * @param heads all past and present heads
    */
   HeadLinks(Simulation simulation, List<SimulatedHead> heads) {
     this.simulation = simulation;
@@ -35,12 +37,12 @@ final class HeadLinks {
     this.heads = heads;
   }
 
-  /** No link gets into trouble from now on. */
+  /** Stops injecting link faults. */
   void calmDown() {
     calm = true;
   }
 
-  /** Looks after the link, now and for the rest of the life. */
+  /** Maintains the link from now until the end of the run. */
   void tend() {
     simulation.after(LOOK, this::tend);
     List<SimulatedHead> two =

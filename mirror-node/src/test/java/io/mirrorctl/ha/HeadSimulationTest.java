@@ -8,8 +8,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Lives of {@link HeadWorld} and {@link LoneHeadWorld}. {@code -Dheads.seed=NUMBER} runs one alone,
- * {@code -Dheads.lives} says how many each build runs.
+ * Runs {@link HeadWorld} and {@link LoneHeadWorld} simulations. {@code -Dheads.seed=NUMBER} replays
+ * one run, and {@code -Dheads.lives} sets the number of runs per build.
  */
 @ExtendWith(Silent.class)
 class HeadSimulationTest {

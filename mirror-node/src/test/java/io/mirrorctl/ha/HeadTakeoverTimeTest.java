@@ -13,13 +13,13 @@ import java.time.Duration;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** How long a LUN has no master when that dies, by the clocks of a simulated cluster. */
+/** Measures, in simulated time, how long a LUN has no master after its master dies. */
 @Tag("slow")
 class HeadTakeoverTimeTest {
   private static final int LIVES = 10;
   private static final Duration LONG = Duration.ofMinutes(5);
 
-  /** What the manual says. */
+  /** The limit that the manual states. */
   private static final Duration LIMIT = Heartbeat.DEFAULT.sessionTimeout().plusSeconds(2);
 
   @Test

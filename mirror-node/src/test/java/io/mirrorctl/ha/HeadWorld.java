@@ -37,11 +37,12 @@ import java.util.SplittableRandom;
 import java.util.random.RandomGenerator;
 
 /**
- * A life of a cluster whose nodes serve one LUN together, from a seed: initiators write, register
- * and preempt each other by any head, while heads are paused, killed and cut off, mostly when they
- * change something, and the link between two heads falls silent or breaks. Heads pass range locks
- * to each other, and send requests to the one that has the range. The record is removed now and
- * then, and an operator accepts it when that is a loss. It throws what does not hold.
+ * A seeded simulation of a cluster whose nodes serve one LUN together. Initiators write, register
+ * and preempt each other through any head. Heads are paused, killed and disconnected, mostly while
+ * they make a change, and the link between two heads stalls or breaks. Heads pass range locks to
+ * each other, and forward requests to the head that holds the range. The LUN record is occasionally
+ * removed, and an operator accepts any resulting loss. The simulation throws if an invariant is
+ * violated.
  */
 final class HeadWorld {
   private static final int INITIATORS = 4;
@@ -50,7 +51,7 @@ final class HeadWorld {
   private static final Duration PEACE = Duration.ofMinutes(3);
   private static final Duration LOOK = Duration.ofMillis(300);
 
-  /** Of the lives, one after the other. */
+  /** The target modes, which successive runs use in turn. */
   private static final List<TargetMode> MODES =
       List.of(
           TargetMode.PROXY,
@@ -72,7 +73,7 @@ final class HeadWorld {
   private final SimulatedHosts hosts;
   private final HeadAnswers answers = new HeadAnswers();
 
-  /** How often the record was made; versions begin anew then. */
+  /** The number of times the record was created. Its versions restart each time. */
   private int beginnings;
 
   private int ambushes;
@@ -80,14 +81,16 @@ final class HeadWorld {
   private long sessions;
   private boolean ending;
 
-  /** How many commands and changes were answered. */
+  /** The numbers of completed commands and changes. */
   private int writes;
 
   private int changes;
 
   /**
-   * @param calm nothing goes wrong but with the link, so that nobody else may be told BUSY, and the
-   *     master stays what it is
+   * Creates a run.
+   *
+   * @param calm whether only link faults are injected, in which case no other cause may produce
+   *     BUSY and the master must not change
    */
   HeadWorld(long seed, boolean calm) {
     this.calm = calm;
@@ -127,7 +130,7 @@ final class HeadWorld {
       head.node.restore();
       head.node.resume();
     });
-    simulation.run(SESSIONS); // whose session is over learns it now
+    simulation.run(SESSIONS); // Nodes whose sessions have expired now find out.
     check(
         simulation.runUntil(this::allServe, PEACE), "%d of %d heads serve in the end", up(), nodes);
     hosts.countAnew();
@@ -182,7 +185,7 @@ final class HeadWorld {
     return heads.get(random.nextInt(heads.size()));
   }
 
-  // ---- heads
+  // ---- Heads
 
   private void start(int number) {
     var head = new SimulatedHead(simulation, servers, array, number);
@@ -201,7 +204,7 @@ final class HeadWorld {
       head.serve(mode, hosts.disk(head));
     } catch (IOException e) {
       check(!calm, "%s does not get in: %s", head, e);
-      head.node.kill(); // its process ends, and another one begins
+      head.node.kill(); // The process exits, and a new one starts.
       return null;
     }
     head.state.listen((old, now) -> changed(head, old, now));
@@ -220,7 +223,8 @@ final class HeadWorld {
       try {
         head.unit.look();
       } catch (IOException e) {
-        check(!calm, "%s: %s", head, e); // the servers are away, or this node is out
+        // The servers are unreachable, or this node has left the cluster.
+        check(!calm, "%s: %s", head, e);
       }
       head.env.sleep(LOOK);
     }
@@ -235,7 +239,7 @@ final class HeadWorld {
     return null;
   }
 
-  /** Another incarnation follows the one that is over. */
+  /** Starts a new incarnation when the given one has ended. */
   private void watch(SimulatedHead head) {
     simulation.after(
         Duration.ofSeconds(3),
@@ -248,13 +252,15 @@ final class HeadWorld {
         });
   }
 
-  /** Nobody notices it, as all heads know the record. */
+  /**
+   * Removes the record repeatedly. This has no visible effect, because all heads know the record.
+   */
   private void removeAgainAndAgain() {
     removeRecord();
     simulation.after(below(TROUBLE), this::removeAgainAndAgain);
   }
 
-  /** An operator's mistake. */
+  /** Simulates an operator who removes the record by mistake. */
   private void removeRecord() {
     SimulatedHead head = any();
     String name = SimulatedHead.ARRAY.toString();
@@ -276,13 +282,13 @@ final class HeadWorld {
         .ifPresent(head -> {
           var _ =
               head.begin(() -> {
-                head.state.renew(); // refused while another head may know the record
+                head.state.renew(); // This is refused while another head may know the record.
                 return null;
               });
         });
   }
 
-  /** What becomes of the record, as the cluster keeps it. */
+  /** Tracks the changes of the record in the cluster's store. */
   private void follow(MemoryServers.Done done) {
     for (Op op : done.ops()) {
       switch (op) {
@@ -314,7 +320,7 @@ final class HeadWorld {
     saw("the cluster", record);
   }
 
-  /** By which records follow each other, also if there was a loss between them. */
+  /** Returns a sequence number that orders records, even across a loss of the record. */
   private long number(LunRecord record) {
     return beginnings * 1_000_000L + record.version();
   }
@@ -343,7 +349,10 @@ final class HeadWorld {
     }
   }
 
-  /** Who changes something of the LUN is struck at that moment more often than by chance. */
+  /**
+   * Injects faults into a head at the moment it changes the LUN, more often than they would occur
+   * at random.
+   */
   private void ambush(MemoryServers.Done done) {
     boolean isOfTheLun =
         done.ops().stream().anyMatch(op -> isOfLun(op.path()) || op.path().contains("/locks/lun-"));
@@ -361,7 +370,7 @@ final class HeadWorld {
     }
   }
 
-  // ---- what heads know
+  // ---- State known to the heads
 
   private void changed(SimulatedHead head, LunRecord old, LunRecord now) {
     boolean isLoss = !calm && now.equals(LunRecord.first(SimulatedHead.IDENTITY));
@@ -380,14 +389,17 @@ final class HeadWorld {
     knows(head, now);
   }
 
-  /** A head without a lease may have slept through a loss, after which versions began anew. */
+  /**
+   * A head without a lease may have missed a loss of the record, after which the versions
+   * restarted.
+   */
   private void knows(SimulatedHead head, LunRecord record) {
     if (head.gates.hasLease() || !records.containsValue(record)) {
       saw(head, record);
     }
   }
 
-  /** Whether the preferred head may not lead the LUN yet. */
+  /** Returns whether the preferred head might not be the master of the LUN yet. */
   private boolean isNew() {
     return simulation.time().compareTo(Duration.ofSeconds(35)) < 0;
   }
@@ -403,7 +415,7 @@ final class HeadWorld {
         known);
   }
 
-  // ---- initiators
+  // ---- Initiators
 
   private static Registrant registrant(int initiator) {
     return new Registrant(
@@ -480,7 +492,7 @@ final class HeadWorld {
     return record;
   }
 
-  /** An initiator hears what was judged by this record. */
+  /** Checks a response to an initiator that was based on this record. */
   private void answer(SimulatedHead head, LunRecord record, long number, long before) {
     if (head.gates.hasLease()) {
       saw(head, record);
@@ -520,7 +532,7 @@ final class HeadWorld {
       try {
         return preempt(head, head.env.random().nextInt(INITIATORS));
       } catch (Refusal e) {
-        head.env.sleep(Duration.ofMillis(100)); // the dead are being taken over
+        head.env.sleep(Duration.ofMillis(100)); // A takeover of dead nodes is in progress.
       }
     }
   }

@@ -31,9 +31,9 @@ import java.util.function.ToLongFunction;
 import java.util.stream.Stream;
 
 /**
- * A block for each of the {@link SimulatedHosts}, which holds a number, and the device by which
- * each head reaches them. No acknowledged number may be lost or give way to a lower one, and no two
- * heads may write in one range.
+ * One block for each of the {@link SimulatedHosts}, holding a sequence number, and the device
+ * through which each head accesses the blocks. No acknowledged number may be lost or replaced by a
+ * lower one, and no two heads may write in the same range.
  */
 final class HostBlocks {
   static final int HOSTS = 3;
@@ -45,20 +45,25 @@ final class HostBlocks {
   private final boolean oneWrites;
   private boolean calm;
 
-  /** By host: the last number that landed, and that the host knows of. */
+  /**
+   * For each host, the last number that reached the disk, and the last number that the host knows
+   * was written.
+   */
   private final long[] landed = new long[HOSTS];
 
   private final long[] acknowledged = new long[HOSTS];
 
   private int reads;
 
-  /** Requests that the head with the range has carried out for another head. */
+  /** The number of requests that the head holding a range has executed for another head. */
   private int visits;
 
   /**
-   * @param numbers by which records follow each other
-   * @param oneWrites whether the master alone writes to the array
-   * @param calm whether nothing goes wrong but with the link
+   * Creates the blocks.
+   *
+   * @param numbers supplies the sequence numbers that order records
+   * @param oneWrites whether only the master writes to the array
+   * @param calm whether only link faults are injected
    */
   HostBlocks(
       Simulation simulation,
@@ -74,7 +79,7 @@ final class HostBlocks {
     this.calm = calm;
   }
 
-  /** Nothing goes wrong from now on. */
+  /** Stops injecting faults. */
   void calmDown() {
     calm = true;
   }
@@ -83,19 +88,25 @@ final class HostBlocks {
     return calm;
   }
 
-  /** The host has heard that this number is written. */
+  /** Records that the write of this number was acknowledged to the host. */
   void acknowledged(int host, long number) {
     check(landed[host] == number, "write %d of host %d is lost", number, host);
     acknowledged[host] = number;
   }
 
-  /** The host has read this number, with no write of its own since the acknowledged one. */
+  /**
+   * Records that the host read this number, with no write of its own since the last acknowledged
+   * one.
+   */
   void wasRead(int host, long number) {
     check(number == acknowledged[host], "host %d reads %d", host, number);
     reads++;
   }
 
-  /** The counts, if a life without reads or visits has proved nothing about them. */
+  /**
+   * Returns the counts if the run had no reads or no forwarded requests, and therefore did not test
+   * them.
+   */
   Optional<String> untried() {
     return reads > 0 && (oneWrites || visits > 0)
         ? Optional.empty()
@@ -103,9 +114,9 @@ final class HostBlocks {
   }
 
   /**
-   * The device of a head.
+   * Returns the device of a head.
    *
-   * @param slowWrites hears of each host whose write is about to wait for seconds
+   * @param slowWrites is notified of each host whose write is about to be delayed for seconds
    */
   BlockDevice disk(SimulatedHead head, IntConsumer slowWrites) {
     return new Disk(head, slowWrites);
@@ -115,7 +126,7 @@ final class HostBlocks {
     private final SimulatedHead head;
     private final IntConsumer slowWrites;
 
-    /** By host: writes of one node to the same block follow each other. */
+    /** One semaphore per host, which serializes a node's writes to the same block. */
     private final List<Semaphore> turns =
         Stream.generate(() -> new Semaphore(1, true)).limit(HOSTS).toList();
 
@@ -147,12 +158,15 @@ final class HostBlocks {
       if (slow) {
         slowWrites.accept(host);
       }
-      sleep(head.env, below(slow ? 15_000 : isLate ? 100 : 5)); // until it has its turn
+      sleep(head.env, below(slow ? 15_000 : isLate ? 100 : 5)); // Simulates the wait for its turn.
       isLate = false;
       ordered(offset, true, () -> write(host, number, below(slow ? 9000 : 20)));
     }
 
-    /** Where the master alone writes, arrays need no range locks, and get none here. */
+    /**
+     * Runs a request under its range lock. If only the master writes, the array needs no range
+     * locks and none is taken.
+     */
     private void ordered(long offset, boolean writes, SimulatedRanges.Request request)
         throws IOException {
       if (oneWrites) {
@@ -213,7 +227,10 @@ final class HostBlocks {
         return visit;
       }
       visits++;
-      if (!calm && random.nextInt(10) == 0) { // more often than by chance before it begins
+      if (!calm
+          && random.nextInt(10)
+              == 0) { // Pause the node just before the request starts, more often than would occur
+                      // at random.
         simulation.after(Duration.ofMillis(1), head.node::pause);
         simulation.after(Duration.ofMillis(2600).plus(below(1000)), head.node::resume);
         isLate = true;
@@ -235,7 +252,10 @@ final class HostBlocks {
       return (int) (offset / SimulatedUnit.BLOCK);
     }
 
-    /** The record stays as it is while the command is inside. */
+    /**
+     * Checks the command against the record, which cannot change while the command is inside the
+     * gate.
+     */
     private void checkRight() {
       check(!head.state.isLost(), "%s writes, and what is reserved is lost", head);
       Optional<HeadRoles.Master> master = head.state.record().roles().master();
@@ -258,7 +278,7 @@ final class HostBlocks {
     landed[host] = number;
   }
 
-  /** Ends the life if that does not hold, on whichever thread it was noticed. */
+  /** Fails the run if the condition is false, regardless of the calling thread. */
   @FormatMethod
   private void check(boolean holds, @FormatString String message, Object... args) {
     if (!holds) {

@@ -27,9 +27,9 @@ import java.util.Optional;
 import java.util.SplittableRandom;
 
 /**
- * A life of a node that serves a LUN alone, from a seed: initiators write, register, preempt each
- * other and hold the LUN for a session, while the disk is slow, the store fails, and the process is
- * killed, mostly when it saves. It throws what does not hold.
+ * A seeded simulation of a single node that serves a LUN. Initiators write, register, preempt each
+ * other and reserve the LUN for a session. Meanwhile the disk is slow, the store fails, and the
+ * process is killed, mostly while it saves. The simulation throws if an invariant is violated.
  */
 final class LoneHeadWorld {
   private static final int INITIATORS = 4;
@@ -40,16 +40,19 @@ final class LoneHeadWorld {
   private final SplittableRandom random;
   private final SimulatedArray array;
 
-  /** What outlasts the process. */
+  /** The persistent record, which survives the process. */
   private Optional<LunRecord> stored = Optional.of(LunRecord.first(SimulatedHead.IDENTITY));
 
   /** The registrations as initiators know them. */
   private Reservations answered = Reservations.NONE;
 
-  /** Made by a change that is being saved and not answered yet: it may count after a kill. */
+  /**
+   * The record of a change that is being saved and has not been acknowledged. It may or may not be
+   * in effect after a kill.
+   */
   private Optional<LunRecord> inDoubt = Optional.empty();
 
-  /** Whether nothing more goes wrong, and whether all that did is over. */
+  /** Whether fault injection has stopped, and whether all injected faults have ended. */
   private boolean ending;
 
   private boolean calm;
@@ -60,7 +63,9 @@ final class LoneHeadWorld {
   private int holds;
 
   /**
-   * @param calm nothing goes wrong, so that nobody may be refused
+   * Creates a run.
+   *
+   * @param calm whether no faults are injected, in which case no request may be refused
    */
   LoneHeadWorld(long seed, boolean calm) {
     this.calm = calm;
@@ -89,7 +94,7 @@ final class LoneHeadWorld {
     return new AssertionError("%s: %s".formatted(simulation, message.formatted(args)));
   }
 
-  /** Ends the life if that does not hold, on whichever thread it was noticed. */
+  /** Fails the run if the condition is false, regardless of the calling thread. */
   @FormatMethod
   private void check(boolean isTrue, @FormatString String message, Object... args) {
     if (!isTrue) {
@@ -115,14 +120,14 @@ final class LoneHeadWorld {
     head.env.io().execute(head::serve);
   }
 
-  /** One process of the node, with its way to the store. */
+  /** One process of the node, with its connection to the store. */
   private final class Head implements LunStore {
     private final long number;
     private final SimulatedNode node;
     private final Env env;
     private LunState state;
 
-    /** Whether the last save has failed. The next one, which undoes it, does not. */
+    /** Whether the last save failed. The next save, which rolls it back, always succeeds. */
     private boolean failed;
 
     private boolean killed;
@@ -137,7 +142,7 @@ final class LoneHeadWorld {
       if (!killed) {
         killed = true;
         node.kill();
-        array.fence(number); // the next process gets the disks when nothing is under way
+        array.fence(number); // The next process gets the disks once no request is in flight.
         simulation.after(below(3000), LoneHeadWorld.this::start);
       }
     }
@@ -198,7 +203,7 @@ final class LoneHeadWorld {
       }
     }
 
-    /** Initiators may know of a version from here on. */
+    /** Records a version that initiators may observe from now on. */
     private void changed(LunRecord old, LunRecord now) {
       check(
           now.version() == old.version() + 1,
@@ -251,7 +256,7 @@ final class LoneHeadWorld {
       }
     }
 
-    /** Registers an initiator, or has it preempted. */
+    /** Registers or preempts an initiator. */
     private void changeKeys(int initiator, Cause cause) throws Refusal, InterruptedException {
       var why =
           new Change(cause, Optional.of(new NexusSession(registrant(initiator), 0, ++sessions)));
@@ -265,7 +270,10 @@ final class LoneHeadWorld {
       }
     }
 
-    /** A session holds the LUN for a while, unless another one does, and ends. */
+    /**
+     * Simulates a session that reserves the LUN for a while, unless another session holds it, and
+     * then ends.
+     */
     private void hold(int initiator) throws Refusal, InterruptedException {
       var session = new NexusSession(registrant(initiator), 0, ++sessions);
       var held = new SessionHolds(Optional.of(session), ImmutableSet.of(), Optional.empty());

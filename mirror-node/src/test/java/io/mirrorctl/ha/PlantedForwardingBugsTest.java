@@ -8,7 +8,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** A test notices when a rule for commands that one head sends to the other is left out. */
+/** Verifies that a test fails when a rule for commands forwarded between heads is removed. */
 @ExtendWith(Silent.class)
 @Tag("slow")
 class PlantedForwardingBugsTest {
@@ -20,9 +20,9 @@ class PlantedForwardingBugsTest {
   private static final String RUNNER = "scsi/TaskRunner";
 
   /**
-   * A bug, and where it is found.
+   * A planted bug and the test that must detect it.
    *
-   * @param shows part of what does not hold
+   * @param shows a part of the expected failure message
    */
   record Sought(PlantedBug bug, String test, String shows) {
     @Override
@@ -56,7 +56,7 @@ class PlantedForwardingBugsTest {
         bug(
             "a head keeps the gate during a visit",
             RUNNER,
-            "task.leave(); // as in enterAndHandle return new VisitingTask",
+            "task.leave(); // See enterAndHandle for the reason. return new VisitingTask",
             "return new VisitingTask",
             RESERVATION,
             "[the reservation]"),

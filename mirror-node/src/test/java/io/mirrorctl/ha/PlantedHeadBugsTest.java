@@ -9,11 +9,14 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** The simulation of heads notices when a step of the protocol is left out. */
+/** Verifies that the simulation of heads fails when a step of the protocol is removed. */
 @ExtendWith(Silent.class)
 @Tag("slow")
 class PlantedHeadBugsTest {
-  /** In so many lives each bug shows; the rarest does in one of twenty. */
+  /**
+   * The number of runs within which each bug must be detected. The rarest appears in one run out of
+   * twenty.
+   */
   private static final int MAX_RUNS = 100;
 
   private static final String STATE = "scsi/state/LunState";
@@ -23,9 +26,9 @@ class PlantedHeadBugsTest {
   private static final String GROUPS = "node/targets/HeadGroups";
 
   /**
-   * A bug, and where it is found.
+   * A planted bug and the profile that must detect it.
    *
-   * @param shows part of what does not hold
+   * @param shows a part of the expected failure message
    */
   record Sought(PlantedBug bug, String profile, String shows) {
     @Override
@@ -40,7 +43,10 @@ class PlantedHeadBugsTest {
     return new Sought(bug, profile, shows);
   }
 
-  /** {@code -Dplanted.bugs=PART} takes those alone whose names have it. */
+  /**
+   * Returns the bugs to plant. {@code -Dplanted.bugs=PART} selects only those whose names contain
+   * PART.
+   */
   static List<Sought> bugs() {
     String part = System.getProperty("planted.bugs", "");
     return ALL.stream().filter(sought -> sought.toString().contains(part)).toList();
@@ -62,8 +68,8 @@ class PlantedHeadBugsTest {
           bug(
               "a head gives way without waiting for its commands",
               GATE,
-              "copy.drain(); gates.restore(",
-              "gates.restore(",
+              "copy.drain(); // A head that has not read",
+              "// A head that has not read",
               HeadLife.CALM,
               " answers "),
           bug(
@@ -169,8 +175,8 @@ class PlantedHeadBugsTest {
           bug(
               "a head keeps others from the record while the master carries out a command",
               "scsi/TaskRunner",
-              "task.leave(); // judged again there: a change of the record must not wait for it here",
-              "",
+              "task.leave(); return new ForwardedTask(task).execute(",
+              "return new ForwardedTask(task).execute(",
               HeadLife.CALM,
               "refuses without a cause"),
           bug(

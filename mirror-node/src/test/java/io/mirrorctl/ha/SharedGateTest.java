@@ -39,7 +39,10 @@ class SharedGateTest {
   private static final ModeSettings SAVED = new ModeSettings(false, true);
   private static final Duration LONG = Duration.ofMinutes(5);
 
-  /** In so long a head has seen the others renew their leases, and so learns soon when one dies. */
+  /**
+   * The time within which a head has seen the other heads renew their leases, after which it
+   * detects a death quickly.
+   */
   private static final Duration RENEWALS = Duration.ofSeconds(10);
 
   private final Simulation simulation = new Simulation(1);
@@ -47,7 +50,7 @@ class SharedGateTest {
   private final SimulatedArray array = new SimulatedArray(simulation);
   private final List<SimulatedHead> heads = new ArrayList<>();
 
-  /** Whether the dead surely write no more. */
+  /** Whether dead nodes can be fenced. */
   private boolean canFence = true;
 
   private SimulatedHead node(int number) {
@@ -134,7 +137,7 @@ class SharedGateTest {
     assertThat(next.state.record().modes()).isEqualTo(ModeSettings.DEFAULT);
   }
 
-  /** A session at a head reserves the unit. */
+  /** Makes a session at a head reserve the unit. */
   private static CompletableFuture<LunRecord> hold(SimulatedHead head) {
     var session =
         new NexusSession(
@@ -166,7 +169,7 @@ class SharedGateTest {
     SimulatedHead b = head(2);
     servers.onCommit(done -> {
       if (done.ops().stream().anyMatch(op -> op.path().startsWith("/luns/"))) {
-        a.node.kill(); // nobody else knows of it yet
+        a.node.kill(); // No other node knows of the change yet.
       }
     });
     CompletableFuture<LunRecord> _ = hold(a);
@@ -190,7 +193,7 @@ class SharedGateTest {
     assertThat(array.underWay()).isEmpty();
   }
 
-  /** Commands on a head, one inside the gate at any time. */
+  /** Issues commands on a head so that one is always inside the gate. */
   private void keepBusy(SimulatedHead head, AtomicBoolean over) {
     Duration each = Duration.ofMillis(20);
     for (int i = 0; i < 2; i++) {
@@ -207,7 +210,7 @@ class SharedGateTest {
     }
   }
 
-  /** Returns when the slot that a dead head had of the array is taken over. */
+  /** Waits until the array slot of a dead head has been taken over. */
   private void awaitTakeover(SimulatedHead dead, SimulatedHead survivor) throws Exception {
     survivor.call(() -> {
       while (!isGone(dead, survivor) || !survivor.gates.isSettled(SimulatedHead.ARRAY)) {
@@ -254,9 +257,9 @@ class SharedGateTest {
     assertThat(simulation.runUntil(again::isDone, LONG)).isTrue();
   }
 
-  /** A head that dies in the midst of a change, with the gate in EX. */
+  /** Kills a head in the middle of a change, while it holds the gate in EX mode. */
   private void dieInChange(SimulatedHead head) {
-    var looks = new AtomicInteger(); // the first one is by the way
+    var looks = new AtomicInteger(); // The first check is incidental.
     var _ =
         head.begin(() ->
             head.state.change(
@@ -318,7 +321,8 @@ class SharedGateTest {
     dieInChange(a);
     c.call(() -> c.state = SharedGate.open(c.gates, SimulatedHead.ARRAY, 1));
 
-    for (SimulatedHead head : List.of(b, c)) { // one has served it, the other has not yet
+    for (SimulatedHead head :
+        List.of(b, c)) { // One head has served the LUN, and the other has not yet.
       head.call(() -> {
         head.state.close();
         return null;
@@ -340,7 +344,7 @@ class SharedGateTest {
     SimulatedHead a = joined(1);
     a.call(() -> a.state = SharedGate.open(a.gates, SimulatedHead.ARRAY, 1));
     assertThat(a.state.isLost()).isTrue();
-    simulation.run(Duration.ofMillis(1500)); // it looks for the record now and then
+    simulation.run(Duration.ofMillis(1500)); // The head polls for the record periodically.
 
     a.call(() -> {
       a.state.close();
@@ -348,7 +352,7 @@ class SharedGateTest {
       return null;
     });
     assertThat(a.state.isServed()).isTrue();
-    simulation.run(Duration.ofSeconds(2)); // what was closed has ended
+    simulation.run(Duration.ofSeconds(2)); // The closed LUN has finished shutting down.
 
     a.call(() -> a.gates.luns().remove(SimulatedHead.ARRAY.toString(), 1).get());
     simulation.run(Duration.ofSeconds(2));
@@ -370,7 +374,7 @@ class SharedGateTest {
     SimulatedHead c = head(3);
     LunRecord old = a.call(change(a, true));
     assertThat(simulation.runUntil(() -> b.state.record().equals(old), LONG)).isTrue();
-    a.state.listen((_, _) -> a.node.kill()); // nobody else has read it yet
+    a.state.listen((_, _) -> a.node.kill()); // No other node has read the record yet.
     var heard = new ArrayList<LunRecord>();
     b.state.listen((_, now) -> heard.add(now));
     var _ = a.begin(change(a, false));
@@ -401,7 +405,7 @@ class SharedGateTest {
     assertThat(b.call(change(b, true)).modes().descriptorSense()).isTrue();
   }
 
-  /** A write that waits for a part of the array that a dead node had, inside the gate. */
+  /** Starts a write that waits, inside the gate, for a part of the array that a dead node held. */
   private static CompletableFuture<Void> writeBehind(SimulatedHead dead, SimulatedHead head) {
     return head.begin(() -> {
       LunRecord _ = head.state.enter();
@@ -423,7 +427,7 @@ class SharedGateTest {
     canFence = false;
     dead.node.kill();
     CompletableFuture<Void> write = writeBehind(dead, a);
-    for (int i = 0; i < 5; i++) { // of 25 s each
+    for (int i = 0; i < 5; i++) { // Each attempt takes 25 s.
       assertThatThrownBy(() -> b.call(change(b, true))).isInstanceOf(Refusal.class);
       assertThat(a.isUp()).isTrue();
     }
@@ -441,7 +445,8 @@ class SharedGateTest {
     SimulatedHead b = head(2);
     SimulatedHead c = head(3);
     c.call(c.state::enter);
-    CompletableFuture<LunRecord> first = b.begin(change(b, true)); // has the turn until c is done
+    // This change is first in line until c is done.
+    CompletableFuture<LunRecord> first = b.begin(change(b, true));
     simulation.run(Duration.ofSeconds(1));
     CompletableFuture<LunRecord> late = a.begin(change(a, false));
     simulation.run(Duration.ofSeconds(1));

@@ -10,15 +10,18 @@ import java.util.OptionalInt;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
-/** What heads write to. Requests of a dead node may be under way for long, until it is fenced. */
+/**
+ * The simulated array to which heads write. The requests of a dead node may stay in flight for a
+ * long time, until the node is fenced.
+ */
 final class SimulatedArray {
   private static final Duration LONGEST_DELAY = Duration.ofSeconds(60);
 
   /**
-   * A write under way.
+   * A write in flight.
    *
-   * @param range empty if the write stands for a command that takes no range lock
-   * @param version of the record by which it was judged
+   * @param range empty if the write represents a command that takes no range lock
+   * @param version the version of the record under which the write was admitted
    */
   record Write(
       SimulatedNode from,
@@ -35,13 +38,16 @@ final class SimulatedArray {
     this.simulation = simulation;
   }
 
-  /** Complete when it has taken effect; never if the node is refused. */
+  /**
+   * Starts a write. The future completes when the write has taken effect, and never if the node is
+   * fenced.
+   */
   CompletableFuture<Void> write(
       SimulatedNode from, long incarnation, long version, Duration takes) {
     return write(from, incarnation, OptionalInt.empty(), version, takes);
   }
 
-  /** The same, in a range if there is one. */
+  /** Starts a write, within the given range if there is one. */
   CompletableFuture<Void> write(
       SimulatedNode from, long incarnation, OptionalInt range, long version, Duration takes) {
     var write = new Write(from, incarnation, range, version, new CompletableFuture<>());
@@ -65,13 +71,13 @@ final class SimulatedArray {
     }
   }
 
-  /** No request of that incarnation takes effect from now on. */
+  /** Prevents any further request of that incarnation from taking effect. */
   void fence(long incarnation) {
     fenced.add(incarnation);
     underWay.removeIf(write -> write.incarnation == incarnation);
   }
 
-  /** Complete when nothing of that incarnation is under way. */
+  /** Returns a future that completes when that incarnation has no request in flight. */
   CompletableFuture<Void> idle(long incarnation) {
     return CompletableFuture.allOf(
         underWay.stream()
@@ -80,7 +86,7 @@ final class SimulatedArray {
             .toArray(CompletableFuture[]::new));
   }
 
-  /** Those that may still take effect. */
+  /** Returns the writes that may still take effect. */
   List<Write> underWay() {
     return underWay;
   }

@@ -58,10 +58,10 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   LunState state;
   SimulatedRanges ranges;
 
-  /** So long it takes at most until the array has fenced a dead node. */
+  /** The maximum time that the array needs to fence a dead node. */
   int fencingMillis = 4000;
 
-  /** The LUN as initiators use it; null unless somebody has made it. */
+  /** The LUN as initiators use it, or null if it has not been created. */
   SimulatedUnit unit;
 
   private Lockspace.Node cluster;
@@ -71,7 +71,9 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
   }
 
   /**
-   * @param fence asked about other nodes that have died
+   * Creates a head.
+   *
+   * @param fence the agent that fences other nodes that have died
    */
   SimulatedHead(
       Simulation simulation,
@@ -100,19 +102,19 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
         });
   }
 
-  /** Joins the cluster, the nodes that use the array, and the heads, and serves the LUN. */
+  /** Joins the cluster, the array's lockspace and the heads, and then serves the LUN. */
   void open() throws IOException {
     join();
     serve();
   }
 
-  /** Serves the LUN, whose record is made if there is none. */
+  /** Serves the LUN, creating its record if there is none. */
   void serve() throws IOException {
     map();
     goOn();
   }
 
-  /** Makes the record of the LUN if there is none. */
+  /** Creates the record of the LUN if there is none. */
   void map() throws IOException {
     var _ = new KeptRecord(gates, ARRAY).restore(LunRecord.first(IDENTITY));
   }
@@ -128,7 +130,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     unit = new SimulatedUnit(mode, ARRAY, number, cluster, state, disk);
   }
 
-  /** The same without the LUN. */
+  /** Joins like {@link #open}, but does not serve the LUN. */
   void join() throws IOException {
     JoinResult joined = Await.done(membership.join(Duration.ofSeconds(60)), "joining the cluster");
     if (!(joined instanceof JoinResult.Joined)) {
@@ -162,10 +164,10 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     }
   }
 
-  /** As an array does: the dead are fenced first. */
+  /** Takes over the slots of dead nodes after fencing them, as a real array does. */
   private void takeOver() {
     if (slots == null) {
-      return; // joining
+      return; // The node is still joining.
     }
     try {
       env.sleep(Duration.ofMillis(env.random().nextInt(fencingMillis)));
@@ -177,7 +179,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
         }
       }
     } catch (IOException e) {
-      // this node is gone itself
+      // This node itself has failed.
     } catch (InterruptedException e) {
       throw new AssertionError(e);
     }
@@ -196,12 +198,12 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     return membership.standing().incarnation();
   }
 
-  /** Whether it serves, or will again. */
+  /** Returns whether this head is serving or will serve again. */
   boolean isUp() {
     return open && !halted && !node.isKilled();
   }
 
-  /** Whether nothing comes of it any more. */
+  /** Returns whether this incarnation has ended. */
   boolean isOver() {
     return halted || node.isKilled();
   }
@@ -210,7 +212,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     return store;
   }
 
-  /** Begins something on a thread of this node. */
+  /** Starts a task on a thread of this node. */
   <T> CompletableFuture<T> begin(Callable<T> work) {
     var result = new CompletableFuture<T>();
     env.io()
@@ -224,7 +226,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
     return result;
   }
 
-  /** The same, and goes on with the simulation until it is done. */
+  /** Starts a task on a thread of this node, and runs the simulation until it completes. */
   <T> T call(Callable<T> work) throws Exception {
     CompletableFuture<T> result = begin(work);
     if (!simulation.runUntil(result::isDone, Duration.ofMinutes(5))) {

@@ -25,24 +25,28 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Hosts with a path to each head. Each writes numbers to a block of its own, and reads some back.
- * When a path breaks or a head refuses, the host writes the same by another one, as multipath does,
- * and then goes on with higher numbers. {@link HostBlocks} judges what lands.
+ * Simulated hosts with a path to each head. Each host writes sequence numbers to its own block, and
+ * reads some of them back. When a path breaks or a head refuses a command, the host retries the
+ * write on another path, as multipath does, and then continues with higher numbers. {@link
+ * HostBlocks} verifies the writes that reach the disk.
  */
 final class SimulatedHosts {
   private static final byte READ = 0x28;
   private static final byte WRITE = 0x2a;
 
-  /** After so long without an answer a host gives a path up. */
+  /** The time without a response after which a host abandons a path. */
   private static final Duration PATIENCE = Duration.ofSeconds(12);
 
-  /** What the manual asks of initiators: from the end of a path to the next one. */
+  /**
+   * The delay between the failure of a path and the use of the next one, as the manual recommends
+   * for initiators.
+   */
   private static final Duration RECOVERY = Duration.ofSeconds(5);
 
-  /** For how long an answered ping proves that a path is in use. */
+  /** The time for which a ping response proves that a path is in use. */
   private static final long LEASE = Duration.ofSeconds(4).toNanos();
 
-  /** For how long a write may wait at a head before it begins. */
+  /** The maximum time that a write may wait at a head before it starts. */
   private static final long LONGEST_WAIT = Duration.ofSeconds(25).toNanos();
 
   private final Simulation simulation;
@@ -51,16 +55,20 @@ final class SimulatedHosts {
   private final HostBlocks blocks;
   private final Env env;
 
-  /** By host: by which it writes. */
+  /** For each host, the path through which it writes. */
   private final Path[] paths = new Path[HOSTS];
 
-  /** Hosts that have written of late, and the numbers of the heads by which they did. */
+  /**
+   * The hosts that have written recently, and the numbers of the heads through which they wrote.
+   */
   private final Set<Integer> active = new HashSet<>();
 
   private final Set<Integer> used = new HashSet<>();
 
   /**
-   * @param heads past and present
+   * Creates the hosts.
+   *
+   * @param heads all past and present heads
    */
   SimulatedHosts(Simulation simulation, List<SimulatedHead> heads, HostBlocks blocks) {
     this.simulation = simulation;
@@ -78,19 +86,22 @@ final class SimulatedHosts {
     return Duration.ofMillis(random.nextInt(millis));
   }
 
-  /** The array as that head uses it. */
+  /** Returns the array as the given head uses it. */
   BlockDevice disk(SimulatedHead head) {
-    // paths break more often than by chance while a write waits
+    // Paths break more often while a write is waiting than they would at random.
     return blocks.disk(head, host -> paths[host].breakOff(below(2000)));
   }
 
-  /** Forgets who has written. */
+  /** Resets the record of which hosts have written. */
   void countAnew() {
     active.clear();
     used.clear();
   }
 
-  /** Whether each host has written since, and by how many heads any of them has. */
+  /**
+   * Returns whether every host has written since the last reset, through the given number of heads
+   * in total.
+   */
   boolean haveWritten(int byHeads) {
     return active.size() == HOSTS && used.size() >= byHeads;
   }
@@ -108,7 +119,7 @@ final class SimulatedHosts {
     }
   }
 
-  /** Writes by a path for a while, or as long as it can; returns the next number. */
+  /** Writes through a path for a while or until it fails, and returns the next sequence number. */
   private long write(int host, Path path, long first) {
     paths[host] = path;
     if (!blocks.isCalm() && random.nextInt(3) == 0) {
@@ -135,7 +146,7 @@ final class SimulatedHosts {
     private final Nexus nexus;
     private boolean broken;
 
-    /** When the last ping was sent that the host has answered, by the head's clock. */
+    /** The time, by the head's clock, at which the last ping that the host answered was sent. */
     private long answered;
 
     Path(SimulatedHead head, InitiatorPort port) {
@@ -158,13 +169,13 @@ final class SimulatedHosts {
       nexus.close();
     }
 
-    /** False if the host has to take another path. */
+    /** Writes a number, and returns false if the host must switch to another path. */
     boolean write(int host, long number) {
       ByteBuffer data = ByteBuffer.allocate(SimulatedUnit.BLOCK).putLong(number);
       return ask(cdb(WRITE, host), data).isPresent();
     }
 
-    /** False if the host has to take another path. */
+    /** Reads the host's block back, and returns false if the host must switch to another path. */
     boolean readsBack(int host) {
       Optional<ScsiResult> result = ask(cdb(READ, host), null);
       result.ifPresent(read -> {
@@ -179,7 +190,7 @@ final class SimulatedHosts {
       return ByteBuffer.allocate(16).put(opcode).putInt(2, host).putShort(7, (short) 1).array();
     }
 
-    /** The answer, if it comes and is GOOD. */
+    /** Sends a command, and returns the response if one arrives with status GOOD. */
     private Optional<ScsiResult> ask(byte[] cdb, @Nullable ByteBuffer data) {
       var heard = new CompletableFuture<Optional<ScsiResult>>();
       head.env
@@ -195,7 +206,7 @@ final class SimulatedHosts {
         sleep(env, Duration.ofMillis(20));
       }
       if (heard.isDone()) {
-        return heard.join(); // if it was refused, another path may be used at once
+        return heard.join(); // If the command was refused, another path may be used immediately.
       }
       broken = true;
       sleep(env, RECOVERY);
@@ -206,7 +217,7 @@ final class SimulatedHosts {
       long arrival = head.env.ticker().read();
       while (!broken && head.env.ticker().read() - arrival < LONGEST_WAIT) {
         ScsiResult result = run(nexus.take(0, cdb), data, new Caller(arrival));
-        if (result == null) { // the host has to answer a ping first
+        if (result == null) { // The host must respond to a ping first.
           sleep(head.env, Duration.ofMillis(100));
         } else if (!isNews(result)) {
           return Optional.of(result).filter(one -> one.status() == ScsiStatus.GOOD);
@@ -215,7 +226,7 @@ final class SimulatedHosts {
       return Optional.empty();
     }
 
-    /** As a portal does: without a thread if that can be. */
+    /** Executes a command as a portal does, without a thread if possible. */
     private static @Nullable ScsiResult run(
         ScsiCommand command, @Nullable ByteBuffer data, Patient caller) {
       Batch batch = Batch.withoutFiles();
@@ -252,7 +263,7 @@ final class SimulatedHosts {
     }
   }
 
-  /** Counts on every command until it has ended. */
+  /** A caller that never abandons a command. */
   private static class Patient implements ScsiCommand.Caller {
     private final CompletableFuture<Optional<ScsiResult>> end = new CompletableFuture<>();
 
@@ -277,7 +288,9 @@ final class SimulatedHosts {
     }
   }
 
-  /** Sends a command without data for the unit until it is answered without a unit attention. */
+  /**
+   * Sends a command without data to the unit, retrying until the response is not a unit attention.
+   */
   static ScsiResult ask(Nexus nexus, String cdb) {
     byte[] bytes = HexFormat.of().parseHex(cdb.replace(" ", ""));
     ScsiResult result;
@@ -287,7 +300,7 @@ final class SimulatedHosts {
     return result;
   }
 
-  /** Whether a command was refused with a unit attention, and is to come again. */
+  /** Returns whether a command was rejected with a unit attention and must be retried. */
   private static boolean isNews(ScsiResult result) {
     ByteBuffer sense = result.sense();
     return sense != null && (sense.get(sense.get(0) >= 0x72 ? 1 : 2) & 0xf) == 6;

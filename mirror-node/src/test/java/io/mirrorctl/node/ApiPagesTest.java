@@ -23,7 +23,10 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-/** The page of each package says what in it is API, and that is all that programs meet. */
+/**
+ * Tests that the documentation of each package declares its API, and that programs encounter only
+ * API types.
+ */
 class ApiPagesTest {
   private static final Pattern OURS = Pattern.compile("(io\\.mirrorctl[a-z.]*)\\.([A-Z][\\w$]*)");
   private static final List<Class<?>> DOORS =

@@ -23,7 +23,7 @@ import java.util.UUID;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Hosts that attach an array of a node without a cluster. */
+/** Tests hosts that attach an array of a standalone node. */
 class AttachedAfterRestartTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
@@ -48,7 +48,7 @@ class AttachedAfterRestartTest {
     return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, client, returns, Env.system());
   }
 
-  /** Else it would write old data over that of the other. */
+  /** Otherwise the host would overwrite the other host's data with old data. */
   @Test
   void whoWasNotLetInAgainIsNotAfterARestartEither() throws Exception {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
@@ -63,7 +63,7 @@ class AttachedAfterRestartTest {
       assertThatThrownBy(() -> attach(nbd, H1, true))
           .hasMessageContaining("h2 has had it attached since");
       assertThatThrownBy(() -> attach(nbd, H3, false))
-          .hasMessageContaining("h2 has it attached and no connection now");
+          .hasMessageContaining("h2 has it attached but is disconnected");
       attach(nbd, H2, true).detach();
       await().atMost(GiveUp.AFTER).until(() -> Files.readString(state()).contains("\"number\":-"));
     }
@@ -72,7 +72,7 @@ class AttachedAfterRestartTest {
     }
   }
 
-  /** Else the node would take an earlier host for the last one after a restart. */
+  /** Otherwise the node would mistake an earlier host for the most recent one after a restart. */
   @Test
   void onlyTheLastHostIsLetInWhileTheNodeCannotWriteDownWhoItIs() throws Exception {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
@@ -85,7 +85,7 @@ class AttachedAfterRestartTest {
       Files.createDirectory(obstacle);
       attach(nbd, H1, true).detach();
       assertThatThrownBy(() -> attach(nbd, H2, false))
-          .hasMessageContaining("cannot write down who has it attached");
+          .hasMessageContaining("cannot record which host has the array attached");
       Files.delete(obstacle);
       attach(nbd, H2, false).close();
     }

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Hosts that attach an array by different nodes of its cluster. */
+/** Tests hosts that attach an array through different nodes of its cluster. */
 class AttachedClientsTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
@@ -61,9 +61,9 @@ class AttachedClientsTest {
     }
     await()
         .untilAsserted(
-            () -> // the other node may notice later that the connection has gone
+            () -> // The other node may notice the lost connection later.
             assertThatThrownBy(() -> attach(b, H2, false))
-                    .hasMessageContaining("h1 has it attached and no connection now")
+                    .hasMessageContaining("h1 has it attached but is disconnected")
                     .hasMessageContaining("in 60 s"));
     attach(b, H1, true).detach();
     attach(b, H2, false).detach();
@@ -85,7 +85,7 @@ class AttachedClientsTest {
           .atMost(GiveUp.AFTER)
           .untilAsserted(() ->
               assertThatThrownBy(() -> attach(b, H2, false))
-                  .hasMessageContaining("h1 has it attached and no connection now"));
+                  .hasMessageContaining("h1 has it attached but is disconnected"));
       await()
           .atMost(GiveUp.AFTER)
           .ignoreExceptions()

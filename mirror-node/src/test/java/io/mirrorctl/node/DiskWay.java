@@ -15,12 +15,15 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 
-/** One node's way to a disk that others reach by ways of their own; it can fail at once. */
+/**
+ * One node's path to a disk that other nodes reach through their own paths. The path can be made to
+ * fail immediately.
+ */
 final class DiskWay implements Closeable {
   private final NbdServer server;
   private volatile boolean cut;
 
-  /** Complete while requests are answered. */
+  /** A future that is complete while the path responds to requests. */
   private volatile CompletableFuture<Void> answers = CompletableFuture.completedFuture(null);
 
   DiskWay(BlockDevice disk) throws IOException {
@@ -29,7 +32,7 @@ final class DiskWay implements Closeable {
     server = NbdServer.start(NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)), exports);
   }
 
-  /** How the node names the disk. */
+  /** Returns the URI under which the node opens the disk. */
   String uri() {
     return "nbd://%s/disk".formatted(server.addresses().getFirst());
   }
@@ -42,7 +45,7 @@ final class DiskWay implements Closeable {
     cut = false;
   }
 
-  /** Requests that come from now on get no answer until {@link #goOn}. */
+  /** Blocks all further requests until {@link #goOn} is called. */
   void hang() {
     answers = new CompletableFuture<>();
   }

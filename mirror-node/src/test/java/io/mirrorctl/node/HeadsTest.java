@@ -46,7 +46,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Nodes of a cluster that serve its iSCSI targets, one at a time, as initiators see them. */
+/**
+ * Tests, from the initiators' point of view, cluster nodes that serve the iSCSI targets one node at
+ * a time.
+ */
 class HeadsTest {
   private static final String TARGET = IscsiHosts.TARGET;
 
@@ -63,7 +66,7 @@ class HeadsTest {
     hosts.close();
   }
 
-  /** The first node, with a target that everybody may use. */
+  /** Starts the first node, with a target that all initiators may use. */
   private Host head() throws Exception {
     return hosts.startWithTarget(Optional.empty());
   }
@@ -110,13 +113,15 @@ class HeadsTest {
         });
   }
 
-  /** Asks one head for answers, over one session as long as that lasts. */
+  /** Sends commands to one head repeatedly, over a single session for as long as that lasts. */
   private static final class Prober implements AutoCloseable {
     private final Host host;
     private final AtomicBoolean ends = new AtomicBoolean();
     private final Thread thread;
 
-    /** When the last command that was answered had been sent, and the first one was answered. */
+    /**
+     * The time at which the last successful command was sent, and the time of the first response.
+     */
     private final AtomicLong lastSent = new AtomicLong(Long.MIN_VALUE);
 
     private final AtomicLong firstAnswered = new AtomicLong(Long.MAX_VALUE);
@@ -142,7 +147,7 @@ class HeadsTest {
             rest();
           }
         } catch (IOException | AssertionError e) {
-          // it serves no more, or not yet
+          // The head is no longer serving, or not yet.
         }
       }
     }
@@ -162,7 +167,10 @@ class HeadsTest {
     }
   }
 
-  /** Something happens to the head: once the other one has answered, it answers nothing more. */
+  /**
+   * Injects a fault into the active head, and checks that it gives no response once the other head
+   * has responded.
+   */
   private static void handOver(Host from, Host to, Runnable trouble, Runnable end) {
     try (var old = new Prober(from);
         var next = new Prober(to)) {
@@ -203,7 +211,7 @@ class HeadsTest {
         });
   }
 
-  /** What becomes of an NBD client that wants to write: empty if it may. */
+  /** Returns the failure of an NBD client that tries to write, or empty if it may write. */
   private static Optional<IoFailure> writeOver(NbdUri export) throws IOException {
     try (NbdDevice device = NbdDevice.connect(export, NbdClientConfig.DEFAULT, Env.system())) {
       device.write(0, ByteBuffer.allocate(4096), Set.of());
@@ -251,7 +259,7 @@ class HeadsTest {
         NodeConfig.of(ClusterConfig.of("test", "b", hosts.zookeeper()))
             .withNbd(nbd)
             .withTargets(IscsiHosts.PORTAL);
-    // the export is the last thing before the node waits
+    // Opening the export is the last step before the node waits.
     assertThatThrownBy(() -> Node.start(withoutArrays, Env.system(), () -> isOpen(nbd)).close())
         .isInstanceOf(InterruptedIOException.class);
   }
@@ -273,7 +281,7 @@ class HeadsTest {
                 }
               })
           .isInstanceOf(IOException.class)
-          .hasMessageNotContaining("status"); // the connection has ended
+          .hasMessageNotContaining("status"); // The connection has been closed.
       var _ = leaving.get();
     }
     try (PlainInitiator initiator = PlainInitiator.login(b.awaitPortal())) {

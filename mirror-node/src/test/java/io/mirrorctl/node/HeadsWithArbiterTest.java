@@ -18,12 +18,15 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two heads that do not reach each other any more, and an arbiter that has one of them go on. */
+/**
+ * Tests two heads that cannot reach each other, with an arbiter that chooses which of them keeps
+ * running.
+ */
 @Tag("slow")
 class HeadsWithArbiterTest {
   @TempDir private Path directory;
 
-  /** An initiator that counts in a block of its own until its head does not answer any more. */
+  /** An initiator that increments a counter in its own block until its head stops responding. */
   private static final class Counter {
     private final int block;
     private final CompletableFuture<IOException> end;
@@ -46,7 +49,7 @@ class HeadsWithArbiterTest {
           });
     }
 
-    /** The last write may have been done although nobody has heard that. */
+    /** The last write may have taken effect even though it was not acknowledged. */
     void check(PlainInitiator other) throws IOException {
       assertThat(other.read(block)).isIn(acknowledged, acknowledged % 100 + 1);
     }
@@ -61,7 +64,7 @@ class HeadsWithArbiterTest {
     try {
       var _ = by.node.ask(new NodeRequest.Unreachable(other));
     } catch (IOException e) {
-      // it has lost already
+      // This head has already lost.
     }
   }
 
@@ -92,7 +95,7 @@ class HeadsWithArbiterTest {
       await().atMost(GiveUp.AFTER).until(() -> byB.acknowledged != seen);
       try (PlainInitiator late = PlainInitiator.loginPatiently(b.awaitPortal())) {
         byA.check(late);
-        var _ = byB.end.join(); // it has the same name, and makes room
+        var _ = byB.end.join(); // This initiator has the same name, so it must end first.
         byB.check(late);
         late.write(3, 101);
         Files.createFile(directory.resolve("may-a"));

@@ -32,11 +32,14 @@ import java.util.List;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
-/** Nodes of a cluster that serve iSCSI, each with a way to ZooKeeper and a time of its own. */
+/**
+ * A fixture of cluster nodes that serve iSCSI, each with its own ZooKeeper connection and its own
+ * clock.
+ */
 final class IscsiHosts implements Closeable {
   /**
-   * Outlasts a machine that stands still for 5 s: the head has to stay the head. Of a session half
-   * is left of the lease at least when that is about to be renewed.
+   * Long enough that a head keeps its role if the machine stalls for 5 s. When the lease is due for
+   * renewal, at least half a session timeout of it remains.
    */
   private static final Duration SESSION = Duration.ofSeconds(12);
 
@@ -53,16 +56,18 @@ final class IscsiHosts implements Closeable {
   private Optional<String> fence = Optional.empty();
   private Optional<String> arbiter = Optional.empty();
 
-  /** For nodes with an interlink; null if they have none. */
+  /** The certificates for nodes with an interlink, or null if they have none. */
   private @Nullable Certificates certificates;
 
-  /** The second one, for nodes with ways to it; null if they open it themselves. */
+  /**
+   * The second disk, for nodes that reach it through a test path, or null if they open it directly.
+   */
   private @Nullable FileDevice disk;
 
   /**
-   * None yet; there is an array {@code vol}.
+   * Creates the fixture with an array {@code vol} and no nodes yet.
    *
-   * @param coherent how the nodes use it
+   * @param coherent whether the nodes use the array coherently
    */
   IscsiHosts(Path directory, boolean coherent) throws Exception {
     this.coherent = coherent;
@@ -80,7 +85,7 @@ final class IscsiHosts implements Closeable {
     return zookeeper.connectString();
   }
 
-  /** ZooKeeper is away, and keeps what it has. */
+  /** Stops ZooKeeper, preserving its data. */
   void stopZooKeeper() {
     zookeeper.close();
   }
@@ -89,11 +94,11 @@ final class IscsiHosts implements Closeable {
     zookeeper = EmbeddedZooKeeper.start(options);
   }
 
-  /** A node, its ways to ZooKeeper and to the second disk, and its time. */
+  /** A node, its paths to ZooKeeper and to the second disk, and its clock. */
   static final class Host {
     final TcpProxy link;
 
-    /** Empty if it opens that disk itself. */
+    /** The path to the second disk, or empty if the node opens that disk directly. */
     final Optional<DiskWay> disk;
 
     final PausableClock clock = new PausableClock();
@@ -132,7 +137,7 @@ final class IscsiHosts implements Closeable {
     }
   }
 
-  /** Nodes that start from now on have an interlink; there are certificates for a, b and c. */
+  /** Gives nodes started from now on an interlink. Certificates exist for a, b and c. */
   IscsiHosts withInterlink(Path directory) throws Exception {
     var made = new Certificates(directory, "a");
     made.sign("a", "ec", "DNS:a");
@@ -142,19 +147,22 @@ final class IscsiHosts implements Closeable {
     return this;
   }
 
-  /** Nodes that start from now on have so much time from the end of a lease to the session's. */
+  /**
+   * Sets the time between the end of the lease and the end of the session, for nodes started from
+   * now on.
+   */
   IscsiHosts withTimeBehindLeases(Duration time) {
     session = time.multipliedBy(3);
     return this;
   }
 
-  /** Nodes that start from now on ask this command whether a dead one can write no more. */
+  /** Sets the fence command for nodes started from now on. */
   IscsiHosts withFence(String command) {
     fence = Optional.of(command);
     return this;
   }
 
-  /** Nodes that start from now on ask this command which of them goes on. */
+  /** Sets the arbiter command for nodes started from now on. */
   IscsiHosts withArbiter(String command) {
     arbiter = Optional.of(command);
     return this;
@@ -165,7 +173,7 @@ final class IscsiHosts implements Closeable {
     return arbiter.map(fenced::withArbiter).orElse(fenced);
   }
 
-  /** Nodes that start from now on reach the second disk by ways that can fail. */
+  /** Makes nodes started from now on reach the second disk through paths that can fail. */
   IscsiHosts withWaysToDisk() throws IOException {
     disk = FileDevice.open(disks.get(1), new DeviceAccess.Exclusive());
     return this;
@@ -187,7 +195,7 @@ final class IscsiHosts implements Closeable {
     return assemble(List.of(disks.get(0).toString(), second), coherent);
   }
 
-  /** Has a node that uses both disks itself take the array into use. */
+  /** Returns the request that assembles the array on a node that opens both disks directly. */
   NodeRequest.Assemble assemble(boolean ordered) {
     return assemble(disks.stream().map(Path::toString).toList(), ordered);
   }
@@ -206,7 +214,7 @@ final class IscsiHosts implements Closeable {
     return host;
   }
 
-  /** The first node, with a target that everybody may use. */
+  /** Starts the first node, with a target that all initiators may use. */
   Host startWithTarget(Optional<TargetMode> mode) throws Exception {
     Host head = start("a");
     head.change(new TargetChange.Create(TARGET, mode));

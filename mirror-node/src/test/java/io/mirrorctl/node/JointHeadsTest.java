@@ -24,7 +24,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes of a cluster that serve a target at the same time, as initiators see them. */
+/** Tests, from the initiators' point of view, cluster nodes that serve a target concurrently. */
 class JointHeadsTest {
   private static final String TARGET = IscsiHosts.TARGET;
 

@@ -29,14 +29,14 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** What becomes of a LUN that two nodes serve together, when one of them or both lose something. */
+/** Tests a LUN that two nodes serve together when one or both of them suffer a fault. */
 @Tag("slow")
 class JointOutcomesTest {
   private static final String UNAVAILABLE = "status 2, sense 2/040c";
 
   @TempDir private Path directory;
 
-  /** How initiators see the LUN by a head, as another head or the same one knows it. */
+  /** Returns the LUN's access state through a head, as reported by the same or another head. */
   private static Optional<String> state(Host asked, String head) throws IOException {
     HeadsStatus status = asked.node.ask(new NodeRequest.Heads());
     return status.heads().stream()
@@ -66,7 +66,10 @@ class JointOutcomesTest {
     }
   }
 
-  /** Why a disk refuses to go on; what it says before that is good. */
+  /**
+   * Waits until the disk rejects a command, and returns the error. All earlier responses must be
+   * successful.
+   */
   private static IOException awaitFailure(PlainInitiator initiator) {
     try {
       while (true) {
@@ -78,7 +81,7 @@ class JointOutcomesTest {
     }
   }
 
-  /** How initiators see the LUN by a head that is not its master. */
+  /** Returns the LUN's access state through a head that is not its master. */
   private static String slaveState(TargetMode mode) {
     return switch (mode) {
       case ACTIVE_ACTIVE, PROXY -> "active/non-optimized";
@@ -136,12 +139,15 @@ class JointOutcomesTest {
     }
   }
 
-  /** Something that an initiator asks of a disk. */
+  /** A command that an initiator sends to a disk. */
   private interface Command {
     void ask() throws IOException;
   }
 
-  /** Asks again while the disk is busy, as initiators do: in proxy mode it is without a master. */
+  /**
+   * Retries while the disk is busy, as initiators do. In proxy mode the disk is busy while it has
+   * no master.
+   */
   private static void askPatiently(Command command) {
     await()
         .atMost(GiveUp.AFTER)
@@ -200,7 +206,10 @@ class JointOutcomesTest {
     }
   }
 
-  /** Whether a node is a head, alone or with others, or does not know. */
+  /**
+   * Returns whether a node is in the given head state: serving alone, serving with others, or
+   * unknown.
+   */
   private static boolean isIn(String state, Host host) throws IOException {
     return host.node.ask(new NodeRequest.Heads()).state().equals(state);
   }
@@ -303,7 +312,9 @@ class JointOutcomesTest {
         a.link.cut();
         b.link.cut();
         assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
-        if (mode != TargetMode.ACTIVE_UNAVAILABLE) { // where b answers nothing of this
+        if (mode
+            != TargetMode
+                .ACTIVE_UNAVAILABLE) { // In that mode, b responds to none of these commands.
           assertThat(awaitEnd(byB)).hasMessageNotContaining("status");
         }
       }
@@ -317,7 +328,7 @@ class JointOutcomesTest {
       int serving = slaveState(mode).startsWith("active") ? 2 : 1;
       await()
           .atMost(GiveUp.AFTER)
-          .ignoreExceptionsInstanceOf(CommandException.class) // one has yet to join
+          .ignoreExceptionsInstanceOf(CommandException.class) // One node has not joined yet.
           .until(() -> (serves(a) ? 1 : 0) + (serves(b) ? 1 : 0) == serving);
       for (Host head : List.of(a, b)) {
         if (serves(head)) {
@@ -331,7 +342,7 @@ class JointOutcomesTest {
     }
   }
 
-  /** Asks for what no disk is needed for, until the connection ends. */
+  /** Sends commands that need no disk access until the connection ends. */
   private static IOException awaitEnd(PlainInitiator initiator) {
     try {
       while (true) {
@@ -371,7 +382,7 @@ class JointOutcomesTest {
   private static void assembleAnew(Host host, NodeRequest.Assemble how) throws IOException {
     await()
         .atMost(GiveUp.AFTER)
-        .ignoreExceptionsInstanceOf(CommandException.class) // a session has yet to end
+        .ignoreExceptionsInstanceOf(CommandException.class) // A session has not ended yet.
         .until(() -> host.node.ask(new NodeRequest.Stop("vol")) != null);
     var _ = host.node.ask(how);
   }
@@ -396,7 +407,7 @@ class JointOutcomesTest {
     }
   }
 
-  /** Certificate and key of a node. */
+  /** Copies the certificate and key of a node. */
   private static void copyFiles(String node, Path from, Path to) throws IOException {
     for (String kind : List.of("-key.pem", "-cert.pem")) {
       Files.copy(
@@ -412,7 +423,7 @@ class JointOutcomesTest {
     new Certificates(foreign, "a").sign("b", "ec", "DNS:b");
     try (var hosts = new IscsiHosts(directory, false).withInterlink(pki)) {
       copyFiles("b", pki, kept);
-      copyFiles("b", foreign, pki); // nobody trusts it
+      copyFiles("b", foreign, pki); // No node trusts this certificate.
       Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
       Host b = hosts.start("b");
       awaitState("unavailable", "b", a, b);

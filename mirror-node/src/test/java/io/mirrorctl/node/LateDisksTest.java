@@ -18,13 +18,13 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node whose disks come up after it has started. */
+/** Tests a node whose disks become available after it has started. */
 class LateDisksTest {
   private static final String TARGET = PlainInitiator.TARGET;
 
   @TempDir private Path directory;
 
-  /** They take a disk that is not ready for a broken one. */
+  /** Initiators treat a disk that is not ready as broken. */
   @Test
   void initiatorsWaitForTheArrayOfTheirLun() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
@@ -52,7 +52,7 @@ class LateDisksTest {
       assertThatThrownBy(() -> initiator.write(0, 1)).hasMessage("status 8");
       var _ = node.ask(array);
       assertThatThrownBy(() -> initiator.write(0, 1))
-          .hasMessage("status 2, sense 6/2a09"); // its size is news
+          .hasMessage("status 2, sense 6/2a09"); // The unit attention reports the new size.
       initiator.write(0, 1);
     }
   }

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** An array that is in use, and assembled with --readonly under another name as well. */
+/** Tests an array that is in use and is also assembled with --readonly under another name. */
 class LookedAtArrayTest {
   private static final String TARGET = PlainInitiator.TARGET;
 
@@ -90,7 +90,8 @@ class LookedAtArrayTest {
       initiator.write(0, 2);
       assertThat(isStopped("vol")).isFalse();
     }
-    await().atMost(GiveUp.AFTER).until(() -> isStopped("vol")); // once the node sees it has gone
+    // This holds once the node notices that the array is gone.
+    await().atMost(GiveUp.AFTER).until(() -> isStopped("vol"));
 
     try (PlainInitiator initiator = login()) {
       assertThatThrownBy(() -> initiator.read(0)).hasMessageContaining("status 2");
@@ -105,7 +106,8 @@ class LookedAtArrayTest {
     var change =
         new NodeRequest.ChangeBitmap(
             "vol", BitmapKind.NONE, OptionalLong.empty(), OptionalInt.empty(), false);
-    assertThatThrownBy(() -> node.ask(change)).hasMessageContaining("as look too; stop that first");
+    assertThatThrownBy(() -> node.ask(change))
+        .hasMessageContaining("also in use as look; stop that first");
     assertThat(node.ask(new NodeRequest.Detail("vol")).bitmap().kind()).isEqualTo("internal");
 
     assertThat(isStopped("look")).isTrue();

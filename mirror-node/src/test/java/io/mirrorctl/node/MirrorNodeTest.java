@@ -29,7 +29,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node without a cluster, as programs use it. */
+/** Tests a standalone node through the Java API. */
 class MirrorNodeTest {
   @TempDir private Path directory;
   private final List<String> events = new CopyOnWriteArrayList<>();
@@ -96,7 +96,7 @@ class MirrorNodeTest {
     }
   }
 
-  /** A stop flushes, so the next flush need not say that they may be lost. */
+  /** A stop flushes the writes, so the next flush need not report them as possibly lost. */
   @Test
   void writesBeforeAStopLast() throws Exception {
     String[] disks = array("vol");
@@ -148,7 +148,7 @@ class MirrorNodeTest {
     BlockDevice vol = node.create(NewArray.of("vol", a, b).withAssumeClean());
     vol.write(0, block("kept!"));
 
-    assertThat(node.fail("vol", b).sentence()).startsWith(b + " is not used any more");
+    assertThat(node.fail("vol", b).sentence()).startsWith(b + " is no longer used");
     assertThat(state(b)).isEqualTo("faulty");
     assertThat(node.remove("vol", b).array().members()).hasSize(1);
     assertThat(node.reAdd("vol", b).disk()).isEqualTo(b);

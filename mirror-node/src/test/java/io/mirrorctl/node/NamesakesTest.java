@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two arrays have one name, each on another node of a cluster. */
+/** Tests two arrays that have the same name on different nodes of a cluster. */
 @Tag("slow")
 class NamesakesTest {
   @TempDir private Path directory;

@@ -32,12 +32,12 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** No NBD client of any node can write to an array that is a LUN. */
+/** Tests that no NBD client of any node can write to an array that is a LUN. */
 class NbdWritersTest {
   private static final String TARGET = IscsiHosts.TARGET;
   private static final int ROUNDS = 5;
 
-  /** Who serves the target. */
+  /** The nodes that serve the target. */
   enum Served {
     BY_ONE,
     BY_ALL;
@@ -60,7 +60,7 @@ class NbdWritersTest {
     a.change(new TargetChange.Unmap(TARGET, 0));
     Endpoint address = b.node.export(new Endpoint.Tcp("127.0.0.1", 0)).getFirst();
     export = NbdUri.parse("nbd://%s/vol".formatted(address));
-    awaitWritable(); // it may hear later that there is no LUN
+    awaitWritable(); // The node may learn only later that there is no LUN.
   }
 
   @AfterEach
@@ -72,7 +72,7 @@ class NbdWritersTest {
     return NbdDevice.connect(export, NbdClientConfig.DEFAULT, Env.system());
   }
 
-  /** Empty if the client can only read. */
+  /** Connects a client, or returns empty if the export is read-only. */
   private Optional<NbdDevice> connectIfWritable() throws IOException {
     try {
       return Optional.of(connect());
@@ -117,7 +117,8 @@ class NbdWritersTest {
       writer.write(0, ByteBuffer.allocate(4096), Set.of());
       connect().close();
     }
-    await().until(this::isMapped); // once the other node has noticed that they are gone
+    // This holds once the other node has noticed that the clients have disconnected.
+    await().until(this::isMapped);
     assertThat(connectIfWritable()).isEmpty();
     try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {
       initiator.write(0, 1);
@@ -133,7 +134,8 @@ class NbdWritersTest {
   void whoComesAtTheSameMomentAsALunCanOnlyReadOrKeepsItAway(Served served) throws Exception {
     start(served);
     for (int i = 0; i < ROUNDS; i++) {
-      long delay = TimeUnit.MILLISECONDS.toNanos(5L * i); // the change takes a while to get there
+      // The change takes some time to propagate.
+      long delay = TimeUnit.MILLISECONDS.toNanos(5L * i);
       var begin = new CyclicBarrier(2);
       var client =
           new FutureTask<>(() -> {

@@ -18,11 +18,14 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two nodes that serve a target in proxy mode, with an array that does not order their writes. */
+/**
+ * Tests two nodes that serve a target in proxy mode, with an array that does not order their
+ * writes.
+ */
 class ProxyHeadsTest {
   @TempDir private Path directory;
 
-  /** Whether initiators can use each head that is there, as this one knows it. */
+  /** Returns whether, according to this head, initiators can use every running head. */
   private static boolean isLinked(Host host) throws IOException {
     HeadsStatus status = host.node.ask(new NodeRequest.Heads());
     return status.link().filter(link -> link.state().equals("up")).isPresent()
@@ -49,7 +52,8 @@ class ProxyHeadsTest {
       a.kill();
 
       await()
-          .ignoreExceptionsInstanceOf(IOException.class) // until the death of a is sure
+          .ignoreExceptionsInstanceOf(
+              IOException.class) // This fails until the death of a is confirmed.
           .untilAsserted(() -> {
             try (PlainInitiator alone = PlainInitiator.loginPatiently(b.awaitPortal())) {
               assertThat(alone.read(3)).isEqualTo(2);
@@ -93,7 +97,8 @@ class ProxyHeadsTest {
       await()
           .untilAsserted(() ->
               assertThat(link(c).flatMap(HeadsStatus.Link::reason))
-                  .contains("it connects two nodes, which are a and b; c is one too many"));
+                  .contains(
+                      "the interlink connects only two nodes, which are a and b; c is one too many"));
 
       b.kill();
 

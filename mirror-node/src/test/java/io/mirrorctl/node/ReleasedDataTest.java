@@ -29,9 +29,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.tukaani.xz.XZInputStream;
 
 /**
- * What the first release (commit ad562be) stored opens in this one. Its nodes n1 and n2 had the
- * array vol on the disks a and b, and n1 the array own on c and d. Each wrote 256 blocks, and 20 of
- * them again just before all were killed. {@code znodes.txt} is what then was in ZooKeeper.
+ * Tests that this release opens the data stored by the first release (commit ad562be). Its nodes n1
+ * and n2 shared the array vol on disks a and b, and n1 also had the array own on disks c and d.
+ * Each node wrote 256 blocks, and rewrote 20 of them just before all nodes were killed. {@code
+ * znodes.txt} holds the content of ZooKeeper at that time.
  */
 class ReleasedDataTest {
   private static final Path RELEASED = Path.of("src/test/resources/released");
@@ -50,7 +51,7 @@ class ReleasedDataTest {
     return disk.toString();
   }
 
-  /** What a power cut leaves of a write that had reached the other disk. */
+  /** Simulates a power cut after a write that had reached only the other disk. */
   private static void writeHalf(String disk, int block) throws IOException {
     try (var file = FileChannel.open(Path.of(disk), StandardOpenOption.WRITE)) {
       file.write(ByteBuffer.allocate(BLOCK / 2), DATA + (long) block * BLOCK);
@@ -62,7 +63,7 @@ class ReleasedDataTest {
     return Arrays.copyOfRange(all, DATA, all.length);
   }
 
-  /** Whether 256 blocks are as they were written, and 20 of them as the second time. */
+  /** Checks that 256 blocks hold the written data, and that 20 of them hold the rewritten data. */
   private static void check(BlockDevice array, String writer, int first) throws IOException {
     for (int block = first; block < first + 256; block++) {
       boolean again = block >= first + 64 && block < first + 84;
@@ -115,7 +116,7 @@ class ReleasedDataTest {
     String c = disk("c");
     String d = disk("d");
     writeHalf(d, 70);
-    writeHalf(d, 200); // not in the bitmap, so that nobody looks there
+    writeHalf(d, 200); // This block is not marked in the bitmap, so no resync touches it.
     try (MirrorNode node = MirrorNode.local("n1")) {
       BlockDevice own = node.assemble("own", c, d);
       node.awaitInSync("own", Duration.ofMinutes(2));

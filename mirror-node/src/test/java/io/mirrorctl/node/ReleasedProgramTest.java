@@ -23,7 +23,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** A program of the first release goes on working, as it was compiled then and compiled anew. */
+/**
+ * Tests that a program written for the first release still works, both as originally compiled and
+ * when recompiled.
+ */
 class ReleasedProgramTest {
   @TempDir private Path directory;
 

@@ -17,12 +17,12 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Looks at an array whenever its node asks for the time, as it does for each event. */
+/** Inspects an array whenever its node reads the clock, which it does for each event. */
 class SeenArrayTest {
   @TempDir private Path directory;
   private MirrorNode node;
 
-  /** The thread that assembles the array, while it does. */
+  /** The thread that assembles the array, while the assembly is in progress. */
   private volatile Thread assembling;
 
   private int seen;

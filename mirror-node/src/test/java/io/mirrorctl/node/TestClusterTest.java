@@ -17,9 +17,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that end badly in one process, as the others and their own users see it. */
+/** Tests failing nodes within one process, as seen by the other nodes and by their own users. */
 class TestClusterTest {
-  /** Outlasts a machine that stands still for 5 s. */
+  /** Long enough that no session expires if the machine stalls for 5 s. */
   private static final Duration SESSION = Duration.ofSeconds(9);
 
   @TempDir private Path directory;
@@ -44,7 +44,10 @@ class TestClusterTest {
     });
   }
 
-  /** All at once, as each of them takes the others a session to notice. */
+  /**
+   * The faults are injected together, because the other nodes need a session timeout to notice
+   * each.
+   */
   @Tag("slow")
   @Test
   void theOthersGoOnWithoutNodesThatAreKilledPausedOrCutOff() throws Exception {

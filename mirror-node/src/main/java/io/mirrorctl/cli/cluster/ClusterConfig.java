@@ -64,7 +64,7 @@ public record ClusterConfig(
     return io.mirrorctl.node.cluster.ClusterConfig.root(cluster);
   }
 
-  /** The same under its present name. */
+  /** Converts this configuration to the type that has replaced it. */
   public io.mirrorctl.node.cluster.ClusterConfig moved() {
     return new io.mirrorctl.node.cluster.ClusterConfig(
         cluster,

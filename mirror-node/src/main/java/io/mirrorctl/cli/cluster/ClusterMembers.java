@@ -28,7 +28,7 @@ public record ClusterMembers(
 
   public record ArraySlot(String array, int slot) {}
 
-  /** As a command of the first release reads it. */
+  /** Converts the current type to the form that a command of the first release reads. */
   public static ClusterMembers of(io.mirrorctl.node.cluster.ClusterMembers now) {
     return JsonMapper.shared().convertValue(now, ClusterMembers.class);
   }

@@ -36,7 +36,7 @@ public record ArrayDetail(
 
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}
 
-  /** As a command of the first release reads it. */
+  /** Converts the current type to the form that a command of the first release reads. */
   public static ArrayDetail of(io.mirrorctl.node.daemon.ArrayDetail now) {
     return JsonMapper.shared().convertValue(now, ArrayDetail.class);
   }

@@ -69,7 +69,7 @@ public record NodeConfig(
         name, socket, nbd, tls, diskTls, cluster, arrays, scan, Optional.of(address));
   }
 
-  /** The same under its present name. */
+  /** Converts this configuration to the type that has replaced it. */
   public io.mirrorctl.node.daemon.NodeConfig moved() {
     return new io.mirrorctl.node.daemon.NodeConfig(
         name,

@@ -15,7 +15,7 @@ public record NodeEvent(
     Optional<String> node,
     String message) {
 
-  /** As a command of the first release reads it. */
+  /** Converts the current type to the form that a command of the first release reads. */
   public static NodeEvent of(io.mirrorctl.node.daemon.NodeEvent now) {
     return JsonMapper.shared().convertValue(now, NodeEvent.class);
   }

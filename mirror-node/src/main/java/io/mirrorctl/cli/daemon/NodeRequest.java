@@ -6,7 +6,7 @@ import java.util.List;
 @Deprecated
 public sealed interface NodeRequest {
 
-  /** An array that a {@link NodeConfig} names. */
+  /** A request to assemble an array that a {@link NodeConfig} lists. */
   record Assemble(
       String array,
       List<String> disks,

@@ -1,6 +1,6 @@
 /**
- * Types of {@link io.mirrorctl.node.daemon} under the names of the first release, for programs that
- * were compiled against it. Nothing else uses them.
+ * The types of {@link io.mirrorctl.node.daemon} under their names from the first release, for
+ * programs that were compiled against that release. No other code uses them.
  *
  * <p>API: all, deprecated.
  */

@@ -6,7 +6,7 @@ import java.nio.file.Path;
 @Deprecated
 public sealed interface NbdAddress {
 
-  /** A TCP port. */
+  /** A TCP address. */
   record Tcp(String host, int port) implements NbdAddress {
     public Tcp {
       var _ = new io.mirrorctl.net.Endpoint.Tcp(host, port);
@@ -23,7 +23,7 @@ public sealed interface NbdAddress {
     }
   }
 
-  /** A Unix socket. */
+  /** The address of a Unix domain socket. */
   record Unix(Path path) implements NbdAddress {
     @Override
     public io.mirrorctl.net.Endpoint moved() {
@@ -40,7 +40,7 @@ public sealed interface NbdAddress {
     return of(io.mirrorctl.net.Endpoint.parse(text));
   }
 
-  /** An address under its earlier name. */
+  /** Converts an endpoint to this deprecated type. */
   static NbdAddress of(io.mirrorctl.net.Endpoint now) {
     return switch (now) {
       case io.mirrorctl.net.Endpoint.Tcp(String host, int port) -> new Tcp(host, port);
@@ -48,6 +48,6 @@ public sealed interface NbdAddress {
     };
   }
 
-  /** The same under its present name. */
+  /** Converts this address to the type that has replaced it. */
   io.mirrorctl.net.Endpoint moved();
 }

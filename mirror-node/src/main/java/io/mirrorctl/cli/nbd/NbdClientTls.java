@@ -37,7 +37,7 @@ public record NbdClientTls(
     moved().check();
   }
 
-  /** The same under its present name. */
+  /** Converts these settings to the type that has replaced this one. */
   public io.mirrorctl.nbd.NbdClientTls moved() {
     return new io.mirrorctl.nbd.NbdClientTls(authorities, certificate, key, verifyHostname);
   }

@@ -10,7 +10,7 @@ public record NbdTls(
   public static final NbdTls OFF =
       new NbdTls(Mode.OFF, Optional.empty(), Optional.empty(), Optional.empty());
 
-  /** What clients may do. */
+  /** Specifies whether clients may or must use TLS. */
   public enum Mode {
     OFF,
     ALLOW,
@@ -33,7 +33,7 @@ public record NbdTls(
     return new NbdTls(mode, certificates, key, Optional.of(file));
   }
 
-  /** The same under its present name. */
+  /** Converts these settings to the type that has replaced this one. */
   public io.mirrorctl.nbd.NbdTls moved() {
     return new io.mirrorctl.nbd.NbdTls(mode.moved(), certificates, key, clientAuthority);
   }

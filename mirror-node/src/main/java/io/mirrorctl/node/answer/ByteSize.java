@@ -10,7 +10,7 @@ import java.util.regex.Pattern;
  * @param bytes the size; {@link Long#MAX_VALUE} for {@code max}
  */
 public record ByteSize(long bytes) {
-  /** As large as possible. */
+  /** The largest possible size. */
   public static final ByteSize MAX = new ByteSize(Long.MAX_VALUE);
 
   private static final Pattern FORM = Pattern.compile("(\\d{1,18})(?:([kmgt])(?:i?b)?|b)?");
@@ -18,9 +18,9 @@ public record ByteSize(long bytes) {
   private static final String[] NAMES = {"bytes", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
 
   /**
-   * Reads a size.
+   * Parses a size.
    *
-   * @throws IllegalArgumentException if the text is none
+   * @throws IllegalArgumentException if the text is not a valid size
    */
   public static ByteSize parse(String text) {
     String lower = text.strip().toLowerCase(Locale.ROOT);
@@ -30,7 +30,7 @@ public record ByteSize(long bytes) {
     Matcher form = FORM.matcher(lower);
     if (!form.matches()) {
       throw new IllegalArgumentException(
-          "\"%s\" is no size: a number is expected, with K, M, G or T behind it, or max"
+          "\"%s\" is not a valid size: a number is expected, with an optional suffix K, M, G or T, or max"
               .formatted(text));
     }
     int shift = form.group(2) == null ? 0 : 10 * (1 + UNITS.indexOf(form.group(2)));
@@ -45,13 +45,16 @@ public record ByteSize(long bytes) {
     return bytes == Long.MAX_VALUE;
   }
 
-  /** For people. */
+  /** Returns the size in human-readable form. */
   @Override
   public String toString() {
     return isMax() ? "max" : text(bytes);
   }
 
-  /** A number of bytes for people: {@code 512 bytes}, {@code 64 MiB}, {@code 10.3 GiB}. */
+  /**
+   * Formats a number of bytes in human-readable form: {@code 512 bytes}, {@code 64 MiB}, {@code
+   * 10.3 GiB}.
+   */
   public static String text(long bytes) {
     int unit = 0;
     while (unit < NAMES.length - 1 && bytes >>> (10 * (unit + 1)) != 0) {

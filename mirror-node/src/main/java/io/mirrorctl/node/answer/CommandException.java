@@ -2,14 +2,16 @@ package io.mirrorctl.node.answer;
 
 import java.io.IOException;
 
-/** A command ends here: with this exit code, and this sentence for people. */
+/** Thrown to terminate a command with an exit status and a human-readable message. */
 public final class CommandException extends IOException {
   private static final long serialVersionUID = 1L;
 
   private final ExitCode code;
 
   /**
-   * @param message {@code WHAT: WHY; what to do}
+   * Creates an exception.
+   *
+   * @param message the message, in the form {@code WHAT: WHY; what to do}
    */
   public CommandException(ExitCode code, String message) {
     super(message);
@@ -17,7 +19,9 @@ public final class CommandException extends IOException {
   }
 
   /**
-   * @param message {@code WHAT: WHY; what to do}
+   * Creates an exception with a cause.
+   *
+   * @param message the message, in the form {@code WHAT: WHY; what to do}
    */
   public CommandException(ExitCode code, String message, Throwable cause) {
     super(message, cause);

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.answer;
 
-/** How a command ended, for scripts. The numbers are part of the contract. */
+/** The exit status of a command, for use by scripts. The numbers are part of the contract. */
 public enum ExitCode {
   DONE(0, "success; a check or comparison found no differences", ""),
   FAILED(
@@ -25,7 +25,7 @@ public enum ExitCode {
       "the state could not be determined (only with --test)",
       "With --test, exit status 1 always means that an array is degraded or worse"
           + " (status), or that the members differ (compare, check)."),
-  /** The launcher and {@code MemoryExit} have this number, too. */
+  /** The launcher and {@code MemoryExit} also use this number. */
   NO_MEMORY(
       16, "out of memory", "Increase the Java heap, for example with MIRRORCTL_JAVA_OPTS=-Xmx2g.");
 
@@ -39,17 +39,17 @@ public enum ExitCode {
     this.advice = advice;
   }
 
-  /** The status of the process. */
+  /** Returns the exit status of the process. */
   public int code() {
     return code;
   }
 
-  /** What it says, as a part of a sentence. */
+  /** Returns the meaning of the status as a sentence fragment. */
   public String meaning() {
     return meaning;
   }
 
-  /** What to do, or what else to know, in sentences; may be empty. */
+  /** Returns advice or further information in complete sentences; may be empty. */
   public String advice() {
     return advice;
   }

@@ -11,10 +11,11 @@ import java.nio.file.FileSystemException;
 import java.nio.file.NoSuchFileException;
 
 /**
- * What an exception means for the user of a command. The one place that turns exceptions into text
- * and exit codes, for commands and for answers of a node.
+ * The exit status and message with which an exception is reported to the user of a command. This is
+ * the only class that converts exceptions to text and exit statuses, both for commands and for a
+ * node's responses.
  *
- * @param text {@code WHAT: WHY; what to do}, one line, without control characters
+ * @param text one line without control characters, in the form {@code WHAT: WHY; what to do}
  */
 public record Failure(ExitCode code, String text) {
 
@@ -22,7 +23,7 @@ public record Failure(ExitCode code, String text) {
     text = PlainText.of(text);
   }
 
-  /** The meaning of any exception. */
+  /** Converts any exception to a failure. */
   public static Failure of(Throwable e) {
     return switch (e) {
       case CommandException c -> new Failure(c.code(), c.getMessage());
@@ -65,7 +66,7 @@ public record Failure(ExitCode code, String text) {
       return message + "; check the name (a file is made with truncate -s SIZE FILE)";
     }
     return switch (e.failure()) {
-      case NO_SPACE -> message + "; free some space on the file system below and try again";
+      case NO_SPACE -> message + "; free some space on the underlying file system and try again";
       case READ_ONLY ->
           message
               + (e.isReadOnlyFileSystem()

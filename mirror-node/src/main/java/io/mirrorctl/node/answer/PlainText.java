@@ -1,10 +1,13 @@
 package io.mirrorctl.node.answer;
 
-/** Text from disks and networks made safe for a terminal. */
+/** Escapes text from disks and networks so that it is safe to print on a terminal. */
 public final class PlainText {
   private PlainText() {}
 
-  /** The text with control characters, and halves of characters, written as {@code \x1b}. */
+  /**
+   * Returns the text with control characters and unpaired surrogates escaped in the form {@code
+   * \x1b}.
+   */
   public static String of(String text) {
     if (text.codePoints().allMatch(PlainText::isPlain)) {
       return text;

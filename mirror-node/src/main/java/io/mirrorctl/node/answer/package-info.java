@@ -1,5 +1,6 @@
 /**
- * How a node answers commands and programs: exit codes, failures in one sentence, sizes.
+ * The results that a node returns to commands and programs: exit statuses, one-sentence failure
+ * messages and sizes.
  *
  * <p>API: {@link CommandException} and {@link ExitCode}. The rest may change in any release.
  */

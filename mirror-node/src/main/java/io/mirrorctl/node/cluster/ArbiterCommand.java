@@ -15,14 +15,14 @@ import java.util.concurrent.Executor;
 import java.util.function.IntFunction;
 
 /**
- * An arbiter that is a shell command. It ends with status 0 if this node, named in {@code
- * MIRRORCTL_BY}, is to win; all else is a no.
+ * An arbiter that runs a shell command. The command exits with status 0 if this node, which is
+ * named in {@code MIRRORCTL_BY}, wins; any other outcome means that it loses.
  *
- * <p>{@code MIRRORCTL_QUESTION} is {@code stay} when nodes were lost: {@code MIRRORCTL_DEAD} and
- * {@code MIRRORCTL_ACCUSED} name those that died and those that others cannot reach, {@code
- * MIRRORCTL_NODES} those that are left, all with a blank in between; {@code MIRRORCTL_EPOCH} is the
- * same on all nodes that are asked about one case. It is {@code return} when the node has lost and
- * wants to join again.
+ * <p>{@code MIRRORCTL_QUESTION} is {@code stay} when nodes were lost. In that case {@code
+ * MIRRORCTL_DEAD} lists the nodes that died, {@code MIRRORCTL_ACCUSED} the nodes that others cannot
+ * reach, and {@code MIRRORCTL_NODES} the remaining nodes, all separated by spaces. {@code
+ * MIRRORCTL_EPOCH} is the same on all nodes that are asked about the same incident. The question is
+ * {@code return} when the node has lost and wants to rejoin.
  */
 final class ArbiterCommand implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ArbiterCommand.class.getName());
@@ -33,9 +33,11 @@ final class ArbiterCommand implements Arbiter {
   private final Executor io;
 
   /**
+   * Creates the arbiter.
+   *
    * @param node the name of this node
-   * @param names gives a node's name for its number
-   * @param io runs the command
+   * @param names returns a node's name for its number
+   * @param io the executor that runs the command
    */
   ArbiterCommand(String node, String command, IntFunction<String> names, Executor io) {
     this.node = node;
@@ -79,7 +81,10 @@ final class ArbiterCommand implements Arbiter {
         .collect(joining(" "));
   }
 
-  /** Why a node that has lost may not join again yet; empty if it may. Blocks. */
+  /**
+   * Returns the reason why a node that lost an arbitration may not rejoin yet, or empty if it may.
+   * This method blocks.
+   */
   Optional<String> refusesReturn() {
     return question.ask(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));
   }

@@ -1,10 +1,12 @@
 package io.mirrorctl.node.cluster;
 
 /**
- * A node that the cluster knows and that is not in it; the names are the keys of its JSON.
+ * A node that is known to the cluster but is not currently a member. The component names are its
+ * JSON keys.
  *
- * @param sinceMillis since when, in milliseconds since 1970; 0 if that is not known
- * @param lost whether it died and is to come back; else it left
+ * @param sinceMillis the time since which it has been absent, in milliseconds since 1970; 0 if
+ *     unknown
+ * @param lost true if it died and is expected to return, false if it left
  */
 public record AwayNode(String name, int number, long sinceMillis, boolean lost) {
   /** The entry that changes when a node is recorded as lost or is forgotten. */

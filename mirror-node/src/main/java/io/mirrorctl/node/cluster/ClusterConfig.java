@@ -14,19 +14,21 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * Which cluster a node belongs to, and how it gets there.
+ * The configuration of the cluster that a node belongs to and of how the node connects to it.
  *
- * @param cluster its name
+ * @param cluster the cluster's name
  * @param node the node's name
- * @param number the node's number, if it is to have this one
- * @param servers how to reach ZooKeeper, with a root of the cluster's name, as {@link #root}; or
- *     else
- * @param embedded the ZooKeeper that is to run in this process
- * @param sessionTimeout after which a silent node counts as dead, if this node begins the cluster
- * @param fence shell command that makes sure that a dead node can write no more
- * @param reservations whether the disks do, by persistent reservations; on all nodes or on none
- * @param arbiter shell command that decides whether this node goes on when nodes are lost
- * @param paths what the node does about members that it alone does not reach
+ * @param number the node's number, if it must have a specific one
+ * @param servers how to reach ZooKeeper, with a root derived from the cluster's name as in {@link
+ *     #root}; empty if {@code embedded} is set
+ * @param embedded the ZooKeeper server to run in this process
+ * @param sessionTimeout the time after which an unresponsive node counts as dead; applies if this
+ *     node creates the cluster
+ * @param fence a shell command that ensures that a dead node can no longer write
+ * @param reservations whether the disks fence dead nodes with persistent reservations; must be the
+ *     same on all nodes
+ * @param arbiter a shell command that decides whether this node continues when nodes are lost
+ * @param paths the policy for members that only this node cannot reach
  */
 public record ClusterConfig(
     String cluster,
@@ -41,29 +43,30 @@ public record ClusterConfig(
     PathPolicy paths) {
   private static final Pattern CLUSTER = Pattern.compile("[A-Za-z0-9][A-Za-z0-9._-]{0,63}");
 
-  /** Renewals of the lease in a session. */
+  /** The number of lease renewals per session timeout. */
   private static final int RENEWALS = 6;
 
   private static final int LONGEST_TICK_MILLIS = 10_000;
 
-  /** A session that is not asked for otherwise. */
+  /** The default session timeout. */
   public static final Duration DEFAULT_SESSION = Duration.ofSeconds(10);
 
-  /** Refuses what cannot be meant, with {@link IllegalArgumentException}. */
+  /** Validates the configuration, and throws {@link IllegalArgumentException} if it is invalid. */
   public ClusterConfig {
     checkCluster(cluster);
     NodeNumbers.checkName(node);
     checkArgument(
         servers.isPresent() != embedded.isPresent(),
-        "either servers or an embedded one are needed");
+        "specify either ZooKeeper servers or an embedded server, but not both");
     var _ = heartbeat(sessionTimeout);
   }
 
   /**
-   * A node that meets the others in a ZooKeeper, with the defaults of {@code mirrorctl node}.
+   * Returns the configuration of a node that coordinates through ZooKeeper, with the defaults of
+   * {@code mirrorctl node}.
    *
-   * @param zookeeper its servers: {@code host:port}, several with commas; after the last one a
-   *     path, if clusters are kept below that path instead of {@code /mirrorctl}
+   * @param zookeeper the servers, as comma-separated {@code host:port} pairs; the last may be
+   *     followed by a path under which clusters are stored instead of {@code /mirrorctl}
    */
   public static ClusterConfig of(String cluster, String node, String zookeeper) {
     return new ClusterConfig(
@@ -79,32 +82,34 @@ public record ClusterConfig(
         PathPolicy.LEAVE);
   }
 
-  /** The same with another session timeout, from 1 s on. */
+  /** Returns a copy with another session timeout, which must be at least 1 s. */
   public ClusterConfig withSessionTimeout(Duration timeout) {
     return changed(draft -> draft.sessionTimeout = Optional.of(timeout));
   }
 
   /**
-   * The same with a fence command.
+   * Returns a copy with a fence command.
    *
-   * @param command run by {@code sh} as {@code mirrorctl help fencing} says
+   * @param command the command, which is run by {@code sh} as described in {@code mirrorctl help
+   *     fencing}
    */
   public ClusterConfig withFence(String command) {
     return changed(draft -> draft.fence = Optional.of(command));
   }
 
   /**
-   * The same with disks that keep dead nodes out themselves, by persistent reservations. All nodes
-   * need it then, and SCSI or NVMe disks that can do that.
+   * Returns a copy in which the disks fence dead nodes with persistent reservations. All nodes must
+   * use this setting, and the disks must be SCSI or NVMe disks that support reservations.
    */
   public ClusterConfig withReservations() {
     return changed(draft -> draft.reservations = true);
   }
 
   /**
-   * The same with an arbiter, which all nodes need then.
+   * Returns a copy with an arbiter, which all nodes must then have.
    *
-   * @param command run by {@code sh} as {@code mirrorctl help quorum} says
+   * @param command the command, which is run by {@code sh} as described in {@code mirrorctl help
+   *     quorum}
    */
   public ClusterConfig withArbiter(String command) {
     return changed(draft -> draft.arbiter = Optional.of(command));
@@ -115,9 +120,9 @@ public record ClusterConfig(
   }
 
   /**
-   * Where in ZooKeeper the cluster is kept, unless another root was chosen.
+   * Returns the default ZooKeeper path under which the cluster is stored.
    *
-   * @throws IllegalArgumentException if the cluster cannot have this name
+   * @throws IllegalArgumentException if the cluster name is invalid
    */
   public static String root(String cluster) {
     return "/mirrorctl/" + checkCluster(cluster);
@@ -131,7 +136,7 @@ public record ClusterConfig(
     return name;
   }
 
-  /** The heartbeat with about this session timeout. */
+  /** Returns the heartbeat that approximates the configured session timeout. */
   Heartbeat heartbeat() {
     return heartbeat(sessionTimeout);
   }
@@ -162,7 +167,7 @@ public record ClusterConfig(
         paths);
   }
 
-  /** What a copy can have otherwise; it begins with the values of this one. */
+  /** The settings that a copy can change, initialized with the values of this configuration. */
   private final class Draft {
     Optional<Duration> sessionTimeout = sessionTimeout();
     Optional<String> fence = fence();

@@ -22,13 +22,16 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
-/** The way of a node into the cluster, which can be given up while it waits for others. */
+/**
+ * The steps by which a node joins its cluster. Each step can be cancelled while it waits for other
+ * nodes.
+ */
 record ClusterEntry(
     ClusterConfig config, ZooKeeperOptions servers, ClusterNode.Self self, Env env) {
   private static final System.Logger LOG = System.getLogger(ClusterEntry.class.getName());
   private static final int LOOK_MILLIS = 100;
 
-  /** The number that goes with this node's name. */
+  /** Obtains the number that belongs to this node's name. */
   NodeNumberAssignment.Claimed claim(BooleanSupplier unwanted) throws IOException {
     return await(
         () ->
@@ -39,12 +42,12 @@ record ClusterEntry(
         _ -> {});
   }
 
-  /** The names of all nodes, for a node that has no session now. Blocks. */
+  /** Reads the names of all nodes while this node has no session. This method blocks. */
   NodeNumbers names() throws IOException {
     return asked(NodeNames::read);
   }
 
-  /** What is asked of the servers in a session of its own. */
+  /** A query that runs in its own ZooKeeper session. */
   @FunctionalInterface
   private interface Question<T> {
     T ask(Store store) throws IOException;
@@ -88,7 +91,7 @@ record ClusterEntry(
     return servers.withSessionTimeout(config.heartbeat().sessionTimeout());
   }
 
-  /** A new incarnation, member of the cluster. */
+  /** Joins the cluster as a new incarnation. */
   ClusterNode join(int number, Life life, IntFunction<String> names, BooleanSupplier unwanted)
       throws IOException {
     FenceAgent fence =

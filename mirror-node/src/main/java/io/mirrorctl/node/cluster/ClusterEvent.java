@@ -4,12 +4,12 @@ import io.mirrorctl.core.array.LateRange;
 import java.util.Optional;
 
 /**
- * Something that happened to the node's place in the cluster.
+ * An event that concerns the node's cluster membership.
  *
- * @param name that of a kind of event that the node has, on which scripts rely
- * @param node the node it is about
- * @param message for people
- * @param trouble whether somebody should look
+ * @param name the name of one of the node's event types, on which scripts rely
+ * @param node the node that the event is about
+ * @param message a human-readable description
+ * @param trouble whether the event needs an operator's attention
  */
 public record ClusterEvent(String name, Optional<String> node, String message, boolean trouble) {
   /** The message for a node that left on request. */
@@ -25,7 +25,9 @@ public record ClusterEvent(String name, Optional<String> node, String message, b
   }
 
   /**
-   * @param advice how to end that
+   * Returns the event for a dead node that has not been fenced.
+   *
+   * @param advice how to resolve the situation
    */
   static ClusterEvent unfenced(String node, String why, String advice) {
     return new ClusterEvent(

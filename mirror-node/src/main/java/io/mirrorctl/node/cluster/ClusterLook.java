@@ -12,14 +12,15 @@ import java.util.TreeMap;
 import java.util.function.IntFunction;
 
 /**
- * What a node's place in its cluster keeps waiting at one moment. Times are milliseconds.
+ * A snapshot of a node's cluster membership, including anything that it is waiting for. Times are
+ * in milliseconds.
  *
- * @param zookeeper where the servers are
- * @param out why the node is not in the cluster, if it is not
- * @param hold why its I/O is held, if it is
- * @param lease while it is in the cluster
+ * @param zookeeper the addresses of the ZooKeeper servers
+ * @param out the reason why the node is not in the cluster, if it is not
+ * @param hold the reason why its I/O is held, if it is
+ * @param lease the lease, while the node is in the cluster
  * @param peers the other nodes in the view
- * @param view while it is in the cluster
+ * @param view the view, while the node is in the cluster
  */
 public record ClusterLook(
     String cluster,
@@ -35,9 +36,9 @@ public record ClusterLook(
   /**
    * The view of the cluster.
    *
-   * @param nodes how many are in it, by state
-   * @param names of them all
-   * @param zookeeper what this node has asked of it
+   * @param nodes the number of nodes in each state
+   * @param names the names of all nodes
+   * @param zookeeper this node's ZooKeeper request counts
    */
   public record View(
       long epoch,
@@ -46,32 +47,32 @@ public record ClusterLook(
       ClusterMembers.ZooKeeperUse zookeeper) {}
 
   /**
-   * Not in the cluster.
+   * The state of a node that is not in the cluster.
    *
-   * @param millis for so long
-   * @param returns whether it tries to come back
+   * @param millis how long it has been out
+   * @param returns whether it is trying to rejoin
    */
   public record Out(String reason, long millis, boolean returns) {}
 
-  /** All I/O of shared arrays waits. */
+  /** A hold on all I/O to clustered arrays. */
   public record Hold(HoldCause cause, long millis) {}
 
   /**
-   * The permission to do I/O.
+   * The state of the lease that permits I/O.
    *
-   * @param leftMillis 0 if it is over
-   * @param sinceRenewalMillis since the last answered renewal was sent; if the lease is over, at
-   *     least so long
-   * @param zookeeperSilent the servers do not answer
+   * @param leftMillis the remaining time; 0 if the lease has expired
+   * @param sinceRenewalMillis the time since the last acknowledged renewal was sent; a lower bound
+   *     if the lease has expired
+   * @param zookeeperSilent whether the ZooKeeper servers are not responding
    */
   public record LeaseLook(long leftMillis, long sinceRenewalMillis, boolean zookeeperSilent) {}
 
   /**
    * Another node.
    *
-   * @param silentMillis since its last sign of life was seen, or could have been missed
-   * @param isSilent whether that is longer than it should be
-   * @param waiting what is waited for before it leaves the view
+   * @param silentMillis the time since its last sign of life was seen, or could have been missed
+   * @param isSilent whether that time is longer than expected
+   * @param waiting what must happen before the node leaves the view
    * @param needsFencing whether the takeover is blocked until the node has been fenced
    */
   public record Peer(
@@ -123,7 +124,10 @@ public record ClusterLook(
                 ClusterMembers.use(diagnostics))));
   }
 
-  /** A lease is renewed four times in its length; a node that has missed two is silent. */
+  /**
+   * Returns the status of a peer. A lease is renewed four times per lease period, and a node that
+   * has missed two renewals counts as silent.
+   */
   private static Peer peer(
       Diagnostics.Peer peer, long leaseMillis, boolean hasFenceCommand, IntFunction<String> names) {
     long silent = peer.sinceRenewal().toMillis();

@@ -13,13 +13,13 @@ import java.util.OptionalInt;
 import java.util.function.IntFunction;
 
 /**
- * The cluster as one of its nodes knows it; the names are the keys of its JSON.
+ * The cluster as one of its nodes sees it. The component names are its JSON keys.
  *
- * @param epoch of the view; 0 while this node is no member
- * @param self the name of the node that was asked
- * @param state of that node, with what it waits for
- * @param zookeeper what this node has asked of ZooKeeper in its present session
- * @param nodes all that are in the view, by number
+ * @param epoch the epoch of the view; 0 while this node is not a member
+ * @param self the name of the queried node
+ * @param state the state of that node, including what it is waiting for
+ * @param zookeeper this node's ZooKeeper request counts in its current session
+ * @param nodes all nodes in the view, ordered by number
  */
 public record ClusterMembers(
     String cluster,
@@ -30,13 +30,13 @@ public record ClusterMembers(
     List<Member> nodes) {
 
   /**
-   * A node.
+   * A node in the view.
    *
-   * @param slot in the arrays that it has in use together with the node that was asked, if that is
-   *     the same in all of them
-   * @param slots for each of these arrays
+   * @param slot its slot in the arrays that it shares with the queried node, if the slot is the
+   *     same in all of them
+   * @param slots its slot in each of these arrays
    * @param state joining, up, stopping, left or halted
-   * @param waiting what is waited for before it leaves the view, and how to end that
+   * @param waiting what must happen before the node leaves the view, and how to resolve that
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Member(
@@ -49,12 +49,12 @@ public record ClusterMembers(
       Optional<String> waiting) {}
 
   /**
-   * Requests to ZooKeeper; reading and writing an array needs none.
+   * Counts of ZooKeeper requests. Reading and writing an array requires none.
    *
-   * @param commits of all kinds
-   * @param renewals of the node's lease, among the commits
-   * @param reads of entries
-   * @param changes that ZooKeeper has reported
+   * @param commits the number of commits of all kinds
+   * @param renewals the number of those commits that renewed the node's lease
+   * @param reads the number of entries read
+   * @param changes the number of changes that ZooKeeper has reported
    */
   public record ZooKeeperUse(long commits, long renewals, long reads, long changes) {
     static final ZooKeeperUse NONE = new ZooKeeperUse(0, 0, 0, 0);
@@ -85,7 +85,7 @@ public record ClusterMembers(
         nodes);
   }
 
-  /** While this node is no member. */
+  /** Returns the result for a node that is not a member of the cluster. */
   static ClusterMembers without(ClusterConfig config, String reason) {
     return new ClusterMembers(
         config.cluster(), 0, config.node(), "out: " + reason, ZooKeeperUse.NONE, List.of());
@@ -111,7 +111,7 @@ public record ClusterMembers(
         peer.waiting().map(why -> peer.unfenced() ? why + "; " + vouching(name) : why));
   }
 
-  /** The way out for a dead node that nobody fences. */
+  /** Returns the operator's instructions for a dead node that no other node fences. */
   static String vouching(String name) {
     return "power the node off first, because it corrupts data if it can still write, and then run mirrorctl eject %s --fenced"
         .formatted(name);

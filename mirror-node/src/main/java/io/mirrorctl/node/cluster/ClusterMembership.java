@@ -30,28 +30,34 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's place in a cluster. When its incarnation is over, because it lost its session or was
- * ejected, it comes back as a new one, and tries until it is closed.
+ * This node's membership in a cluster. When its incarnation ends because the node lost its session
+ * or was ejected, the node rejoins as a new incarnation, and retries until this object is closed.
  *
- * <p>Threading: any thread; methods that throw block.
+ * <p>Threading: thread-safe; methods that declare exceptions block.
  */
 public final class ClusterMembership implements Closeable {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
   private static final String STOPPING = "it is stopping so that its host can shut down";
 
-  /** A caller that asks what is waiting needs a quick answer. */
+  /** The timeout for status queries, whose callers need a quick response. */
   private static final Duration LOOK_LIMIT = Duration.ofSeconds(5);
 
-  /** What uses the cluster: hears, on one thread, when it can and when it no longer can. */
+  /**
+   * A component that uses the cluster. It is notified, on a single thread, when the membership is
+   * lost and when it is regained.
+   */
   public interface Tenant {
-    /** The incarnation is over. Returns when all that it began has ended. */
+    /**
+     * Called when the incarnation has ended. Must return only after all work that the component
+     * started has ended.
+     */
     void halted(String reason);
 
-    /** There is a new one: what was in use can be so again. */
+    /** Called when there is a new incarnation, so that the component can resume its work. */
     void rejoined(ClusterNode node);
   }
 
-  /** Where the node stands. */
+  /** The membership state of the node. */
   private sealed interface Place {
     record In(ClusterNode node, Life life) implements Place {
       In(Incarnations.Joined joined) {
@@ -61,7 +67,7 @@ public final class ClusterMembership implements Closeable {
 
     record Out(String reason, long sinceMillis) implements Place {}
 
-    /** Its machine is about to go down. */
+    /** The node's host is about to shut down. */
     record Stopping(ClusterNode node, long sinceMillis) implements Place {}
 
     record Left(long sinceMillis) implements Place {}
@@ -115,7 +121,7 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** What outlives the incarnations that a node has in this process. */
+  /** Creates the state that outlives the incarnations of a node in this process. */
   public static ClusterNode.Self newSelf(ClusterConfig config) {
     return new ClusterNode.Self(config.cluster(), config.node(), new LateWrites(), new PastLives());
   }
@@ -123,11 +129,12 @@ public final class ClusterMembership implements Closeable {
   /**
    * Joins the cluster.
    *
-   * @param self the same for all memberships that the node has in this process, one after the other
-   * @param events hears what happens; must not block
-   * @param unwanted asked now and then; this fails once it says yes
-   * @throws PutOutException if another try may succeed
-   * @throws IOException if the node is not in the cluster, with the reason; nothing remains then
+   * @param self the state shared by all successive memberships of the node in this process
+   * @param events receives the events; must not block
+   * @param unwanted polled periodically; the join fails once it returns true
+   * @throws PutOutException if a retry may succeed
+   * @throws IOException if the node cannot join; the message gives the reason, and nothing is left
+   *     running
    */
   public static ClusterMembership take(
       ClusterConfig config,
@@ -162,7 +169,10 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** What to say of a start that failed, if the first incarnation is over; before {@link #keep}. */
+  /**
+   * Returns the error message for a failed startup if the first incarnation has ended. Must be
+   * called before {@link #keep}.
+   */
   public Optional<String> over() {
     return place instanceof Place.In(var _, Life life) && life.halted().isDone()
         ? Optional.of(
@@ -172,8 +182,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Why the first incarnation is over, if its session ended or the others went on without it;
-   * before {@link #keep}.
+   * Returns the reason why the first incarnation has ended, if its session expired or the other
+   * nodes continued without it. Must be called before {@link #keep}.
    */
   public Optional<String> putOut() {
     return place instanceof Place.In(var _, Life life) && life.isPutOut()
@@ -182,10 +192,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns when nothing that the first incarnation, which is over, has sent to disks can take
-   * effect any more.
+   * Waits until no disk request of the ended first incarnation can take effect any more.
    *
-   * @throws IOException if disks leave requests unanswered, after some seconds
+   * @throws IOException if disks have not responded after several seconds
    */
   public void awaitSilence() throws IOException {
     if (place instanceof Place.In(ClusterNode node, var _)) {
@@ -194,9 +203,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Begins to come back whenever the incarnation is over.
+   * Starts rejoining automatically whenever an incarnation ends.
    *
-   * @param tenants each after what it needs
+   * @param tenants the components, each listed after those that it depends on
    */
   public void keep(List<Tenant> tenants) {
     keeper =
@@ -226,13 +235,13 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** The end of an incarnation that is over. */
+  /** Reports the late writes of a halted incarnation and closes it. */
   private void close(ClusterNode halted) {
     halted.lateWrites().forEach(write -> tell(ClusterEvent.lateWrite(config.node(), write)));
     halted.close();
   }
 
-  /** False if it is closed before. */
+  /** Rejoins the cluster. Returns false if this membership is closed first. */
   private boolean comeBack(List<Tenant> tenants, boolean lost) {
     Optional<Incarnations.Joined> next = incarnations.next(lost, closing);
     if (next.isEmpty() || !admit(next.get())) {
@@ -245,7 +254,7 @@ public final class ClusterMembership implements Closeable {
     return true;
   }
 
-  /** Refuses once a close has checked which incarnation is to leave. */
+  /** Adopts a new incarnation, unless a close has already determined which incarnation leaves. */
   private boolean admit(Incarnations.Joined next) {
     lock.lock();
     try {
@@ -264,17 +273,19 @@ public final class ClusterMembership implements Closeable {
     sequence.execute(() -> events.accept(event));
   }
 
-  /** The name of the cluster. */
+  /** Returns the name of the cluster. */
   public String cluster() {
     return config.cluster();
   }
 
-  /** Whether the disks are to keep dead nodes out themselves. */
+  /** Returns whether the disks fence dead nodes with persistent reservations. */
   public boolean hasReservations() {
     return config.reservations();
   }
 
-  /** Where the cluster is kept, in the form that another node has to be given. */
+  /**
+   * Returns the cluster's ZooKeeper location, in the form that another node needs in order to join.
+   */
   public String zookeeper() {
     return ZooKeeperPlace.of(servers).toString();
   }
@@ -285,9 +296,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * This incarnation.
+   * Returns the current incarnation.
    *
-   * @throws CommandException if the node is not in the cluster now, saying why
+   * @throws CommandException if the node is not in the cluster now; the message says why
    */
   public ClusterNode node() throws CommandException {
     return switch (now()) {
@@ -311,7 +322,10 @@ public final class ClusterMembership implements Closeable {
     };
   }
 
-  /** An incarnation that is over counts as out at once, before its keeper has noticed. */
+  /**
+   * Returns the current state. An ended incarnation counts as out immediately, even before the
+   * rejoin thread has noticed.
+   */
   private Place now() {
     Place now = place;
     return now instanceof Place.In(var _, Life life) && life.halted().isDone()
@@ -329,12 +343,12 @@ public final class ClusterMembership implements Closeable {
     place = next;
   }
 
-  /** What people call a node. May block. */
+  /** Returns the name of a node. This method may block. */
   public String nameOf(int node) {
     return incarnations.names().of(node);
   }
 
-  /** The nodes that are in the cluster. */
+  /** Returns the nodes that are in the cluster. */
   public ClusterMembers members() throws IOException {
     return switch (now()) {
       case Place.In(ClusterNode node, var _) ->
@@ -351,9 +365,10 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Nodes that were in the cluster and are not; none while this node is out of it.
+   * Returns the former members that are not in the cluster now. The list is empty while this node
+   * is out of the cluster.
    *
-   * @throws IOException if ZooKeeper does not say, after some seconds at most
+   * @throws IOException if ZooKeeper does not respond within several seconds
    */
   public List<AwayNode> away() throws IOException {
     return place instanceof Place.In(ClusterNode node, var _)
@@ -362,9 +377,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * What keeps this node waiting in its cluster.
+   * Returns a snapshot of this node's membership, including what it is waiting for.
    *
-   * @throws IOException if its own parts do not say, after some seconds at most
+   * @throws IOException if the node's own components do not respond within several seconds
    */
   public ClusterLook look() throws IOException {
     return switch (now()) {
@@ -387,9 +402,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Which nodes hold or wait for the locks of an array.
+   * Returns the nodes that hold or wait for the locks of an array.
    *
-   * @throws IOException if ZooKeeper does not say, after some seconds at most
+   * @throws IOException if ZooKeeper does not respond within several seconds
    */
   public LockTable locks(ClusterArray array) throws IOException {
     return Await.answer(
@@ -397,9 +412,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * What operators can have the cluster do.
+   * Returns the administrative operations of the cluster.
    *
-   * @throws CommandException if the node is not in the cluster now, saying why
+   * @throws CommandException if the node is not in the cluster now; the message says why
    */
   public Operations operations() throws CommandException {
     ClusterNode self = node();
@@ -411,8 +426,8 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * The node is about to leave: it does not come back any more, and when the rest takes too long,
-   * or ZooKeeper is away, it ends without having left.
+   * Prepares the node to leave. It no longer rejoins, and if the remaining steps take too long or
+   * ZooKeeper is unreachable, it stops without leaving cleanly.
    */
   public void prepareToLeave() {
     lock.lock();
@@ -426,9 +441,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Leaves the cluster for good; its arrays are to be stopped before.
+   * Leaves the cluster permanently. The node's arrays must be stopped first.
    *
-   * @throws IOException if the node is out, but the others take it for one that died
+   * @throws IOException if the node is out of the cluster but the other nodes treat it as dead
    */
   public void leave() throws IOException {
     depart(node -> {
@@ -438,10 +453,10 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * The same as the machine is about to go down: the others list this node as stopping until it is
-   * closed.
+   * Works like {@link #leave} for a host that is about to shut down. The other nodes list this node
+   * as stopping until it is closed.
    *
-   * @throws IOException if something was not stopped as it should
+   * @throws IOException if something was not stopped cleanly
    */
   public void shutdown() throws IOException {
     if (place instanceof Place.Stopping) {
@@ -453,7 +468,7 @@ public final class ClusterMembership implements Closeable {
     });
   }
 
-  /** A way to go. */
+  /** A method of departing from the cluster. */
   private interface Departure {
     void from(ClusterNode node) throws IOException;
   }
@@ -478,9 +493,9 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Ends this node's part in the cluster at once, without leaving: no I/O of its shared arrays
-   * begins any more, and the others take it for a death. Closing it does no more than end the
-   * embedded ZooKeeper then.
+   * Ends this node's membership immediately, without leaving. No further I/O starts on its
+   * clustered arrays, and the other nodes treat it as dead. A subsequent close only stops the
+   * embedded ZooKeeper.
    */
   public void kill() {
     closing.complete(null);
@@ -491,7 +506,10 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** If several callers want to leave, only one does. */
+  /**
+   * Sets the state to left and returns the previous state, so that only one of several concurrent
+   * callers leaves.
+   */
   private Place giveUp() {
     lock.lock();
     try {
@@ -503,7 +521,7 @@ public final class ClusterMembership implements Closeable {
     }
   }
 
-  /** Leaves, and ends the embedded ZooKeeper. */
+  /** Leaves the cluster and stops the embedded ZooKeeper. */
   @Override
   public void close() throws IOException {
     try {

@@ -22,18 +22,21 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * Keeps when a node went, and whether it died: operators want to know, and its number does not go
- * to another name while it may just be starting again. Blocks. What fails is no harm: the number
- * goes sooner, and nobody misses the node.
+ * Records when a node departed and whether it died. Operators need that information, and the node's
+ * number must not be reassigned while it may just be restarting. The methods block. A failure is
+ * harmless: the number is reassigned sooner, and the node is not reported as missing.
  *
- * @param own number of this node
+ * @param own the number of this node
  */
 record Farewell(Store store, int own, InstantSource clock) {
   private static final System.Logger LOG = System.getLogger(Farewell.class.getName());
   private static final Duration LIMIT = Duration.ofSeconds(5);
-  private static final String WHAT = "when nodes were there";
+  private static final String WHAT = "the last-seen times of the nodes";
 
-  /** Another has died: one of those that are left keeps it. Earlier releases keep nothing. */
+  /**
+   * Records the death of another node. Only one of the survivors writes the record; nodes of
+   * earlier releases never do.
+   */
   void died(Incarnation dead) {
     int number = dead.node();
     try {
@@ -41,7 +44,7 @@ record Farewell(Store store, int own, InstantSource clock) {
       Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
       if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
         keep(seen -> seen.withLost(number, clock.millis()));
-        // this writes and then reads, and so does ejected: one of the two sees the other
+        // Both this method and ejected write and then read, so one of them sees the other's write.
         if (Await.answer(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
           var _ = giveUp(number);
         }
@@ -51,11 +54,15 @@ record Farewell(Store store, int own, InstantSource clock) {
     }
   }
 
-  /** An operator has put it out: nobody waits for its return, before or after it is dead. */
+  /**
+   * Records that an operator has ejected a node. Its return is not expected, whether its death is
+   * recorded earlier or later.
+   */
   void ejected(Incarnation victim) {
     try {
       var mark = new Op.Create(ejection(victim), Bytes.EMPTY, Op.Life.EPHEMERAL);
-      CommitResult _ = Await.answer(store.commit(List.of(mark)), LIMIT, WHAT); // or it is there
+      // The entry may already exist.
+      CommitResult _ = Await.answer(store.commit(List.of(mark)), LIMIT, WHAT);
       var _ = giveUp(victim.node());
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot record that {0} was ejected: {1}", victim, e.getMessage());
@@ -66,7 +73,7 @@ record Farewell(Store store, int own, InstantSource clock) {
     return "/ejected-%d-%d".formatted(victim.node(), victim.number());
   }
 
-  /** This node is about to leave. */
+  /** Records that this node is about to leave. */
   void leaves() {
     try {
       keep(seen -> seen.with(Set.of(own), clock.millis()));
@@ -75,7 +82,7 @@ record Farewell(Store store, int own, InstantSource clock) {
     }
   }
 
-  /** Nobody waits for the return of a dead node any more; false if nobody did. */
+  /** Stops expecting the return of a dead node. Returns false if its return was not expected. */
   boolean giveUp(int number) throws IOException {
     boolean lost = seen(store).isLost(number);
     if (lost) {
@@ -84,7 +91,7 @@ record Farewell(Store store, int own, InstantSource clock) {
     return lost;
   }
 
-  /** The nodes that have a name and are not in the cluster. */
+  /** Returns the nodes that have a name but are not in the cluster. */
   static List<AwayNode> away(Membership membership) throws IOException {
     Store store = membership.store();
     NodeNumbers known = NodeNames.read(store, LIMIT);
@@ -109,7 +116,7 @@ record Farewell(Store store, int own, InstantSource clock) {
     while (!kept) {
       Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
       if (entry.isEmpty()) {
-        return; // nobody of this release has claimed a number
+        return; // No node of this release has claimed a number.
       }
       LastSeen seen = change.apply(decode(entry.get()));
       kept =
@@ -122,7 +129,7 @@ record Farewell(Store store, int own, InstantSource clock) {
     }
   }
 
-  /** What is kept. */
+  /** Reads the stored last-seen times. */
   static LastSeen seen(Store store) throws IOException {
     Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
     return entry.isPresent() ? decode(entry.get()) : LastSeen.NONE;

@@ -13,11 +13,11 @@ import java.util.concurrent.Executor;
 import java.util.function.IntFunction;
 
 /**
- * A fence agent that is a shell command. It finds its victim in the environment, {@code
- * MIRRORCTL_NODE} (the name), {@code MIRRORCTL_NODE_NUMBER} and {@code MIRRORCTL_INCARNATION}, and
- * the name of the node that runs it in {@code MIRRORCTL_BY}: the same for an earlier life of that
- * node. It ends with status 0 when the victim can write no more, with any other when that is not
- * sure.
+ * A fence agent that runs a shell command. The environment identifies the victim in {@code
+ * MIRRORCTL_NODE} (its name), {@code MIRRORCTL_NODE_NUMBER} and {@code MIRRORCTL_INCARNATION}.
+ * {@code MIRRORCTL_BY} names the node that runs the command, which equals the victim's name when a
+ * node fences its own earlier incarnation. The command exits with status 0 when the victim can no
+ * longer write, and with any other status when that is uncertain.
  */
 final class FenceCommand implements FenceAgent {
   private static final System.Logger LOG = System.getLogger(FenceCommand.class.getName());
@@ -28,9 +28,11 @@ final class FenceCommand implements FenceAgent {
   private final Executor io;
 
   /**
+   * Creates the fence agent.
+   *
    * @param node the name of this node
-   * @param names gives a node's name for its number
-   * @param io runs the command
+   * @param names returns a node's name for its number
+   * @param io the executor that runs the command
    */
   FenceCommand(
       String node, String command, Duration limit, IntFunction<String> names, Executor io) {

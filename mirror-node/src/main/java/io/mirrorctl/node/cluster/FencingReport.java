@@ -8,12 +8,12 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * Whether deaths in the cluster wait for a fence command, on all nodes; the names are the keys of
- * its JSON.
+ * A report of whether takeovers in the cluster wait for a fence command on all nodes. The component
+ * names are its JSON keys.
  *
- * @param nodes those that are up and have a fence command
- * @param unknown those that are up and do not report it, such as nodes of the first release:
- *     without a fence command they do not wait
+ * @param nodes the nodes that are up and have a fence command
+ * @param unknown the nodes that are up and do not report whether they have one, such as nodes of
+ *     the first release; without a fence command they do not wait
  */
 public record FencingReport(boolean required, List<String> nodes, List<String> unknown) {
   public FencingReport {
@@ -28,7 +28,7 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
         diagnostics.living(names, peer -> peer.fenceAgent() == Agent.NOT_TOLD));
   }
 
-  /** In words. */
+  /** Returns the report as human-readable text. */
   public String text() {
     if (!required) {
       return "not required";
@@ -41,11 +41,11 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
     return "required, " + who + trouble().map(text -> "; " + text).orElse("");
   }
 
-  /** What nodes of the first release do. */
+  /** Returns a warning about nodes of the first release, if they might not wait for fencing. */
   Optional<String> trouble() {
     return required && !unknown.isEmpty()
         ? Optional.of(
-            "%s, of an older release, will not wait for it without --fence: upgrade it"
+            "nodes of an older release (%s) will not wait for fencing without --fence: upgrade them"
                 .formatted(String.join(", ", unknown)))
         : Optional.empty();
   }

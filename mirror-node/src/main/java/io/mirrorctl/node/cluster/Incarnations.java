@@ -22,11 +22,12 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * Begins the incarnations of this node, one after the other, and keeps what outlasts them: its
- * number, and what people call the nodes. The caller that gets an incarnation ends it.
+ * Starts the successive incarnations of this node, and keeps the state that outlasts them: the
+ * node's number and the names of all nodes. The caller that obtains an incarnation is responsible
+ * for ending it.
  *
- * <p>Threading: {@link #first} and {@link #next} block, and are for one thread at a time; the rest
- * is for any.
+ * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
+ * the other methods are thread-safe.
  */
 final class Incarnations {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
@@ -34,7 +35,7 @@ final class Incarnations {
   /** The limit is well within the grace period after which the other nodes fence this one. */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
-  /** A new incarnation, member of the cluster. */
+  /** A new incarnation that has joined the cluster. */
   record Joined(ClusterNode node, Life life) {}
 
   private final ClusterConfig config;
@@ -49,7 +50,9 @@ final class Incarnations {
   private boolean mayReturn = true;
 
   /**
-   * @param sequence on which events are delivered
+   * Creates the starter.
+   *
+   * @param sequence the executor on which events are delivered
    */
   Incarnations(
       ClusterConfig config,
@@ -67,11 +70,11 @@ final class Incarnations {
   }
 
   /**
-   * Tries once.
+   * Makes one attempt to join.
    *
-   * @param unwanted asked now and then; this fails once it says yes
-   * @throws PutOutException if the node is out again, and another try may succeed
-   * @throws IOException if the node is not in the cluster, saying why
+   * @param unwanted polled periodically; the join fails once it returns true
+   * @throws PutOutException if the node lost its membership again and a retry may succeed
+   * @throws IOException if the node cannot join; the message says why
    */
   Joined first(BooleanSupplier unwanted) throws IOException {
     try {
@@ -86,9 +89,9 @@ final class Incarnations {
   }
 
   /**
-   * Tries until the node is in the cluster again; empty if the end comes before.
+   * Retries until the node has rejoined the cluster. Returns empty if {@code end} completes first.
    *
-   * @param lost whether the arbiter is to be asked first, as an arbitration went against this node
+   * @param lost whether this node lost an arbitration, so that the arbiter must be asked first
    */
   Optional<Joined> next(boolean lost, CompletableFuture<?> end) {
     Duration pause = BACKOFF.first();
@@ -113,7 +116,10 @@ final class Incarnations {
     return Optional.empty();
   }
 
-  /** Waits so long; true if that ended it before. */
+  /**
+   * Waits for the given time or until {@code end} completes. Returns whether {@code end} has
+   * completed.
+   */
   private static boolean rests(long millis, CompletableFuture<?> end) {
     var pause =
         new CompletableFuture<Void>().completeOnTimeout(null, millis, TimeUnit.MILLISECONDS);
@@ -175,13 +181,16 @@ final class Incarnations {
     return new Joined(node, life);
   }
 
-  /** The failure of a join, which shows whether a retry may succeed. */
+  /** Returns the exception for a failed join. Its type shows whether a retry may succeed. */
   private IOException failed(Life life, IOException why) {
     mayReturn = !life.hasLost();
     return life.isPutOut() ? new PutOutException(why.getMessage(), why) : why;
   }
 
-  /** A node that fenced this one as dead would use the name that this one's number has now. */
+  /**
+   * Leaves the cluster cleanly. A node that fenced this node as dead would use the name that now
+   * belongs to this node's number.
+   */
   private void leaveAtOnce(ClusterNode node) {
     try (var _ = LeaveLimit.start(node, config.node(), env)) {
       node.leave();
@@ -195,12 +204,15 @@ final class Incarnations {
     }
   }
 
-  /** A node that waits long to join counts as away, and its number may go to another name. */
+  /**
+   * Checks that this node still owns its number. A node that waits a long time to join counts as
+   * absent, and its number may be reassigned.
+   */
   private void checkNumber(ClusterNode node) throws IOException {
     String owner = NodeNames.read(node.membership().store()).nameOf(number);
     if (!owner.equals(config.node())) {
       throw new IOException(
-          "number %d went to node %s before this one had joined; try again"
+          "number %d went to node %s before this node had joined; try again"
               .formatted(number, owner));
     }
   }
@@ -223,7 +235,7 @@ final class Incarnations {
         config.node(),
         Long.toString(counts));
     Optional<Duration> wanted = config.sessionTimeout();
-    // a tick more or less is what rounding makes of it
+    // Rounding can cause a difference of one tick.
     if (wanted.isPresent() && Math.abs(counts - wanted.get().toMillis()) > counts / 50) {
       LOG.log(
           Level.WARNING,
@@ -252,7 +264,10 @@ final class Incarnations {
     }
   }
 
-  /** Also while this node is only about to join. */
+  /**
+   * Returns the name of a node that is to be fenced. This also works while this node is still
+   * joining.
+   */
   private String nameOfVictim(int node) {
     try {
       return names.store().isPresent() ? names.ofMember(node) : entry.names().nameOf(node);
@@ -265,7 +280,7 @@ final class Incarnations {
     return names;
   }
 
-  /** By which this node keeps, in its present incarnation's store, when nodes went. */
+  /** Returns the recorder of node departures that uses the store of the current incarnation. */
   Farewell farewell(Store present) {
     return new Farewell(present, number, env.wallClock());
   }

@@ -7,56 +7,57 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * When nodes were last known to be there: when they left or died, and whenever another started
- * while they were in the cluster. Kept in one entry: docs/reference/formats.md.
+ * The times at which nodes were last known to be in the cluster. A time is recorded when a node
+ * leaves or dies, and whenever another node starts while it is a member. The times are stored in
+ * one entry; see docs/reference/formats.md.
  *
- * @param sights by number
+ * @param sights the times by node number
  */
 record LastSeen(SortedMap<Integer, Sight> sights) {
-  /** The entry. */
+  /** The path of the entry. */
   static final String PATH = "/seen";
 
   private static final String HEADER = "mirrorctl-seen 1";
   private static final String LOST = " lost";
 
-  /** Nobody is known to have been there. */
+  /** The value in which no node has been seen. */
   static final LastSeen NONE = new LastSeen(new TreeMap<>());
 
   /**
-   * When a node was there.
+   * The time at which a node was last seen.
    *
-   * @param millis calendar time by the clock of the node that recorded it
-   * @param lost whether it died then and is to come back
+   * @param millis the wall-clock time on the node that recorded it
+   * @param lost whether the node died at that time and is expected to return
    */
   record Sight(long millis, boolean lost) {}
 
-  /** They are there, or leave as they should. */
+  /** Returns a copy that records the given nodes as present or as leaving cleanly. */
   LastSeen with(Iterable<Integer> numbers, long now) {
     var more = new TreeMap<>(sights);
     numbers.forEach(number -> more.put(number, new Sight(now, false)));
     return new LastSeen(more);
   }
 
-  /** It has died. */
+  /** Returns a copy that records the death of a node. */
   LastSeen withLost(int number, long now) {
     var more = new TreeMap<>(sights);
     more.put(number, new Sight(now, true));
     return new LastSeen(more);
   }
 
-  /** Nobody waits for it any more. */
+  /** Returns a copy in which the node is no longer expected to return. */
   LastSeen withGivenUp(int number) {
     var more = new TreeMap<>(sights);
     more.computeIfPresent(number, (_, sight) -> new Sight(sight.millis(), false));
     return new LastSeen(more);
   }
 
-  /** Zero if that is not known. */
+  /** Returns the time at which a node was last seen, or zero if it is unknown. */
   long of(int number) {
     return sights.containsKey(number) ? sights.get(number).millis() : 0;
   }
 
-  /** Whether it died and is to come back. */
+  /** Returns whether a node died and is expected to return. */
   boolean isLost(int number) {
     return sights.containsKey(number) && sights.get(number).lost();
   }
@@ -73,9 +74,9 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
   }
 
   /**
-   * Reads the entry.
+   * Decodes the entry.
    *
-   * @throws IllegalArgumentException naming the line that cannot be understood
+   * @throws IllegalArgumentException if the entry is malformed; the message names the invalid line
    */
   static LastSeen decode(Bytes data) {
     var lines = data.text().lines().toList();

@@ -9,16 +9,16 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Ends a node that is leaving when that comes to no end: the others take it for a death then, wait
- * for its lease, and adopt what it had not finished.
+ * A watchdog that terminates a leaving node if the departure takes too long. The other nodes then
+ * treat it as dead, wait for its lease to expire, and take over its unfinished work.
  */
 final class LeaveLimit implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(LeaveLimit.class.getName());
 
-  /** While ZooKeeper answers. */
+  /** The timeout while ZooKeeper responds. */
   private static final Duration LONGEST = Duration.ofSeconds(60);
 
-  /** While it does not. */
+  /** The timeout while ZooKeeper does not respond. */
   private static final Duration AWAY = Duration.ofSeconds(10);
 
   private final ClusterNode node;

@@ -15,7 +15,10 @@ import java.util.concurrent.Executor;
 import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
-/** Passes on the events of one incarnation of the node, in the order in which they came. */
+/**
+ * The listener for one incarnation of the node, which forwards its events in the order in which
+ * they occurred.
+ */
 final class Life implements ClusterNode.Listener {
   private static final Set<HaltCode> PUT_OUT =
       Sets.immutableEnumSet(
@@ -31,22 +34,24 @@ final class Life implements ClusterNode.Listener {
   private final Env env;
   private boolean held;
 
-  /** Dead nodes that keep this one from joining. */
+  /** The dead nodes that prevent this node from joining. */
   private final Set<String> unfenced = new ConcurrentSkipListSet<>();
 
   private volatile boolean joined;
   private volatile Optional<HaltCode> code = Optional.empty();
 
-  /** What holds I/O now, and since when. */
+  /** The cause and start time of the current I/O hold. */
   private volatile Optional<Held> hold = Optional.empty();
 
   private record Held(HoldCause cause, long sinceMillis) {}
 
   /**
-   * @param names gives a node's name for its number; may block
-   * @param newcomers the same for a node that has just come
-   * @param deaths hears of a node that has died; may block
-   * @param sequence on which events are delivered
+   * Creates the listener.
+   *
+   * @param names returns a node's name for its number; may block
+   * @param newcomers returns the name of a node that has just joined; may block
+   * @param deaths is notified when a node has died; may block
+   * @param sequence the executor on which events are delivered
    */
   Life(
       String self,
@@ -65,17 +70,20 @@ final class Life implements ClusterNode.Listener {
     this.sequence = sequence;
   }
 
-  /** Complete, with the reason, when the incarnation is over without having left. */
+  /** Returns a future that completes with the reason when the incarnation ends without leaving. */
   CompletableFuture<String> halted() {
     return halted;
   }
 
-  /** Whether that is so as an arbitration went against this node. */
+  /** Returns whether the incarnation ended because this node lost an arbitration. */
   boolean hasLost() {
     return code.equals(Optional.of(HaltCode.ARBITRATION_LOST));
   }
 
-  /** Whether that is so as its session ended or the others went on without it. */
+  /**
+   * Returns whether the incarnation ended because its session expired or the other nodes continued
+   * without it.
+   */
   boolean isPutOut() {
     return code.filter(PUT_OUT::contains).isPresent();
   }
@@ -84,17 +92,22 @@ final class Life implements ClusterNode.Listener {
     joined = true;
   }
 
-  /** The failure of a join, with the way in if nobody fences the dead. */
+  /**
+   * Returns the exception for a failed join, with advice on how to join if no node fences the dead
+   * nodes.
+   */
   IOException notJoined(IOException failure) {
     return unfenced.isEmpty()
         ? failure
         : new IOException(
-            "%s; start a node that has --fence before, or, if surely nothing is written any more by %s, this one with --fence exec:true, once"
+            ("%s; first start a node that has --fence, or, if you are certain that"
+                    + " nothing is written any more by %s, start this node once with --fence"
+                    + " exec:true")
                 .formatted(failure.getMessage(), String.join(" and ", unfenced)),
             failure);
   }
 
-  /** Why I/O is held, if it is. */
+  /** Returns the reason why I/O is held, if it is. */
   Optional<ClusterLook.Hold> hold() {
     return hold.map(now -> new ClusterLook.Hold(now.cause(), env.millis() - now.sinceMillis()));
   }
@@ -131,7 +144,7 @@ final class Life implements ClusterNode.Listener {
   public void ioHeld(Optional<HoldCause> cause) {
     hold = cause.map(why -> new Held(why, env.millis()));
     if (cause.filter(c -> c == HoldCause.JOINING || c == HoldCause.LEAVING).isPresent()) {
-      return; // nothing else can be expected then
+      return; // A hold is expected while joining or leaving.
     }
     sequence.execute(() -> {
       if (cause.isPresent()) {

@@ -9,8 +9,10 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * What people call the nodes. A number may get another name while its node is away, so the names
- * are read again when a node comes. Threading: any thread.
+ * A cache of the node names. A number may be reassigned while its node is absent, so the names are
+ * read again when a node joins.
+ *
+ * <p>Threading: thread-safe.
  */
 final class NodeNames {
   private static final System.Logger LOG = System.getLogger(NodeNames.class.getName());
@@ -18,12 +20,14 @@ final class NodeNames {
   private volatile Optional<Store> store = Optional.empty();
   private volatile NodeNumbers known = NodeNumbers.NONE;
 
-  /** Reads from this store from now on; there is none while the node is out of the cluster. */
+  /**
+   * Sets the store from which names are read. There is none while the node is out of the cluster.
+   */
   void use(Optional<Store> now) {
     store = now;
   }
 
-  /** That of this incarnation, if there is one now. */
+  /** Returns the store of the current incarnation, if there is one. */
   Optional<Store> store() {
     return store;
   }
@@ -32,12 +36,18 @@ final class NodeNames {
     known = numbers;
   }
 
-  /** The name, or the number as one if it cannot be found out. May block. */
+  /**
+   * Returns the name of a node, or its number if the name cannot be determined. This method may
+   * block.
+   */
   String of(int node) {
     return known.names().containsKey(node) ? known.nameOf(node) : ofNewcomer(node);
   }
 
-  /** The same for a node that has just come. Blocks. */
+  /**
+   * Returns the name of a node that has just joined, after reading the names again. This method
+   * blocks.
+   */
   String ofNewcomer(int node) {
     if (store.isPresent()) {
       try {
@@ -50,10 +60,10 @@ final class NodeNames {
   }
 
   /**
-   * The name of a node that is in the cluster's view, as it is now: what is done to a node by its
-   * name must not be done to another. Blocks.
+   * Reads the current name of a node in the cluster's view, so that an action addressed by name
+   * cannot hit another node. This method blocks.
    *
-   * @throws IOException if it cannot be read
+   * @throws IOException if the name cannot be read
    */
   String ofMember(int node) throws IOException {
     Store from = store.orElseThrow(() -> new IOException("this node is not in the cluster"));
@@ -61,12 +71,12 @@ final class NodeNames {
     return known.nameOf(node);
   }
 
-  /** Reads all. Blocks. */
+  /** Reads all names. This method blocks. */
   static NodeNumbers read(Store from) throws IOException {
     return read(from, Await.PATIENCE);
   }
 
-  /** The same, waiting for so long. */
+  /** Reads all names, with the given timeout. */
   static NodeNumbers read(Store from, Duration limit) throws IOException {
     Optional<Entry> entry =
         Await.answer(from.read(NodeNumbers.PATH), limit, "the names of the nodes");
@@ -77,7 +87,7 @@ final class NodeNames {
     }
   }
 
-  /** The number that this name has, as far as it is known here. */
+  /** Returns the number of the node with the given name, as far as this node knows. */
   Optional<Integer> numberOf(String name) {
     return known.numberOf(name);
   }

@@ -20,11 +20,14 @@ import java.util.OptionalInt;
 import java.util.TreeSet;
 import java.util.function.Function;
 
-/** Finds a node's number by its name, or takes one for it. Blocks. */
+/**
+ * The procedure that looks up a node's number by its name, or assigns a number to the name. It
+ * blocks.
+ */
 record NodeNumberAssignment(Store store, String name, OptionalInt wanted, InstantSource clock) {
   private static final String WHAT = "the node's number";
 
-  /** A name and its number, with those of all others. */
+  /** A node's assigned number, together with the numbers of all nodes. */
   record Claimed(int number, NodeNumbers numbers) {}
 
   Claimed run() throws IOException {
@@ -36,18 +39,22 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     }
   }
 
-  /** Empty if somebody else was faster, or it is not known what became of it. */
+  /**
+   * Makes one attempt. Returns an empty result if another node changed the entries first, or if the
+   * outcome of the commit is unknown.
+   */
   private Optional<Claimed> attempt() throws IOException {
     Optional<Entry> names = Await.answer(store.read(NodeNumbers.PATH), WHAT);
     Optional<Entry> times = Await.answer(store.read(LastSeen.PATH), WHAT);
     NodeNumbers known = decoded(names, NodeNumbers::decode, NodeNumbers.NONE);
     LastSeen seen = decoded(times, LastSeen::decode, LastSeen.NONE);
-    Roll roll = Await.answer(Roll.read(store), "who is in the cluster");
+    Roll roll = Await.answer(Roll.read(store), "the list of cluster members");
     Optional<Integer> own = known.numberOf(name);
     int number = own.isPresent() ? own(own.get()) : choose(known, seen, roll);
     NodeNumbers next = own.isPresent() ? known : known.with(number, name);
 
-    // a node with a number records its presence in the same commit, so that it keeps the number
+    // A node that has a number records its presence in the same commit, so that it keeps the
+    // number.
     List<Op> ops = new ArrayList<>();
     ops.add(
         own.isPresent()
@@ -102,7 +109,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
       String other = known.names().get(number);
       if (other != null && (free.isPresent() || !reuse(known, seen, roll).isVacant(number))) {
         throw refused(
-            "number %d is that of node %s; choose another, or leave --node-number out"
+            "number %d belongs to node %s; choose another, or leave --node-number out"
                 .formatted(number, other));
       }
       return number;
@@ -115,7 +122,8 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
         .longestAway()
         .orElseThrow(() ->
             refused(
-                "all %d node numbers have a name, and none can go to node %s now: %s; try again when one of them has been away for %d s"
+                ("all %d node numbers are assigned, and none can be reassigned to node"
+                        + " %s now: %s; try again when one of those nodes has been down for %d s")
                     .formatted(
                         NodeNumbers.HIGHEST,
                         name,
@@ -126,7 +134,8 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
   private NodeNumberReuse reuse(NodeNumbers known, LastSeen seen, Roll roll) throws IOException {
     if (!roll.unaware().isEmpty()) {
       throw refused(
-          "all %d node numbers have a name, and none can go to another while nodes of an earlier release are in the cluster: %s; restart them with this one"
+          ("all %d node numbers are assigned, and none can be reassigned while nodes of"
+                  + " an earlier release are in the cluster: %s; restart them with this release")
               .formatted(
                   NodeNumbers.HIGHEST,
                   String.join(", ", roll.unaware().stream().sorted().map(known::nameOf).toList())));

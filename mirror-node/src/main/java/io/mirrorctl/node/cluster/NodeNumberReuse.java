@@ -13,25 +13,26 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * Which number may go to a new name when all are taken: that of a node which is away and has left
- * no work, the longest away first. A later life under the same number has a higher incarnation, so
- * anything that has fenced the earlier ones lets it in.
+ * The policy that decides which number may be reassigned to a new name when all numbers are taken.
+ * A number is eligible if its node is offline and has left no work behind, and the node that has
+ * been offline longest is chosen first. A later node with the same number has a higher incarnation,
+ * so anything that has fenced the earlier incarnations admits it.
  *
- * @param roll the nodes in the cluster; a node stays there until it is surely dead and fenced
- * @param tenures the arrays in which a node has a slot, or left one that waits for a takeover
- * @param now calendar time in milliseconds
+ * @param roll the nodes in the cluster; a node remains listed until it is confirmed dead and fenced
+ * @param tenures the arrays in which each node has a slot, or has left a slot that needs a takeover
+ * @param now the wall-clock time in milliseconds
  */
 record NodeNumberReuse(
     NodeNumbers known, Roll roll, Map<Integer, Set<String>> tenures, LastSeen seen, long now) {
 
-  /** A node that was present so recently may just be restarting. */
+  /** A node that was present within this period may merely be restarting. */
   static final Duration RESTART = Duration.ofSeconds(30);
 
-  /** Why a number stays with its name. */
+  /** The reason why a number cannot be reassigned. */
   enum Obstacle {
     THERE("in the cluster"),
-    LEFT_WORK("away, with a slot in an array that is still to be taken over"),
-    RESTARTS("away for less than %d s, perhaps to come back".formatted(RESTART.toSeconds()));
+    LEFT_WORK("down, with a slot in an array that is still to be taken over"),
+    RESTARTS("down for less than %d s and possibly restarting".formatted(RESTART.toSeconds()));
 
     private final String text;
 
@@ -56,12 +57,12 @@ record NodeNumberReuse(
     if (tenures.containsKey(number)) {
       return Optional.of(Obstacle.LEFT_WORK);
     }
-    // a time far in the future comes from a wrong clock, and means nothing
+    // A time far in the future comes from an incorrect clock, and is meaningless.
     long away = Math.abs(now - seen.of(number));
     return away < RESTART.toMillis() ? Optional.of(Obstacle.RESTARTS) : Optional.empty();
   }
 
-  /** The number of the node that has been away longest. */
+  /** Returns the eligible number whose node has been offline longest. */
   Optional<Integer> longestAway() {
     return known.names().keySet().stream()
         .filter(this::isVacant)
@@ -70,7 +71,7 @@ record NodeNumberReuse(
                 .thenComparing(Comparator.naturalOrder()));
   }
 
-  /** What keeps all numbers with their names: {@code 63 are ..., 1 is ...}. */
+  /** Returns a summary of why no number can be reassigned, such as {@code 63 are ..., 1 is ...}. */
   String obstacles() {
     return known.names().keySet().stream()
         .flatMap(number -> obstacle(number).stream())

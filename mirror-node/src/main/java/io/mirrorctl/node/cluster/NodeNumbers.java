@@ -9,21 +9,22 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * Whose number is whose: names are for people, numbers for the records. Kept in one entry, so that
- * two nodes cannot take one number, nor one name two: docs/reference/formats.md. A number stays
- * with its name until all have one; then see {@link NodeNumberReuse}.
+ * The mapping between node names, which operators use, and node numbers, which the stored records
+ * use. It is kept in a single entry, so that two nodes cannot take the same number and one name
+ * cannot take two; see docs/reference/formats.md. A number stays with its name until all numbers
+ * are assigned, after which {@link NodeNumberReuse} applies.
  *
- * @param names by number
+ * @param names the names by number
  */
 record NodeNumbers(SortedMap<Integer, String> names) {
-  /** The entry. */
+  /** The path of the entry in the store. */
   static final String PATH = "/names";
 
   static final int HIGHEST = 64;
   private static final int LONGEST_NAME = 128;
   private static final String HEADER = "mirrorctl-names 1";
 
-  /** Nobody has a number. */
+  /** The empty mapping. */
   static final NodeNumbers NONE = new NodeNumbers(new TreeMap<>());
 
   static void checkName(String name) {
@@ -44,12 +45,12 @@ record NodeNumbers(SortedMap<Integer, String> names) {
         .findFirst();
   }
 
-  /** What people call the node. */
+  /** Returns the display name of a node. */
   String nameOf(int number) {
     return names.getOrDefault(number, "#" + number);
   }
 
-  /** The lowest number that nobody has. */
+  /** Returns the lowest unassigned number. */
   Optional<Integer> free() {
     for (int number = 1; number <= HIGHEST; number++) {
       if (!names.containsKey(number)) {
@@ -72,16 +73,20 @@ record NodeNumbers(SortedMap<Integer, String> names) {
   }
 
   /**
-   * Reads the entry.
+   * Decodes the entry.
    *
-   * @throws IllegalArgumentException naming the line that cannot be understood
+   * @throws IllegalArgumentException if a line is invalid; the message names the line
    */
   static NodeNumbers decode(Bytes data) {
     var names = new TreeMap<Integer, String>();
     boolean first = true;
     for (String line : data.text().lines().toList()) {
       if (first) {
-        checkArgument(line.equals(HEADER), "%s begins with \"%s\": not ours", PATH, line);
+        checkArgument(
+            line.equals(HEADER),
+            "%s begins with \"%s\" instead of the expected header",
+            PATH,
+            line);
         first = false;
         continue;
       }

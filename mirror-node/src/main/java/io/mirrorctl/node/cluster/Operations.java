@@ -14,7 +14,7 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.util.Optional;
 
-/** What operators have the cluster do, and what it reports to them. Methods block. */
+/** The cluster operations and reports that are available to operators. All methods block. */
 public final class Operations {
   private static final String REASON = "an operator asked for it";
 
@@ -33,11 +33,12 @@ public final class Operations {
   }
 
   /**
-   * Puts a node out, unless it has died before. Nobody waits for its return any more.
+   * Ejects a node, unless it has already died. In either case the cluster no longer waits for it to
+   * return.
    *
-   * @param named by its name or number
-   * @param fenced whether the operator says that it can write no more
-   * @return what was done, for people
+   * @param named the name or number of the node
+   * @param fenced whether the operator asserts that the node can no longer write
+   * @return a human-readable description of what was done
    */
   public String eject(String named, boolean fenced) throws IOException {
     int number = number(named);
@@ -80,17 +81,20 @@ public final class Operations {
             .formatted(cluster, named));
   }
 
-  /** Takes the cluster through a regroup; says what came of it. */
+  /** Forces a regroup of the cluster, and returns a description of the outcome. */
   public String regroup() throws IOException {
     return done(Await.answer(membership.forceRegroup(REASON), "the regroup"));
   }
 
-  /** Reports that this node cannot reach another, by its name or number; says what comes of it. */
+  /**
+   * Reports that this node cannot reach another node, given by name or number, and returns a
+   * description of the outcome.
+   */
   public String reportUnreachable(String named) throws IOException {
     return done(Await.answer(membership.nodeUnreachable(number(named)), "the report of " + named));
   }
 
-  /** Gives the quorum to a node, by its name or number; says so. */
+  /** Makes a node, given by name or number, the owner of the quorum, and returns a confirmation. */
   public String setQuorumOwner(String named) throws IOException {
     quorum(
         Await.answer(
@@ -98,7 +102,7 @@ public final class Operations {
     return "node %s owns the quorum of cluster %s".formatted(named, cluster);
   }
 
-  /** Gives the quorum up, if this node has it; says so. */
+  /** Releases the quorum if this node owns it, and returns a confirmation. */
   public String giveUpQuorum() throws IOException {
     quorum(Await.answer(membership.giveUpQuorum(Wait.FOR_REGROUP), "the quorum's owner"));
     return "no node owns the quorum of cluster %s any more".formatted(cluster);
@@ -110,12 +114,15 @@ public final class Operations {
     }
   }
 
-  /** How the nodes agree on the membership. */
+  /** Returns a report on how the nodes agree on the membership. */
   public QuorumReport quorum() throws IOException {
     return QuorumReport.of(Await.answer(membership.diagnostics(), "the quorum"), names::of);
   }
 
-  /** Changes whether deaths wait for a fence command, for all nodes; says what came of it. */
+  /**
+   * Sets, for all nodes, whether a node's death is confirmed only after a fence command has
+   * succeeded. Returns a description of the outcome.
+   */
   public String requireFencing(boolean required) throws IOException {
     ServiceResult result =
         Await.answer(membership.requireFencing(required), "the rule for fencing");
@@ -129,7 +136,10 @@ public final class Operations {
     return done(result);
   }
 
-  /** Whether deaths wait for a fence command. */
+  /**
+   * Returns a report on whether a node's death is confirmed only after a fence command has
+   * succeeded.
+   */
   public FencingReport fencing() throws IOException {
     return FencingReport.of(
         Await.answer(membership.diagnostics(), "the rule for fencing"), names::of);

@@ -2,7 +2,10 @@ package io.mirrorctl.node.cluster;
 
 import java.io.IOException;
 
-/** The node lost its session, or was ejected, before it served: another try may succeed. */
+/**
+ * Signals that the node lost its session, or was ejected, before it started serving. Another
+ * attempt may succeed.
+ */
 public final class PutOutException extends IOException {
   private static final long serialVersionUID = 1L;
 

@@ -11,14 +11,15 @@ import java.util.Optional;
 import java.util.function.IntFunction;
 
 /**
- * How the nodes of a cluster agree on the membership; the names are the keys of its JSON.
+ * A report on how the nodes of a cluster agree on the membership. The component names are the keys
+ * of its JSON form.
  *
- * @param stage of the regroup under way, or {@code STABLE}
- * @param cause of that regroup, or of the last one
- * @param owner of the quorum
- * @param winner of the arbitration in that regroup, if it had one
- * @param arbiters nodes that have an arbiter
- * @param without nodes that have none, or do not report one
+ * @param stage the stage of the regroup in progress, or {@code STABLE}
+ * @param cause the cause of that regroup, or of the last one
+ * @param owner the owner of the quorum
+ * @param winner the winner of the arbitration in that regroup, if there was one
+ * @param arbiters the nodes that have an arbiter
+ * @param without the nodes that have no arbiter, or do not report one
  */
 public record QuorumReport(
     String stage,
@@ -34,12 +35,12 @@ public record QuorumReport(
   }
 
   /**
-   * The clock settings that all nodes go by, in milliseconds.
+   * The timing settings that all nodes use, in milliseconds.
    *
-   * @param tickMillis what the other settings are made of
-   * @param renewalMillis from one renewal of a lease to the next
-   * @param leaseMillis how long a renewal lasts
-   * @param sessionMillis after which a silent node is given up
+   * @param tickMillis the base unit of the other settings
+   * @param renewalMillis the interval between lease renewals
+   * @param leaseMillis how long a renewal is valid
+   * @param sessionMillis the time after which the session of a silent node expires
    */
   public record Clock(long tickMillis, long renewalMillis, long leaseMillis, long sessionMillis) {}
 
@@ -63,7 +64,7 @@ public record QuorumReport(
     return node.map(Incarnation::node).map(names::apply);
   }
 
-  /** In words. */
+  /** Returns the report as human-readable text. */
   public String text() {
     String regroup = stage.equals(Stage.STABLE.name()) ? "the last regroup" : "this regroup";
     return owner.map(node -> "owned by " + node).orElse("no owner")
@@ -71,12 +72,12 @@ public record QuorumReport(
         + trouble().map(text -> "; " + text).orElse("");
   }
 
-  /** What goes wrong when only some nodes have an arbiter. */
+  /** Returns a warning if only some nodes have an arbiter. */
   Optional<String> trouble() {
     return arbiters.isEmpty() || without.isEmpty()
         ? Optional.empty()
         : Optional.of(
-            "no --arbiter on %s: restart with one, or it always wins"
+            "no --arbiter on %s: restart with one, because a node without an arbiter always wins"
                 .formatted(String.join(" and ", without)));
   }
 }

@@ -19,15 +19,15 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /**
- * A shell command that says yes by ending with status 0. It reads nothing, and what it prints is
- * dropped, but for the last line of its errors.
+ * A shell command that is used as a yes-or-no check, where exit status 0 means yes. It receives no
+ * input, and its output is discarded except for the last line of its standard error.
  *
- * @param name what messages call it, as in "the fence command"
- * @param limit after which it is killed, with all that it started
- * @param io reads its errors
+ * @param name the name of the command in messages, as in "the fence command"
+ * @param limit the timeout after which the command and all its descendants are killed
+ * @param io the executor that reads the command's standard error
  */
 record ShellQuestion(String name, String command, Duration limit, Executor io) {
-  /** After this a command is killed, as a rule. */
+  /** The default timeout after which a command is killed. */
   static final Duration LIMIT = Duration.ofSeconds(30);
 
   private static final Redirect NOTHING = Redirect.from(new File("/dev/null"));
@@ -36,8 +36,8 @@ record ShellQuestion(String name, String command, Duration limit, Executor io) {
   /**
    * Runs the command and waits for it.
    *
-   * @param environment what it is asked, added to the environment of this process
-   * @return why that is no yes; empty if it is one
+   * @param environment the command's parameters, which are added to the environment of this process
+   * @return the reason why the command did not succeed, or an empty result if it did
    */
   Optional<String> ask(Map<String, String> environment) {
     Process process;
@@ -62,7 +62,7 @@ record ShellQuestion(String name, String command, Duration limit, Executor io) {
     if (process.exitValue() == 0) {
       return Optional.empty();
     }
-    // what it started may keep its standard error open
+    // Processes that the command started may keep its standard error open.
     String reason = said.completeOnTimeout("", 1, TimeUnit.SECONDS).exceptionally(_ -> "").join();
     return Optional.of(
         "the %s ended with status %d%s"

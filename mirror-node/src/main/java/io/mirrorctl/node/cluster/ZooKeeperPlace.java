@@ -7,29 +7,29 @@ import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.util.Optional;
 
 /**
- * Where clusters are kept. As text it is {@code host:port}, several with commas, and after the last
- * one the root, unless that is the default: {@code a:2181,b:2181/mirrors}.
+ * The location of clusters in ZooKeeper. Its text form is a comma-separated list of {@code
+ * host:port}, followed by the root unless that is the default: {@code a:2181,b:2181/mirrors}.
  *
- * @param servers {@code host:port}, several with commas
- * @param root path of the znode below which each cluster has one with its name
+ * @param servers a comma-separated list of {@code host:port}
+ * @param root the path of the znode below which each cluster has a znode with its name
  */
 public record ZooKeeperPlace(String servers, String root) {
   private static final String USUAL_ROOT = "/mirrorctl";
 
-  /** Refuses what cannot be meant, with {@link IllegalArgumentException}. */
+  /** Validates the location, and throws {@link IllegalArgumentException} if it is invalid. */
   public ZooKeeperPlace {
     checkArgument(
         root.indexOf(',') < 0,
-        "\"%s\": a path stands once, behind the last server",
+        "\"%s\": a path may appear only once, after the last server",
         servers + root);
     StorePath.any(root);
   }
 
   /**
-   * What operators write.
+   * Parses a location as operators write it.
    *
-   * @param address the servers, perhaps with the root
-   * @param root the root, if it was said apart from them
+   * @param address the servers, optionally followed by the root
+   * @param root the root, if it was specified separately
    */
   public static ZooKeeperPlace of(String address, Optional<String> root) {
     int slash = address.indexOf('/');
@@ -45,12 +45,12 @@ public record ZooKeeperPlace(String servers, String root) {
     return new ZooKeeperPlace(address.substring(0, slash), path);
   }
 
-  /** Where a cluster is that is reached so. */
+  /** Returns the location of the cluster that is reached with the given options. */
   static ZooKeeperPlace of(ZooKeeperOptions cluster) {
     return new ZooKeeperPlace(cluster.connectString(), StorePath.parent(cluster.root()));
   }
 
-  /** How to reach a cluster. */
+  /** Returns the options for connecting to the named cluster. */
   public ZooKeeperOptions cluster(String name) {
     String above = root.equals(StorePath.ROOT) ? "" : root;
     return ZooKeeperOptions.of(servers, above + "/" + ClusterConfig.checkCluster(name));

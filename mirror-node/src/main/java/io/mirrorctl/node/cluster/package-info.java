@@ -1,9 +1,10 @@
 /**
- * The node's place in a cluster: how it gets it, keeps it and gives it up.
+ * A node's membership in a cluster: how the node joins, stays in and leaves the cluster.
  *
- * <p>{@link ClusterMembership} is where to begin. {@code Incarnations} joins again and again
- * (through {@code ClusterEntry}), and {@code Life} passes on the events of one incarnation. {@code
- * NodeNumberAssignment} finds the number for a name. {@link Operations} is what operators can ask.
+ * <p>{@link ClusterMembership} is the entry point. {@code Incarnations} joins and rejoins (through
+ * {@code ClusterEntry}), and {@code Life} forwards the events of one incarnation. {@code
+ * NodeNumberAssignment} finds the number for a name. {@link Operations} provides the operator
+ * commands.
  *
  * <p>API: {@link ClusterConfig} and {@link ClusterMembers}. The rest may change in any release.
  */

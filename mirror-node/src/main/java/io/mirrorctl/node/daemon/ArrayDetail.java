@@ -6,17 +6,18 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * An array as {@code detail} shows it; the names are the keys of its JSON.
+ * The state of an array as shown by {@code detail}. The component names are the JSON keys.
  *
- * @param name under which this node knows it
+ * @param name the name under which this node knows the array
  * @param setName the name in the superblocks
  * @param state clean, active, degraded, resyncing, recovering or failed
- * @param logicalBlockBytes as the superblocks record it; 0, and left out for the sake of older
- *     readers, if they do not
- * @param slots of the bitmap that somebody has
- * @param notices what assembly found worth saying, and what the node's configuration lacks to find
- *     the array so again
- * @param checksums empty, and left out for the sake of older readers, if the array has none
+ * @param logicalBlockBytes the logical block size recorded in the superblocks. If they record none,
+ *     the value is 0 and is omitted from the JSON for compatibility with older readers
+ * @param slots the bitmap slots that are in use
+ * @param notices noteworthy findings from assembly, and anything that the node's configuration
+ *     lacks to assemble the array in the same way again
+ * @param checksums the state of the checksums. If the array has none, the value is empty and is
+ *     omitted from the JSON for compatibility with older readers
  */
 public record ArrayDetail(
     String name,
@@ -36,7 +37,7 @@ public record ArrayDetail(
     List<String> notices,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<ChecksumState> checksums) {
 
-  /** Of an array without checksums. */
+  /** Creates the details of an array without checksums. */
   public ArrayDetail(
       String name,
       String setName,
@@ -73,28 +74,31 @@ public record ArrayDetail(
   }
 
   /**
-   * The checksums of an array.
+   * The state of an array's checksums.
    *
-   * @param coveredBytes how much of the array has them; the rest gets them in the background
+   * @param coveredBytes the number of bytes that have checksums; the remaining checksums are
+   *     computed in the background
    * @param verifyReads all, cached, or none on a shared array
-   * @param unresolvedBlocks how often a block of 4096 bytes matched its checksum on no disk, on
-   *     this node since assembly
+   * @param unresolvedBlocks the number of times since assembly that this node found a 4096-byte
+   *     block that did not match its checksum on any disk
    */
   public record ChecksumState(long coveredBytes, String verifyReads, long unresolvedBlocks) {}
 
-  /** The write-intent bitmap; its kind is clustered, internal or none. */
+  /** The write-intent bitmap of an array. Its kind is clustered, internal or none. */
   public record Bitmap(String kind, long chunkBytes) {}
 
   /**
-   * A disk.
+   * A member disk of an array.
    *
-   * @param index its role; -1 for spares and faulty disks
+   * @param index the member's role, or -1 for spares and faulty disks
    * @param state in-sync, recovering, replacing, spare or faulty
-   * @param readErrors since assembly
-   * @param badBytes in its bad-block log: they are read and written elsewhere
-   * @param cause why it is faulty
-   * @param wrongBlocks of 4096 bytes that did not match their checksums while another disk did, on
-   *     this node since assembly; 0 is left out for the sake of older readers
+   * @param readErrors the number of read errors since assembly
+   * @param badBytes the number of bytes in the member's bad-block log, which are read from and
+   *     written to other members
+   * @param cause the reason why the member is faulty
+   * @param wrongBlocks the number of 4096-byte blocks that this node has found since assembly that
+   *     did not match their checksums on this disk but did on another. A value of 0 is omitted from
+   *     the JSON for compatibility with older readers
    */
   @JsonInclude(JsonInclude.Include.NON_ABSENT)
   public record Member(
@@ -107,7 +111,7 @@ public record ArrayDetail(
       Optional<String> cause,
       @JsonInclude(JsonInclude.Include.NON_DEFAULT) long wrongBlocks) {
 
-    /** Without wrong blocks. */
+    /** Creates a member without checksum errors. */
     public Member(
         int index,
         String path,
@@ -121,10 +125,11 @@ public record ArrayDetail(
   }
 
   /**
-   * A slot of the bitmap and the node that holds it.
+   * A bitmap slot and the node that holds it.
    *
    * @param state active, or needs-takeover if that node died or left unfinished work
-   * @param dirtyChunks that it may have written; known only of this node's own slot
+   * @param dirtyChunks the number of chunks that the node may have written; known only for this
+   *     node's own slot
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Slot(int slot, String node, String state, OptionalLong dirtyChunks) {}

@@ -15,26 +15,27 @@ import java.util.OptionalLong;
 import java.util.function.IntFunction;
 
 /**
- * The locks by which nodes share an array, as ZooKeeper has them; the names are the keys of its
- * JSON.
+ * A report of the cluster locks through which nodes share an array, as stored in ZooKeeper. The
+ * component names are the JSON keys.
  *
- * @param generation rises when a node takes the array into use or gives it up
- * @param locks by resource: the holders, then the waiters, in the order of the queue
+ * @param generation a counter that increases when a node starts or stops using the array
+ * @param locks the locks, grouped by resource: first the holders, then the waiters in queue order
  */
 public record ArrayLocks(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * One node's part in a resource. Times are differences of the clocks of two nodes, the owner's
-   * and the one that is asked: as good as these agree, and never negative.
+   * One node's lock or request on a resource. Durations compare the owner's clock with that of the
+   * queried node, so they are only as accurate as those clocks agree. They are never negative.
    *
-   * @param node empty if it is dead and the slot another's by now
-   * @param state granted, converting (waits for a mode and holds another meanwhile) or waiting
-   * @param place in the queue, from 1
-   * @param valueValid of the resource: false after a node that could write its value block died
-   * @param waitMillis since the request was queued
-   * @param heldAtLeastMillis since the owner's last request for the resource took effect, or was
-   *     queued: what it held before that is not known
-   * @param behind the nodes that must release the resource, or be served, first
+   * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned
+   * @param state granted, converting (holds one mode while waiting for another) or waiting
+   * @param place the position in the queue, starting at 1
+   * @param valueValid whether the resource's value block is valid; false after the death of a node
+   *     that could write it
+   * @param waitMillis the time since the request was queued
+   * @param heldAtLeastMillis the time since the owner's last request for the resource took effect
+   *     or was queued; what the owner held before that is unknown
+   * @param behind the nodes that must first release the resource or be granted it
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Entry(
@@ -51,9 +52,9 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
       List<String> behind) {}
 
   /**
-   * Puts it into words.
+   * Builds the report from a lock table.
    *
-   * @param names gives a node's name for its number; may block
+   * @param names returns the name of the node with a given number; may block
    */
   public static ArrayLocks of(
       String name, String lockspace, LockTable table, IntFunction<String> names, Instant now) {

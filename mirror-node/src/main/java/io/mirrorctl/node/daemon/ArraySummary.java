@@ -6,16 +6,16 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * An array in one line.
+ * A one-line summary of an array.
  *
- * @param setName the name in the superblocks; empty if it is not known
- * @param state as in {@link ArrayDetail}, or halted while its node is out of its cluster, or
- *     path-lost while its node does not reach its disks, or waiting if it is configured and was not
- *     in use yet
- * @param inSync roles with a member that holds all data
- * @param slots of the bitmap that somebody has
- * @param map a letter for each role: U if it has one, else _
- * @param namesake says so for people if another array of the cluster has the same name
+ * @param setName the name in the superblocks, or empty if it is unknown
+ * @param state one of the states of {@link ArrayDetail}; or halted while the node is out of its
+ *     cluster; or path-lost while the node cannot reach the array's disks; or waiting if the array
+ *     is configured but has not been started yet
+ * @param inSync the number of roles that have an in-sync member
+ * @param slots the bitmap slots that are in use
+ * @param map one character per role: U if the role has an in-sync member, otherwise _
+ * @param namesake a human-readable warning if another array in the cluster has the same name
  */
 public record ArraySummary(
     String name,
@@ -29,11 +29,14 @@ public record ArraySummary(
     List<ArrayDetail.Slot> slots,
     @JsonInclude(JsonInclude.Include.ALWAYS) Optional<SyncState> sync,
     @JsonInclude(JsonInclude.Include.NON_ABSENT) Optional<String> namesake) {
-  /** States of an array that clients of this node cannot use; {@code waiting} has no members. */
+  /**
+   * The states in which this node's clients cannot use an array. {@code waiting} is not listed,
+   * because such an array has no members.
+   */
   private static final ImmutableSet<String> OUT_OF_USE =
       ImmutableSet.of("failed", "halted", "path-lost");
 
-  /** An array that the node is to have, and of which it knows no more. */
+  /** Returns the summary of a configured array about which the node knows only the name. */
   public static ArraySummary waiting(String name) {
     return new ArraySummary(
         name,
@@ -49,12 +52,12 @@ public record ArraySummary(
         Optional.empty());
   }
 
-  /** Whether it is in use here, and each role has a member that holds all data. */
+  /** Returns whether the array is running on this node and every role has an in-sync member. */
   public boolean hasAllMembers() {
     return raidDisks > 0 && inSync == raidDisks && !OUT_OF_USE.contains(state);
   }
 
-  /** As clients of the first release know it. */
+  /** Returns a copy without the fields that clients of the first release do not know. */
   public ArraySummary withoutSetName() {
     return new ArraySummary(
         name,
@@ -70,7 +73,10 @@ public record ArraySummary(
         Optional.empty());
   }
 
-  /** The array while it is not in use, as halted or path-lost. */
+  /**
+   * Returns a copy that describes the array while it is unavailable, in the state halted or
+   * path-lost.
+   */
   public ArraySummary gone(String now) {
     return new ArraySummary(
         name,

@@ -5,14 +5,14 @@ import tools.jackson.core.json.JsonFactory;
 import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
-/** JSON as it goes over the control socket. */
+/** The JSON settings and limits for the control socket. */
 public final class ControlJson {
-  /** No request is longer, with its line break. */
+  /** The maximum size of a request, including its line break. */
   public static final int MAX_REQUEST_BYTES = 64 << 10;
 
   private static final int MAX_DEPTH = 16;
 
-  /** For both ends: it refuses keys nobody knows. */
+  /** The mapper for both the client and the node. It rejects unknown keys. */
   public static final JsonMapper MAPPER =
       JsonMapper.builder(
               JsonFactory.builder()

@@ -5,15 +5,15 @@ import io.mirrorctl.node.answer.ByteSize;
 import java.util.Optional;
 
 /**
- * What a change has done to a disk of an array.
+ * The result of an operation on a disk of an array.
  *
- * @param disk by the name that the node knows it by
- * @param sentence what has become of the disk, for people
- * @param array as it is after the change
+ * @param disk the name under which the node knows the disk
+ * @param sentence a human-readable description of what happened to the disk
+ * @param array the state of the array after the operation
  */
 public record DiskChange(String disk, String sentence, ArrayDetail array) {
 
-  /** A disk was given to the array. */
+  /** Returns the result of adding a disk to the array. */
   public static DiskChange given(ArrayDetail array, String disk) {
     return new DiskChange(disk, fate(array, disk), array);
   }
@@ -22,7 +22,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
     Optional<ArrayDetail.Member> member =
         array.members().stream().filter(m -> m.path().equals(disk)).findFirst();
     if (member.isEmpty()) {
-      return disk + " is not in the array any more";
+      return disk + " is no longer in the array";
     }
     return switch (member.get().state()) {
       case "spare" ->
@@ -30,7 +30,7 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
               ? disk + " takes the place of a missing member"
               : "%s is a spare, without data until it takes a member's place; mirrorctl grow %s --members %d makes it a member"
                   .formatted(disk, array.name(), array.raidDisks() + 1);
-      case "recovering", "replacing" -> disk + " is being filled";
+      case "recovering", "replacing" -> disk + " is being rebuilt";
       case "in-sync" -> disk + " holds all data" + except(member.get().badBytes());
       default -> disk + " has failed: " + member.get().cause().orElse("see the log of the node");
     };
@@ -40,14 +40,14 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
     return badBytes == 0 ? "" : " but " + ByteSize.text(badBytes);
   }
 
-  /** A disk is not used any more. */
+  /** Returns the result of marking a disk as faulty. */
   public static DiskChange failed(ArrayDetail array, String disk) {
     boolean replaced =
         array.members().stream()
             .anyMatch(m -> m.state().equals("spare") || m.state().equals("recovering"));
     return new DiskChange(
         disk,
-        "%s is not used any more%s; mirrorctl remove %s %s removes it from the array"
+        "%s is no longer used%s; mirrorctl remove %s %s removes it from the array"
             .formatted(
                 disk,
                 replaced ? ", and another takes its place" : "",
@@ -56,8 +56,8 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
         array);
   }
 
-  /** A disk was let go. */
+  /** Returns the result of removing a disk from the array. */
   public static DiskChange removed(ArrayDetail array, String disk) {
-    return new DiskChange(disk, disk + " is closed, and no longer part of the array", array);
+    return new DiskChange(disk, disk + " is closed and is no longer part of the array", array);
   }
 }

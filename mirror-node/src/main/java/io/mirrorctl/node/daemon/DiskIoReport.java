@@ -5,10 +5,10 @@ import io.mirrorctl.core.block.Submissions;
 import java.util.Optional;
 
 /**
- * How a node's requests go to local disks; the names are the keys of its JSON.
+ * A report of how a node submits requests to local disks. The component names are the JSON keys.
  *
  * @param by {@code aio} or {@code threads}
- * @param reason why not by Linux AIO, which takes less processor time
+ * @param reason the reason why the node does not use Linux AIO, which needs less CPU time
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record DiskIoReport(String by, Optional<String> reason) {
@@ -17,8 +17,8 @@ public record DiskIoReport(String by, Optional<String> reason) {
     return new DiskIoReport(refusal.isPresent() ? "threads" : "aio", refusal);
   }
 
-  /** For people; empty in the ordinary case. */
+  /** Returns a human-readable notice if Linux AIO is unavailable, and empty otherwise. */
   public Optional<String> notice() {
-    return reason.map("disk I/O by threads, as Linux AIO is refused: "::concat);
+    return reason.map("disk I/O uses threads because Linux AIO is refused: "::concat);
   }
 }

@@ -9,7 +9,8 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The events of a node. Scripts rely on names, severities and keys: add events, but change none.
+ * The kinds of events that a node reports. Scripts rely on their names, severities and keys, so
+ * events may be added but never changed.
  */
 public enum EventKind {
   ARRAY_FAILED(Severity.CRITICAL, "When `monitor` starts: no member is in sync."),
@@ -24,12 +25,12 @@ public enum EventKind {
       Severity.CRITICAL, "A write failed on every member, and the client received the error."),
   WRONG_DATA(
       Severity.CRITICAL,
-      "The disks differ, and none matches its checksum. Clients get an error there, until they write"
-          + " there or you run `repair`."),
+      "The disks differ, and none matches its checksum. Reads of the affected blocks"
+          + " fail until a client overwrites them or you run `repair`."),
   CHECKSUM_MISMATCH(
       Severity.CRITICAL,
-      "Data do not match their checksum, and no disk has other data. Clients get them. If they are"
-          + " good, `repair` makes the checksum anew."),
+      "Data does not match its checksum, and no disk has a different copy. Clients"
+          + " receive the data. If it is correct, `repair` recomputes the checksum."),
   OVERRULED(
       Severity.CRITICAL,
       "Another owner uses the array, or its last in-sync disk was overwritten or swapped. Requests fail, and nothing more is written."),
@@ -74,18 +75,19 @@ public enum EventKind {
       "disk"),
   DISK_ANNOUNCED(
       Severity.WARNING,
-      "Another node adds `disk` to a shared array, and this node cannot find it. `message` has its"
-          + " UUID for `confirm`.",
+      "Another node is adding `disk` to a shared array, and this node cannot find it."
+          + " `message` contains its UUID for `confirm`.",
       "disk"),
   NOT_CONFIGURED(
       Severity.WARNING,
-      "The configuration does not cover all disks of the array. `message` says what to write there."),
+      "The configuration does not cover all disks of the array. `message` says what to"
+          + " add to it."),
   READ_ERROR_CORRECTED(
       Severity.WARNING, "Unreadable sectors were rewritten from another member.", "disk"),
   WRONG_DATA_CORRECTED(
       Severity.WARNING,
-      "A disk did not match a checksum, and was rewritten from another. At most once a minute for"
-          + " each disk.",
+      "A block on a disk did not match its checksum and was rewritten from another"
+          + " disk. Reported at most once a minute for each disk.",
       "disk"),
   CHECKSUMS_VOID(
       Severity.WARNING,
@@ -113,7 +115,8 @@ public enum EventKind {
       "node"),
   INTERLINK_DOWN(
       Severity.WARNING,
-      "For 2 s this node has not been connected to `node` over their interlink. `message` says why.",
+      "The interlink between this node and `node` has been down for 2 seconds."
+          + " `message` says why.",
       "node"),
   ONE_PATH(
       Severity.WARNING,
@@ -122,12 +125,13 @@ public enum EventKind {
       "node"),
   LOGIN_REFUSED(
       Severity.WARNING,
-      "An iSCSI initiator was refused. `message` says which, from where, and why. At most once a"
-          + " minute for each, and for 32 initiators; \"N more\" counts the rest."),
+      "An iSCSI login was refused. `message` contains the initiator, its address and"
+          + " the reason. Reported at most once a minute per initiator, for up to 32"
+          + " initiators; \"N more\" counts the rest."),
   SESSION_LOST(
       Severity.WARNING,
-      "An iSCSI session ended without a logout. `message` says whose, and why. Limited like"
-          + " `login-refused`."),
+      "An iSCSI session ended without a logout. `message` contains the initiator and"
+          + " the reason. Rate-limited like `login-refused`."),
   EVENTS_LOST(
       Severity.WARNING, "This listener was too slow. `message` says how many events it missed."),
 
@@ -148,7 +152,8 @@ public enum EventKind {
   NODE_UP(Severity.INFO, "A node joined the cluster.", "node"),
   IO_HELD(
       Severity.INFO,
-      "Requests to the shared arrays wait. `message` says why. If that lasts, `halted` follows.",
+      "Requests to the shared arrays are paused. `message` says why. If the condition"
+          + " persists, `halted` follows.",
       "node"),
   IO_RESUMED(Severity.INFO, "Requests to the shared arrays continue.", "node"),
   INTERLINK_UP(Severity.INFO, "This node is connected to `node` again.", "node"),
@@ -169,8 +174,10 @@ public enum EventKind {
   private final ImmutableSet<String> keys;
 
   /**
-   * @param meaning in Markdown
-   * @param keys those that not every event has
+   * Creates an event kind.
+   *
+   * @param meaning the description of the event, in Markdown
+   * @param keys the keys that this event has in addition to the common ones
    */
   EventKind(Severity severity, String meaning, String... keys) {
     this.severity = severity;
@@ -178,37 +185,40 @@ public enum EventKind {
     this.keys = ImmutableSet.copyOf(keys);
   }
 
-  /** The kind with this name; empty if a later release has it. */
+  /**
+   * Returns the kind with the given name, or empty if the name is unknown, for example because it
+   * is from a later release.
+   */
   static Optional<EventKind> named(String name) {
     return Optional.ofNullable(BY_NAME.get(name));
   }
 
-  /** All names. */
+  /** Returns the names of all event kinds. */
   static ImmutableSet<String> names() {
     return BY_NAME.keySet();
   }
 
-  /** Whether the event is of this kind. */
+  /** Returns whether the event is of this kind. */
   public boolean matches(NodeEvent event) {
     return toString().equals(event.event());
   }
 
-  /** How much it matters. */
+  /** Returns the severity of this kind of event. */
   public Severity severity() {
     return severity;
   }
 
-  /** When it happens, in Markdown. */
+  /** Returns a description, in Markdown, of when the event occurs. */
   public String meaning() {
     return meaning;
   }
 
-  /** The keys that it has besides those of every event. */
+  /** Returns the keys that this event has in addition to those common to all events. */
   public ImmutableSet<String> keys() {
     return keys;
   }
 
-  /** The name of the event. */
+  /** Returns the name of the event. */
   @Override
   public String toString() {
     return name().toLowerCase(Locale.ROOT).replace('_', '-');

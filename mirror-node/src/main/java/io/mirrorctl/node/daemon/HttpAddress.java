@@ -5,19 +5,19 @@ import java.net.InetAddress;
 import java.net.UnknownHostException;
 
 /**
- * Where a process reports its status over HTTP.
+ * The address at which a process serves its status over HTTP.
  *
- * @param host a name or an address
- * @param port 0 lets the system choose a free one
+ * @param host a host name or an IP address
+ * @param port the port, or 0 to let the system choose a free one
  */
 public record HttpAddress(String host, int port) {
   private static final String LOOPBACK = "127.0.0.1";
 
   /**
-   * Reads {@code host:port}, {@code [ipv6]:port}, or {@code :port} and {@code port}, which are for
-   * this host only.
+   * Parses {@code host:port}, {@code [ipv6]:port}, {@code :port} or {@code port}. The last two
+   * forms are reachable only from this host.
    *
-   * @throws IllegalArgumentException saying what is wrong with the text
+   * @throws IllegalArgumentException if the text is invalid; the message describes the problem
    */
   public static HttpAddress parse(String text) {
     try {
@@ -35,16 +35,16 @@ public record HttpAddress(String host, int port) {
   }
 
   private static String expected(String text) {
-    return "HTTP address \"%s\" is none of host:port, [ipv6]:port, and :port, which is for this host only"
+    return "HTTP address \"%s\" must be host:port, [ipv6]:port, or :port, which is for this host only"
         .formatted(text);
   }
 
-  /** Whether somebody on another host can connect there. */
+  /** Returns whether clients on other hosts can connect to this address. */
   public boolean isOpenToOthers() {
     try {
       return !InetAddress.getByName(host).isLoopbackAddress();
     } catch (UnknownHostException e) {
-      return false; // listening there will fail with a better message
+      return false; // Listening on the address will fail with a clearer message.
     }
   }
 

@@ -16,24 +16,25 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * How a node is to run.
+ * The configuration of a node.
  *
- * @param name of the node
- * @param socket the control socket, by which the commands of {@code mirrorctl} find the node; they
- *     do not if there is none
- * @param nbd where its arrays are offered; nowhere if empty
- * @param tls of the NBD server
- * @param diskTls certificates for disks at {@code nbds://} URLs
- * @param cluster that the node belongs to, if any
- * @param arrays to be assembled before the node serves
- * @param http where it reports its status, if anywhere
- * @param scan where the node looks for members, and the arrays it is to have besides
- * @param allowed from where clients and initiators may connect over TCP; from everywhere if empty
- * @param targets what it offers over iSCSI
- * @param diskTimeout how long a disk may answer nothing before an array goes on without it; see
+ * @param name the name of the node
+ * @param socket the control socket through which {@code mirrorctl} commands reach the node; without
+ *     one they cannot
+ * @param nbd the addresses at which the arrays are exported over NBD; none if empty
+ * @param tls the TLS settings of the NBD server
+ * @param diskTls the certificates for disks at {@code nbds://} URLs
+ * @param cluster the cluster that the node belongs to, if any
+ * @param arrays the arrays to assemble before the node starts serving
+ * @param http the address at which the node reports its status, if any
+ * @param scan where the node searches for members, and which additional arrays it starts
+ * @param allowed the addresses from which clients and initiators may connect over TCP; any address
+ *     if empty
+ * @param targets the iSCSI configuration
+ * @param diskTimeout how long a disk may be unresponsive before an array continues without it; see
  *     {@link ArrayOptions}
- * @param settings what it was started with, as its configuration file would have it; empty if a
- *     program started it. Only reported, never used
+ * @param settings the startup settings in the form of the configuration file; empty if a program
+ *     started the node. They are only reported, never used
  * @param autoReAdd whether a disk that returns after a transient failure is re-added automatically
  */
 public record NodeConfig(
@@ -91,7 +92,7 @@ public record NodeConfig(
         true);
   }
 
-  /** Without settings to report. */
+  /** Creates a configuration without startup settings to report. */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -121,7 +122,10 @@ public record NodeConfig(
         Map.of());
   }
 
-  /** For NBD clients from everywhere, with the usual time-out of disks. */
+  /**
+   * Creates a configuration that accepts NBD clients from any address and uses the default disk
+   * timeout.
+   */
   public NodeConfig(
       String name,
       Optional<Path> socket,
@@ -147,7 +151,7 @@ public record NodeConfig(
         ArrayOptions.DISK_TIMEOUT);
   }
 
-  /** A node with this name, and nothing else: it has its arrays for itself. */
+  /** Returns the minimal configuration of a standalone node with the given name. */
   public static NodeConfig of(String name) {
     return new NodeConfig(
         name,
@@ -161,53 +165,53 @@ public record NodeConfig(
         Optional.empty());
   }
 
-  /** A node of a cluster, and nothing else. */
+  /** Returns the minimal configuration of a cluster node. */
   public static NodeConfig of(ClusterConfig cluster) {
     return of(cluster.node()).changed(draft -> draft.cluster = Optional.of(cluster));
   }
 
-  /** The same with a control socket. */
+  /** Returns a copy with a control socket. */
   public NodeConfig withSocket(Path path) {
     return changed(draft -> draft.socket = Optional.of(path));
   }
 
-  /** The same, offering its arrays over NBD. */
+  /** Returns a copy that exports the arrays over NBD at the given addresses. */
   public NodeConfig withNbd(Endpoint... addresses) {
     return changed(draft -> draft.nbd = List.of(addresses));
   }
 
-  /** The same with arrays to be assembled before it serves. */
+  /** Returns a copy with the arrays to assemble before the node starts serving. */
   public NodeConfig withArrays(NodeRequest.Assemble... wanted) {
     return changed(draft -> draft.arrays = List.of(wanted));
   }
 
-  /** The same, looking for members. */
+  /** Returns a copy with the given settings for scanning for members. */
   public NodeConfig withScan(ScanConfig wanted) {
     return changed(draft -> draft.scan = wanted);
   }
 
-  /** The same, reporting its status over HTTP. */
+  /** Returns a copy that reports the node's status over HTTP. */
   public NodeConfig withHttp(HttpAddress address) {
     return changed(draft -> draft.http = Optional.of(address));
   }
 
   /**
-   * The same with other patience: how long a disk may answer nothing before an array goes on
-   * without it; zero for ever.
+   * Returns a copy with another disk timeout, which is how long a disk may be unresponsive before
+   * an array continues without it. Zero disables the timeout.
    */
   public NodeConfig withDiskTimeout(Duration wanted) {
     return changed(draft -> draft.diskTimeout = wanted);
   }
 
   /**
-   * The same, serving targets over iSCSI. With a {@linkplain #withSocket control socket}, {@code
-   * mirrorctl target} creates and changes them.
+   * Returns a copy that serves iSCSI targets. If the node has a {@linkplain #withSocket control
+   * socket}, {@code mirrorctl target} can create and change them.
    */
   public NodeConfig withTargets(TargetConfig wanted) {
     return changed(draft -> draft.targets = wanted);
   }
 
-  /** The same, reporting that it was started with these settings. */
+  /** Returns a copy that reports the given startup settings. */
   public NodeConfig withSettings(Map<String, Object> told) {
     return changed(draft -> draft.settings = told);
   }
@@ -237,7 +241,7 @@ public record NodeConfig(
         draft.autoReAdd);
   }
 
-  /** What a copy can have otherwise; it begins with the values of this one. */
+  /** The settings that a copy can change, initialized with the values of this configuration. */
   private final class Draft {
     Optional<Path> socket = socket();
     List<Endpoint> nbd = nbd();

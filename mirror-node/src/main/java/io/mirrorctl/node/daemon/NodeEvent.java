@@ -11,16 +11,16 @@ import java.util.stream.Stream;
 import tools.jackson.databind.node.ObjectNode;
 
 /**
- * Something that happened on a node.
+ * An event on a node.
  *
- * @param time in UTC, as ISO 8601 writes it
- * @param array empty if it is about the node
- * @param event the name of an {@link EventKind}, or one of a later release
- * @param disk the disk it is about
- * @param action resync, recovery, check or repair, for the events that begin with sync-
- * @param node the node it is about, for the events of a cluster
- * @param message for people
- * @param state whether it reports the current state, which came about earlier
+ * @param time the time in UTC, in ISO 8601 format
+ * @param array the affected array; empty if the event concerns the node
+ * @param event the name of an {@link EventKind}, or of an event that a later release defines
+ * @param disk the affected disk
+ * @param action resync, recovery, check or repair, for events whose names begin with sync-
+ * @param node the affected node, for cluster events
+ * @param message a human-readable description
+ * @param state whether the event reports a current state that arose earlier
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record NodeEvent(
@@ -32,7 +32,7 @@ public record NodeEvent(
     Optional<String> node,
     String message,
     @JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean state) {
-  /** Something that happens now. */
+  /** Creates an event that is occurring now. */
   public NodeEvent(
       String time,
       String array,
@@ -44,7 +44,7 @@ public record NodeEvent(
     this(time, array, event, disk, action, node, message, false);
   }
 
-  /** The event for people, without its name. */
+  /** Returns a human-readable description of the event, without its name. */
   public String sentence() {
     if (message.startsWith("[")) {
       return message; // The text of a problem names its own subject.
@@ -54,18 +54,21 @@ public record NodeEvent(
         .collect(Collectors.joining(" "));
   }
 
-  /** The event in one line of JSON, with its severity. */
+  /** Returns the event, including its severity, as one line of JSON. */
   public String toJson() {
     ObjectNode json = ControlJson.MAPPER.valueToTree(this);
     return ControlJson.MAPPER.writeValueAsString(json.put("severity", severity().toString()));
   }
 
-  /** The names of all events. */
+  /** Returns the names of all events. */
   public static ImmutableSet<String> names() {
     return EventKind.names();
   }
 
-  /** How much it matters; the same for a node of any release. */
+  /**
+   * Returns the severity of the event, which does not depend on the release of the node that
+   * reported it.
+   */
   public Severity severity() {
     boolean planned =
         (EventKind.NODE_DOWN.matches(this) && message.equals(ClusterEvent.LEFT))
@@ -76,7 +79,7 @@ public record NodeEvent(
         : EventKind.named(event).map(EventKind::severity).orElse(Severity.INFO);
   }
 
-  /** Events that a listener did not get. */
+  /** Returns the event that reports how many events a listener has missed. */
   public static NodeEvent lost(Instant time, long count) {
     return new NodeEvent(
         time.toString(),

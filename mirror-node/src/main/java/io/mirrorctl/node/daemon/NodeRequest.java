@@ -24,14 +24,14 @@ import java.util.OptionalLong;
 import java.util.Set;
 
 /**
- * What a client asks of a node over its control socket: one line of JSON, whose {@code do} names
- * the request. Disks are named by absolute paths or URLs.
+ * A request that a client sends to a node over its control socket. It is encoded as one line of
+ * JSON whose {@code do} key names the request. Disks are named by absolute paths or URLs.
  *
  * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the
  * type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the
  * records because the interface is sealed.
  *
- * @param <A> what the node answers
+ * @param <A> the type of the node's response
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "do")
 public sealed interface NodeRequest<A> {
@@ -88,7 +88,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Assembles what is configured, or what is there. */
+  /** Assembles the configured arrays or, if there are none, the arrays that are found. */
   @JsonTypeName("scan")
   record Scan() implements NodeRequest<ScanResult> {}
 
@@ -119,7 +119,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("discover")
   record Discover() implements Query<Topology> {}
 
-  /** Stops an array; answered when its disks are closed. */
+  /** Stops an array. The response is sent when its disks are closed. */
   @JsonTypeName("stop")
   record Stop(String array) implements NodeRequest<Nothing> {
     public Stop {
@@ -138,13 +138,13 @@ public sealed interface NodeRequest<A> {
   /**
    * Lists all arrays.
    *
-   * @param setNames also the names in their superblocks, which clients of the first release refuse;
-   *     its nodes refuse the key
+   * @param setNames whether to include the names in their superblocks. Clients of the first release
+   *     reject those names, and its nodes reject this key
    */
   @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
       implements Query<List<ArraySummary>> {
-    /** What every client understands. */
+    /** Creates a request whose response every client understands. */
     public Status() {
       this(false);
     }
@@ -160,9 +160,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Says where a disk is that another node adds.
+   * Specifies the local path of a disk that another node is adding.
    *
-   * @param disk empty: it is not here
+   * @param disk the disk, or empty if it is not available on this node
    */
   @JsonTypeName("confirm")
   record Confirm(String array, Optional<String> disk) implements NodeRequest<ArrayDetail> {
@@ -181,7 +181,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Lets go of a faulty member or a spare. */
+  /** Removes a faulty member or a spare. */
   @JsonTypeName("remove")
   record Remove(String array, String disk) implements Previewable<ArrayDetail> {
     public Remove {
@@ -190,7 +190,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Takes a former member back. */
+  /** Re-adds a former member. */
   @JsonTypeName("re-add")
   record ReAdd(String array, String disk) implements Previewable<ArrayDetail> {
     public ReAdd {
@@ -199,7 +199,9 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Fills {@code with} while {@code disk} stays in use, then takes it over. */
+  /**
+   * Rebuilds {@code with} while {@code disk} stays in use, and then replaces {@code disk} with it.
+   */
   @JsonTypeName("replace")
   record Replace(String array, String disk, String with, boolean force)
       implements Previewable<ArrayDetail> {
@@ -213,14 +215,14 @@ public sealed interface NodeRequest<A> {
   /**
    * Changes the number of members or the size.
    *
-   * @param sizeBytes {@link #LARGEST} for as much as the members allow
-   * @param assumeClean what is new is the same on all members
+   * @param sizeBytes the new size, or {@link #LARGEST} for the largest size that the members allow
+   * @param assumeClean whether the added space is assumed to be identical on all members
    */
   @JsonTypeName("grow")
   record Grow(
       String array, OptionalInt members, OptionalLong sizeBytes, boolean force, boolean assumeClean)
       implements Previewable<ArrayDetail> {
-    /** As large as the members allow. */
+    /** The largest size that the members allow. */
     public static final long LARGEST = Long.MAX_VALUE;
 
     public Grow {
@@ -231,12 +233,12 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Gives the array another kind of bitmap.
+   * Changes the kind of the array's bitmap.
    *
-   * @param chunkBytes what one bit is to stand for; as before, or what fits, if not given
-   * @param slots of a clustered one; the usual number if not given
-   * @param force also on disks of which other nodes might not see the same data; released nodes do
-   *     not know this key
+   * @param chunkBytes the size that one bit covers; if omitted, the previous size or one that fits
+   * @param slots the number of slots of a clustered bitmap; the default number if omitted
+   * @param force whether to accept disks on which other nodes might not see the same data; released
+   *     nodes do not know this key
    */
   @JsonTypeName("change-bitmap")
   record ChangeBitmap(
@@ -253,9 +255,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Gives the array other logical blocks.
+   * Changes the logical block size of the array.
    *
-   * @param bytes 512, 1024, 2048 or 4096; 0 if the disks' sectors decide
+   * @param bytes 512, 1024, 2048 or 4096; 0 to use the sector size of the disks
    */
   @JsonTypeName("change-blocks")
   record ChangeLogicalBlocks(String array, int bytes) implements Previewable<ArrayDetail> {
@@ -277,10 +279,11 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Turns checksums on or off, or changes which reads are verified; released nodes do not know it.
+   * Turns checksums on or off, or changes which reads are verified. Released nodes do not know this
+   * request.
    *
-   * @param on empty if the array is to keep the checksums that it has
-   * @param verifyReads as before, or cached, if not given
+   * @param on whether to enable checksums; empty to leave them unchanged
+   * @param verifyReads the reads to verify; if omitted, the previous setting or cached
    */
   @JsonTypeName("change-checksums")
   record ChangeChecksums(String array, Optional<Boolean> on, Optional<Checksums.Verify> verifyReads)
@@ -289,16 +292,17 @@ public sealed interface NodeRequest<A> {
       ArrayNames.check(array);
       checkArgument(on.isPresent() || verifyReads.isPresent(), "nothing to change");
       checkArgument(
-          on.orElse(true) || verifyReads.isEmpty(), "no read is verified without checksums");
+          on.orElse(true) || verifyReads.isEmpty(), "reads cannot be verified without checksums");
     }
   }
 
   /**
-   * Compares all members, and makes them equal if asked; ends when its client goes away. Progress
-   * is {@link SyncState}.
+   * Compares all members and, if requested, makes them identical. The operation stops when its
+   * client disconnects. Progress is reported as {@link SyncState}.
    *
-   * @param from the member to take the data from; only with {@code repair}
-   * @param mend a check rewrites what checksums prove wrong; released nodes do not know this key
+   * @param from the member to copy from; only with {@code repair}
+   * @param mend whether a check rewrites data that checksums prove incorrect; released nodes do not
+   *     know this key
    */
   @JsonTypeName("scrub")
   record Scrub(
@@ -309,8 +313,8 @@ public sealed interface NodeRequest<A> {
       implements NodeRequest<ScrubResult> {
     public Scrub {
       ArrayNames.check(array);
-      checkArgument(repair || from.isEmpty(), "only a repair takes data from a member");
-      checkArgument(!(repair && mend), "a repair mends anyway");
+      checkArgument(repair || from.isEmpty(), "a source member can be specified only for a repair");
+      checkArgument(!(repair && mend), "a repair already includes mend");
     }
 
     /** Returns a request that only compares the members. */
@@ -366,7 +370,7 @@ public sealed interface NodeRequest<A> {
       implements NodeRequest<ArrayDetail> {
     public Sync {
       ArrayNames.check(array);
-      checkArgument(!(pause && resume), "pause and resume at once");
+      checkArgument(!(pause && resume), "cannot pause and resume in the same request");
     }
 
     /** Returns a request that pauses the running operation. */
@@ -386,9 +390,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Answered when the array has got there.
+   * Waits until the array has reached a state.
    *
-   * @param timeoutMillis after which the request fails; empty for never
+   * @param timeoutMillis the time after which the request fails; empty for no timeout
    */
   @JsonTypeName("wait")
   record Wait(String array, Until until, OptionalLong timeoutMillis) implements Query<ArrayDetail> {
@@ -397,35 +401,38 @@ public sealed interface NodeRequest<A> {
       requireNonNull(until, "until");
     }
 
-    /** What to wait for. */
+    /** The state to wait for. */
     public enum Until {
-      /** Nothing is being copied or checked, and nothing is left to copy; checksums may be made. */
+      /**
+       * No copy or check is running, and nothing remains to be copied. Checksums may still be being
+       * computed.
+       */
       IDLE,
-      /** Idle, and every role has a member that holds all data. */
+      /** The array is idle, and every role has an in-sync member. */
       IN_SYNC,
-      /** Idle, and all data have checksums; released nodes do not know it. */
+      /** The array is idle, and all data has checksums. Released nodes do not know this value. */
       CHECKSUMS
     }
   }
 
   /**
-   * Events as they happen, as progress of type {@link NodeEvent}; never answered.
+   * Streams events as progress messages of type {@link NodeEvent}. There is no final response.
    *
-   * @param states whether to begin with what is wrong already, each event with {@link
-   *     NodeEvent#state}, which older clients do not know
+   * @param states whether to begin with the existing problems, as events with {@link
+   *     NodeEvent#state} set, which older clients do not know
    */
   @JsonTypeName("monitor")
   record Monitor(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean states)
       implements Query<Nothing> {
-    /** Only what happens from now on. */
+    /** Creates a request for future events only. */
     public Monitor() {
       this(false);
     }
   }
 
   /**
-   * Reports what runs, as a configuration file: its keys and their values. Nodes of the first
-   * release do not know it.
+   * Reports the running configuration as the keys and values of a configuration file. Nodes of the
+   * first release do not know this request.
    */
   @JsonTypeName("config")
   record Config() implements Query<Map<String, Object>> {}
@@ -434,7 +441,10 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("members")
   record Members() implements Query<ClusterMembers> {}
 
-  /** Lists nodes that were in the cluster and no longer are; released nodes do not know it. */
+  /**
+   * Lists the nodes that were in the cluster and no longer are. Released nodes do not know this
+   * request.
+   */
   @JsonTypeName("away-nodes")
   record AwayNodes() implements Query<List<AwayNode>> {}
 
@@ -442,11 +452,13 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("ok-to-stop")
   record OkToStop() implements Query<StopReport> {}
 
-  /** Reports how dead nodes are fenced; nodes of the first release do not know it. */
+  /** Reports how dead nodes are fenced. Nodes of the first release do not know this request. */
   @JsonTypeName("fencing")
   record Fencing() implements Query<FencingReport> {}
 
-  /** Reports how the nodes agree on membership; nodes of the first release do not know it. */
+  /**
+   * Reports how the nodes agree on membership. Nodes of the first release do not know this request.
+   */
   @JsonTypeName("quorum")
   record Quorum() implements Query<QuorumReport> {}
 
@@ -458,7 +470,10 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Reports what waits for what: about one array, or about all and the node. */
+  /**
+   * Reports the operations that are waiting and what they wait for, either for one array or for all
+   * arrays and the node.
+   */
   @JsonTypeName("why")
   record Why(Optional<String> array) implements Query<List<Waiter>> {
     public Why {
@@ -467,10 +482,10 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Puts another node out of the cluster.
+   * Ejects another node from the cluster.
    *
    * @param node its name or number
-   * @param fenced whether the operator says that it can write no more
+   * @param fenced whether the operator confirms that it can no longer write
    */
   @JsonTypeName("eject")
   record Eject(String node, boolean fenced) implements Previewable<Outcome> {
@@ -479,11 +494,11 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Takes the cluster through a regroup. */
+  /** Starts a regroup of the cluster. */
   @JsonTypeName("regroup")
   record Regroup() implements NodeRequest<Outcome> {}
 
-  /** Changes whether deaths wait for a fence command, for all nodes. */
+  /** Sets, for all nodes, whether the takeover of a dead node waits for a fence command. */
   @JsonTypeName("require-fencing")
   record RequireFencing(boolean required) implements NodeRequest<Outcome> {}
 
@@ -504,15 +519,15 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Stops the shared arrays and leaves the cluster.
+   * Stops the clustered arrays and leaves the cluster.
    *
-   * @param shutdown whether the machine is about to go down: the node stays in the others' list
-   *     until its process ends; released nodes do not know this key
+   * @param shutdown whether the host is about to shut down, in which case the other nodes list this
+   *     node until its process exits; released nodes do not know this key
    */
   @JsonTypeName("leave")
   record Leave(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean shutdown)
       implements NodeRequest<Outcome> {
-    /** For good. */
+    /** Creates a request to leave permanently. */
     public Leave() {
       this(false);
     }
@@ -531,7 +546,8 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Looks whether a change would be refused, and changes nothing; the answer says what it would do.
+   * Checks whether a change would be refused, without changing anything. The response describes
+   * what the change would do.
    *
    * @param change a {@link Previewable} request
    */
@@ -541,15 +557,18 @@ public sealed interface NodeRequest<A> {
       requireNonNull(change, "no change given");
       checkArgument(
           change instanceof Previewable,
-          "only changes of disks, of the size and of the cluster have a dry run");
+          "a dry run is supported only for changes to disks, the size or the cluster");
     }
   }
 
-  /** The answer when all is said by its coming: an empty list. */
+  /** A response without content, encoded as an empty list. */
   @JsonFormat(shape = JsonFormat.Shape.ARRAY)
   record Nothing() {}
 
-  /** Where the node serves its arrays over NBD, as {@code --nbd} names it. */
+  /**
+   * Lists the addresses at which the node serves its arrays over NBD, in the syntax of {@code
+   * --nbd}.
+   */
   @JsonTypeName("nbd-addresses")
   record NbdAddresses() implements Query<List<String>> {}
 
@@ -564,7 +583,7 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("risks")
   record Risks() implements Query<Map<String, List<String>>> {}
 
-  /** Reports how requests go to local disks; released nodes do not know it. */
+  /** Reports how requests are submitted to local disks. Released nodes do not know this request. */
   @JsonTypeName("disk-io")
   record DiskIo() implements Query<DiskIoReport> {}
 
@@ -572,15 +591,15 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("heads")
   record Heads() implements Query<HeadsStatus> {}
 
-  /** Has other nodes be the masters of this one's LUNs. */
+  /** Makes other nodes the masters of this node's LUNs. */
   @JsonTypeName("failover")
   record Failover() implements NodeRequest<Outcome> {}
 
-  /** Has the preferred node of each LUN be its master. */
+  /** Makes the preferred node of each LUN its master. */
   @JsonTypeName("failback")
   record Failback() implements NodeRequest<Outcome> {}
 
-  /** Says which node, by its name or number, is to be the master of an array that is a LUN. */
+  /** Sets the preferred master, by name or number, of an array that is served as a LUN. */
   @JsonTypeName("prefer")
   record Prefer(String array, String node) implements NodeRequest<Outcome> {
     public Prefer {
@@ -589,7 +608,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Has an array served as a LUN although what initiators had reserved of it is lost. */
+  /** Serves an array as a LUN again although its initiators' reservations have been lost. */
   @JsonTypeName("renew-lun")
   record RenewLun(String array) implements NodeRequest<Outcome> {
     public RenewLun {
@@ -597,7 +616,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Forgets a node that served targets with others and is gone, by its name or number. */
+  /** Forgets a former head that no longer exists, identified by its name or number. */
   @JsonTypeName("forget-head")
   record ForgetHead(String node) implements NodeRequest<Outcome> {
     public ForgetHead {
@@ -605,7 +624,7 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** What was done, for people. */
+  /** A human-readable description of what was done. */
   record Outcome(String text) {}
 
   private static void checkNode(String node) {

@@ -9,16 +9,16 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * What {@code assemble --scan} looks at and for.
+ * The disks that {@code assemble --scan} searches and the arrays that it searches for.
  *
- * @param disks where members are looked for: see {@link DiskSearch}
- * @param arrays that are wanted, and assembled when the node starts; if there are none, a scan
- *     takes every array that is complete
- * @param last the file in which the node keeps what disks its arrays had, so that it finds them
- *     again; none: it does not outlive the process
+ * @param disks where to search for members; see {@link DiskSearch}
+ * @param arrays the configured arrays, which are assembled when the node starts; if there are none,
+ *     a scan assembles every complete array
+ * @param last the file in which the node records the disks of its arrays so that it can find them
+ *     again; if empty, the record does not outlive the process
  */
 public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<Path> last) {
-  /** Nothing is configured. */
+  /** The empty configuration. */
   public static final ScanConfig NONE = new ScanConfig(List.of(), List.of());
 
   public ScanConfig {
@@ -26,17 +26,17 @@ public record ScanConfig(List<String> disks, List<WantedArray> arrays, Optional<
     arrays = List.copyOf(arrays);
   }
 
-  /** Without a file. */
+  /** Creates a configuration that does not record the disks in a file. */
   public ScanConfig(List<String> disks, List<WantedArray> arrays) {
     this(disks, arrays, Optional.empty());
   }
 
-  /** The same with a file. */
+  /** Returns a copy that records the disks of the arrays in the given file. */
   public ScanConfig withLast(Path file) {
     return new ScanConfig(disks, arrays, Optional.of(file));
   }
 
-  /** The same without the arrays that are asked for otherwise, by name. */
+  /** Returns a copy without the arrays that have the same names as the given requests. */
   public ScanConfig without(List<NodeRequest.Assemble> others) {
     Set<String> names = others.stream().map(NodeRequest.Assemble::array).collect(toSet());
     return new ScanConfig(

@@ -5,11 +5,11 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What a scan came to.
+ * The result of a scan.
  *
- * @param disks how many were looked at
- * @param arrays that were configured, or found
- * @param unreadable disks that could not be read, or that may be somebody else's by now, each with
+ * @param disks the number of disks examined
+ * @param arrays the arrays that were configured or found
+ * @param unreadable the disks that could not be read or that may now have another owner, each with
  *     the reason
  */
 public record ScanResult(int disks, List<Entry> arrays, List<String> unreadable) {
@@ -19,30 +19,31 @@ public record ScanResult(int disks, List<Entry> arrays, List<String> unreadable)
     unreadable = List.copyOf(unreadable);
   }
 
-  /** What became of an array; its name is the word for it. */
+  /** The outcome for one array. The constant's name is the word that reports it. */
   public enum Outcome {
-    /** It is in use now. */
+    /** The scan has started the array. */
     ASSEMBLED,
-    /** It was in use before. */
+    /** The array was already running. */
     RUNNING,
-    /** It was to be in use, and is not. */
+    /** The array should have been started, but was not. */
     FAILED,
-    /** It is not for this node. */
+    /** The array is not intended for this node. */
     FOREIGN
   }
 
   /**
-   * An array.
+   * The result for one array.
    *
-   * @param name on this node, or in the superblocks if the node does not have it
-   * @param uuid as mdadm prints it; empty if no disk of it was seen
-   * @param reason why it is not in use
+   * @param name the name on this node, or the name in the superblocks if the node does not have the
+   *     array
+   * @param uuid the UUID in mdadm's format; empty if none of its disks was found
+   * @param reason why the array is not running
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Entry(
       String name, Optional<String> uuid, Outcome outcome, Optional<String> reason) {}
 
-  /** Whether everything that was to be in use is. */
+  /** Returns whether every array that should be running is running. */
   public boolean complete() {
     return arrays.stream().noneMatch(array -> array.outcome() == Outcome.FAILED);
   }

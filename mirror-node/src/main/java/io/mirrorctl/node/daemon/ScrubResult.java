@@ -4,16 +4,17 @@ import com.fasterxml.jackson.annotation.JsonInclude;
 import java.util.List;
 
 /**
- * What a check or repair found. What only checksums can show is left out if there is none, for the
- * sake of older readers.
+ * The findings of a check or repair. For compatibility with older clients, the fields that depend
+ * on checksums are omitted when they are empty.
  *
  * @param action check or repair
- * @param complete whether it came to the end of the array
- * @param mismatchBytes bytes of the array in which members differed
- * @param mismatches the ranges, ascending; the first 100000
- * @param checksumErrorBytes bytes that matched their checksums on no member
- * @param provenBytes those of {@code mismatchBytes} in which checksums showed the right member
- * @param mendedBytes those of {@code provenBytes} that were rewritten from that member
+ * @param complete whether the operation reached the end of the array
+ * @param mismatchBytes the number of bytes in which the members differed
+ * @param mismatches the first 100000 ranges, in ascending order
+ * @param checksumErrorBytes the number of bytes that matched their checksums on no member
+ * @param provenBytes the part of {@code mismatchBytes} for which checksums identified the correct
+ *     member
+ * @param mendedBytes the part of {@code provenBytes} that was repaired from that member
  */
 public record ScrubResult(
     String action,
@@ -26,12 +27,12 @@ public record ScrubResult(
     @JsonInclude(JsonInclude.Include.NON_DEFAULT) long mendedBytes) {
 
   /**
-   * A range in which members differed, or did not match their checksums.
+   * A range in which the members differed or did not match their checksums.
    *
-   * @param firstSector of 512 bytes, from the start of the array
-   * @param lastSector belongs to the range
-   * @param groups disks; those in one group hold the same data
-   * @param wrong the disks that did not match the checksums; none where there are no checksums
+   * @param firstSector the first 512-byte sector, counted from the start of the array
+   * @param lastSector the last sector, inclusive
+   * @param groups the disks, grouped by identical contents
+   * @param wrong the disks that did not match the checksums; empty if there are no checksums
    */
   public record Range(
       long firstSector,
@@ -42,13 +43,13 @@ public record ScrubResult(
       wrong = wrong == null ? List.of() : List.copyOf(wrong);
     }
 
-    /** Whether there are checksums, and no disk matched them. */
+    /** Returns whether the range has checksums and no disk matched them. */
     public boolean matchesNowhere() {
       return wrong.size() == groups.stream().mapToInt(List::size).sum();
     }
   }
 
-  /** Whether a check has left members that differ, or data that do not match their checksums. */
+  /** Returns whether mismatches or checksum errors remain after a check. */
   public boolean leavesFaults() {
     return mismatchBytes > mendedBytes || checksumErrorBytes > 0;
   }

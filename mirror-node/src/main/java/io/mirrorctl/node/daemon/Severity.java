@@ -15,12 +15,14 @@ public enum Severity {
     this.meaning = meaning;
   }
 
-  /** What it says of an event. */
+  /** Returns a description of what this severity means. */
   public String meaning() {
     return meaning;
   }
 
-  /** As people and programs write it. */
+  /**
+   * Returns the name of the severity as it appears in human-readable and machine-readable output.
+   */
   @Override
   public String toString() {
     return name().toLowerCase(Locale.ROOT);

@@ -9,9 +9,9 @@ import java.util.Optional;
  *
  * @param action resync, recovery, check, repair or checksums. The constructor also accepts a {@link
  *     #description}, which names the node.
- * @param percent 0 to 100, with one digit
- * @param etaSeconds -1 if unknown
- * @param mismatchBytes bytes found to differ so far, by check or repair
+ * @param percent 0 to 100, with one decimal place
+ * @param etaSeconds the estimated remaining time, or -1 if unknown
+ * @param mismatchBytes the number of mismatched bytes that a check or repair has found so far
  */
 public record SyncState(
     String action,
@@ -23,7 +23,7 @@ public record SyncState(
 
   private static final String BY = " by ";
 
-  /** The other node that does it; empty if the one that was asked does. */
+  /** Returns the other node that performs the work, or empty if the queried node performs it. */
   public Optional<String> node() {
     int by = action.indexOf(BY);
     return by < 0 ? Optional.empty() : Optional.of(action.substring(by + BY.length()));

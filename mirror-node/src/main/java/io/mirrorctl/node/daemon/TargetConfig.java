@@ -9,13 +9,17 @@ import java.util.Optional;
 import java.util.OptionalInt;
 
 /**
- * How a node serves arrays over iSCSI.
+ * The iSCSI configuration of a node.
  *
- * @param portals where initiators log in; nowhere if empty
- * @param directory where the node keeps its targets; without it, it can have none
- * @param interlink by which it and another node carry out commands for each other, if any
- * @param sessions of initiators at a time; by the memory that there is if left out
- * @param wanted those that it is to have, with their LUNs and initiators; others stay as they are
+ * @param portals the addresses at which initiators log in; none if empty
+ * @param directory the directory in which the node stores its targets; without it, the node cannot
+ *     have targets
+ * @param interlink the connection over which this node and another node execute commands for each
+ *     other, if any
+ * @param sessions the maximum number of concurrent sessions; derived from the available memory if
+ *     empty
+ * @param wanted the targets that the node must have, with their LUNs and initiators; other targets
+ *     are left unchanged
  */
 public record TargetConfig(
     List<Endpoint.Tcp> portals,
@@ -23,7 +27,7 @@ public record TargetConfig(
     Optional<LinkConfig> interlink,
     OptionalInt sessions,
     List<WantedTarget> wanted) {
-  /** No targets. */
+  /** The configuration without targets. */
   public static final TargetConfig NONE = new TargetConfig(List.of(), Optional.empty(), List.of());
 
   public TargetConfig {
@@ -31,7 +35,7 @@ public record TargetConfig(
     wanted = List.copyOf(wanted);
   }
 
-  /** With as many sessions as there is memory for. */
+  /** Creates a configuration whose session limit is derived from the available memory. */
   public TargetConfig(
       List<Endpoint.Tcp> portals,
       Optional<Path> directory,
@@ -40,18 +44,21 @@ public record TargetConfig(
     this(portals, directory, interlink, OptionalInt.empty(), wanted);
   }
 
-  /** Without an interlink. */
+  /** Creates a configuration without an interlink. */
   public TargetConfig(
       List<Endpoint.Tcp> portals, Optional<Path> directory, List<WantedTarget> wanted) {
     this(portals, directory, Optional.empty(), OptionalInt.empty(), wanted);
   }
 
-  /** The same with an interlink. */
+  /** Returns a copy with an interlink. */
   public TargetConfig withInterlink(LinkConfig config) {
     return new TargetConfig(portals, directory, Optional.of(config), sessions, wanted);
   }
 
-  /** Targets that are kept in a directory, and served at these portals. */
+  /**
+   * Returns a configuration that stores targets in a directory and serves them at the given
+   * portals.
+   */
   public static TargetConfig at(Path directory, Endpoint.Tcp... portals) {
     return new TargetConfig(List.of(portals), Optional.of(directory), List.of());
   }

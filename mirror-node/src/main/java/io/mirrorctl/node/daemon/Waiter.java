@@ -6,16 +6,16 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Something that waits, and why; the names are the keys of its JSON.
+ * A waiting operation and the reason for the wait. The component names are its JSON keys.
  *
- * @param array that it is about; empty if it is about the node
- * @param who as in "the oldest of 3 client requests"
- * @param what it waits for
- * @param by the party that holds what is waited for, or has to do it
- * @param millis for so long; empty if that is not known
- * @param atLeast whether it may have been longer
- * @param advice what can be done about it
- * @param because what keeps that from happening in turn
+ * @param array the affected array; empty if the wait concerns the node
+ * @param who the waiting operation, such as "the oldest of 3 client requests"
+ * @param what what the operation is waiting for
+ * @param by the party that holds the awaited resource or must perform the awaited action
+ * @param millis the duration of the wait; empty if unknown
+ * @param atLeast whether the duration is only a lower bound
+ * @param advice what the operator can do about it
+ * @param because the waits that in turn block the awaited event
  */
 @JsonInclude(JsonInclude.Include.ALWAYS)
 public record Waiter(
@@ -68,7 +68,10 @@ public record Waiter(
     return new Waiter(array, who, what, by, millis, atLeast, advice, reasons);
   }
 
-  /** Whether it, or what it waits for, has lasted so long, or for a time that nobody knows. */
+  /**
+   * Returns whether this wait, or a wait that blocks it, has lasted at least the given time or for
+   * an unknown time.
+   */
   public boolean hasLasted(long shortest) {
     return millis.isEmpty()
         || millis.getAsLong() >= shortest

@@ -7,14 +7,14 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * An array that a node is configured to have in use.
+ * An array that a node is configured to run.
  *
- * @param name under which the node is to know it
- * @param disks its members by name; or else
- * @param uuid the array, whose members are to be found among the configured disks
- * @param run start it although members are missing; when the node starts, it waits for them first
+ * @param name the name of the array on this node
+ * @param disks the names of its members; empty if {@code uuid} is set
+ * @param uuid the UUID of the array, whose members are searched for among the configured disks
+ * @param run start the array even if members are missing; a starting node waits for them first
  * @param readOnly write nothing at all to its disks
- * @param coherent order the requests of different nodes
+ * @param coherent serialize the requests of different nodes
  * @param requiresAllDisks never start it automatically while members are missing, even if the
  *     cluster proves that the available disks are current
  */
@@ -46,9 +46,9 @@ public record WantedArray(
   }
 
   /**
-   * Checks a name.
+   * Validates an array name.
    *
-   * @throws IllegalArgumentException if an array cannot have it
+   * @throws IllegalArgumentException if the name is invalid
    */
   public static void checkName(String name) {
     ArrayNames.check(name);

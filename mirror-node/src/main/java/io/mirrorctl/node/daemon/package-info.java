@@ -1,18 +1,18 @@
 /**
- * What a node is configured with, is asked, and answers. Its parts are in the packages below this
- * one; each uses only those after it:
+ * The configuration, requests and responses of a node. Its components are in the subpackages, each
+ * of which uses only those listed after it:
  *
  * <ul>
- *   <li>{@code process} puts the parts together
- *   <li>{@code commands} does what is asked over the {@code control} socket
- *   <li>{@code status} reports over HTTP; {@code why} explains what waits
+ *   <li>{@code process} wires the components together
+ *   <li>{@code commands} executes the requests that arrive over the {@code control} socket
+ *   <li>{@code status} reports over HTTP; {@code why} explains what is waiting
  *   <li>{@code health} computes the list of problems
  *   <li>{@code iscsi} serves arrays as LUNs
  *   <li>{@code nbd} serves arrays as NBD exports
  *   <li>{@code inventory} remembers arrays, nodes and disk servers
  *   <li>{@code arrays} starts and stops arrays
- *   <li>{@code disks} decides which disks are an array's
- *   <li>{@code events} and {@code meter} record what happens
+ *   <li>{@code disks} decides which disks belong to an array
+ *   <li>{@code events} and {@code meter} record events and measurements
  * </ul>
  *
  * <p>API: {@link Health}, {@link Problem}, {@link Severity}, {@link NodeConfig}, {@link

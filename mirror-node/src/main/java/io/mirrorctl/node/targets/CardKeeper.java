@@ -9,10 +9,11 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps the card of a LUN as its record is, and the LUN away from an array whose disks say that it
- * is another node's: what initiators have reserved there is not known here.
+ * Keeps the label of a LUN consistent with the LUN's record. It also prevents the LUN from using an
+ * array whose label names another node as the owner, because this node does not know the
+ * reservations that were made there.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class CardKeeper {
   private static final System.Logger LOG = System.getLogger(CardKeeper.class.getName());
@@ -24,7 +25,7 @@ final class CardKeeper {
   private final UUID array;
   private volatile Optional<LunCard> stranger = Optional.empty();
 
-  /** The record as it was kept last; null if the disks have only the identity. */
+  /** The record as it was last stored, or null if the disks hold only the identity. */
   private volatile @Nullable LunRecord kept;
 
   /** Whether the store had no record, so that only the label knows the WWID. */
@@ -38,12 +39,14 @@ final class CardKeeper {
     this.array = lun.arrayUuid();
   }
 
-  /** Whose the array is, if it is in use here and another node's. */
+  /**
+   * Returns the label of the array if the array is in use on this node but belongs to another node.
+   */
   Optional<LunCard> stranger() {
     return stranger;
   }
 
-  /** A store whose record is on the disks as well. */
+  /** Wraps a store so that its record is also written to the disks. */
   LunStore onDisks(LunStore inner) {
     return new LunStore() {
       @Override
@@ -93,7 +96,7 @@ final class CardKeeper {
       Optional<LunCard> card = place.isPresent() ? place.get().read().card() : Optional.empty();
       return card.map(found -> found.record().identity()).orElseGet(() -> Naa.of(array));
     } catch (IOException e) {
-      return Naa.of(array); // admits reports the unreadable label.
+      return Naa.of(array); // The unreadable label is reported by admits.
     }
   }
 
@@ -103,17 +106,17 @@ final class CardKeeper {
     }
   }
 
-  /** What a unit does with a record that is newer than its own. */
+  /** The action with which a unit adopts a record that is newer than its own. */
   @FunctionalInterface
   interface Newer {
     void take(LunRecord record) throws IOException;
   }
 
   /**
-   * Looks at the card of an array that has just come into use, before the LUN uses it.
+   * Checks the label of an array that has just come into use, before the LUN uses the array.
    *
-   * @param identity of a LUN whose record is not kept on the disks
-   * @return false if the array is another node's
+   * @param identity the identity of a LUN whose record is not stored on the disks
+   * @return false if the array belongs to another node
    */
   boolean admits(LunCards.Place place, long identity, Newer newer) throws IOException {
     LunCards.Kept found;
@@ -122,7 +125,8 @@ final class CardKeeper {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "{0}: the card on its disks cannot be used, so what this node knows of the LUN counts: {1}",
+          "{0}: the LUN label on its disks cannot be used, so the state of the LUN on"
+              + " this node applies: {1}",
           lun.array(),
           e.getMessage());
       return true;
@@ -171,7 +175,8 @@ final class CardKeeper {
       if (!onDisks.get().equals(own)) {
         LOG.log(
             Level.WARNING,
-            "{0}: its disks have a newer record of what initiators have reserved than this node, and that counts",
+            "{0}: its disks have a newer record of the reservations than this node, so"
+                + " that record is used",
             lun.array());
         newer.take(onDisks.get());
       }
@@ -184,7 +189,7 @@ final class CardKeeper {
     return true;
   }
 
-  /** Replaces the card of an array; all cards before it are history for this node. */
+  /** Replaces the label of an array. This node treats all earlier labels as obsolete. */
   static void replace(LunCards.Place place, TargetStore store, UUID array, Optional<LunCard> card)
       throws IOException {
     long number = place.write(card);
@@ -200,7 +205,7 @@ final class CardKeeper {
   static void takeBack(LunCards cards, TargetStore store, UUID array) throws IOException {
     Optional<LunCards.Place> place = cards.of(array);
     if (place.isEmpty()) {
-      return; // lastCard says that it is history
+      return; // The stored lastCard number marks the label as obsolete.
     }
     try {
       Optional<LunCard> card = place.get().read().card();
@@ -210,7 +215,7 @@ final class CardKeeper {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "array {0}: its disks still say that it is a LUN: {1}",
+          "array {0}: its LUN label still marks it as mapped: {1}",
           array,
           e.getMessage());
     }

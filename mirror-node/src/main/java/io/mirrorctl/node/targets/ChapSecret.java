@@ -16,9 +16,12 @@ import java.util.EnumSet;
 import java.util.Optional;
 import java.util.Set;
 
-/** Reads the files that secrets of CHAP are in. */
+/** A reader for the files that contain CHAP secrets. */
 final class ChapSecret {
-  /** Fewer can be guessed from one login that was overheard (RFC 7143, 9.2.1). */
+  /**
+   * The minimum length of a secret. A shorter secret can be guessed from one intercepted login (RFC
+   * 7143, 9.2.1).
+   */
   private static final int FEWEST_BYTES = 12;
 
   private static final int MOST_BYTES = 255;
@@ -32,9 +35,11 @@ final class ChapSecret {
   private ChapSecret() {}
 
   /**
-   * What an initiator and its target have to prove to each other; empty if its name is enough.
+   * Returns the credentials with which an initiator and its target authenticate each other, or an
+   * empty result if the initiator's name is sufficient.
    *
-   * @throws IOException if a secret is not to be had, or others than its owner can read it
+   * @throws IOException if a secret is unavailable, or its file is accessible to users other than
+   *     the owner
    */
   static Optional<Targets.Chap> of(TargetRecord.Initiator entry) throws IOException {
     if (entry.chap().isEmpty()) {
@@ -46,7 +51,8 @@ final class ChapSecret {
     if (target.filter(ours -> ours.secret().equals(initiator.secret())).isPresent()) {
       throw wrong(
           Path.of(entry.mutual().get().secretFile()),
-          "the initiator's secret is the same, and who knows one could stand for both; write another");
+          "the initiator's secret is the same, so anyone who knows it could impersonate"
+              + " both sides; use a different secret");
     }
     return Optional.of(new Targets.Chap(initiator, target));
   }
@@ -61,13 +67,15 @@ final class ChapSecret {
     }
     if (!OF_THE_OWNER.containsAll(Files.getPosixFilePermissions(file))) {
       throw wrong(
-          file, "others than its owner can use it; run chmod 600 " + ShellWord.of(file.toString()));
+          file,
+          "users other than its owner can access it; run chmod 600 "
+              + ShellWord.of(file.toString()));
     }
     String text;
     try {
       text = SmallFile.readText(file);
     } catch (CharacterCodingException e) {
-      throw wrong(file, "it is no text in UTF-8; write the secret on its only line");
+      throw wrong(file, "it is not UTF-8 text; write the secret on its only line");
     }
     String secret = SmallFile.onlyLine(text);
     int bytes = secret.getBytes(UTF_8).length;
@@ -82,6 +90,6 @@ final class ChapSecret {
 
   private static CommandException wrong(Path file, String why) {
     return new CommandException(
-        ExitCode.FAILED, "%s is of no use for CHAP: %s".formatted(file, why));
+        ExitCode.FAILED, "%s cannot be used for CHAP: %s".formatted(file, why));
   }
 }

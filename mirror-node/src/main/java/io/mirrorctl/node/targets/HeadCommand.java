@@ -9,8 +9,9 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command whose answer counts only while no other node can be the head: reservations may have
- * changed there, and blocks too. Once one can, the session ends instead.
+ * A command whose result is valid only while no other node can be the head, because reservations
+ * and blocks may have changed there. Once another node can be the head, the session is ended
+ * instead of returning the result.
  */
 record HeadCommand(ScsiCommand command, BooleanSupplier isHead, Runnable end)
     implements ScsiCommand {

@@ -8,28 +8,30 @@ import java.util.List;
 import java.util.function.Supplier;
 
 /**
- * The components of a head, each after those that it needs: they begin in this order, and end in
- * the reverse one.
+ * The components of a head, in dependency order. They start in this order and stop in the reverse
+ * order.
  *
- * <p>Threading: one thread at a time begins and ends them; any asks how they are.
+ * <p>Threading: only one thread at a time may start and stop the components; any thread may query
+ * their status.
  */
 final class HeadComponents {
   private final ImmutableList<Component> all;
 
-  /** How many have begun and not ended, from the first one. */
+  /** The number of leading components that have been started and not stopped. */
   private volatile int begun;
 
-  /** Begins a component. */
+  /** An action that starts a component. */
   @FunctionalInterface
   interface Start {
     void start() throws IOException;
   }
 
   /**
-   * One of them.
+   * One component of a head.
    *
-   * @param quiesce returns when nothing of it is under way, however far the start has come
-   * @param state for people, once it has begun
+   * @param quiesce stops the component, however far its start has progressed, and returns when none
+   *     of its work is in progress
+   * @param state the human-readable state of the component once it has started
    */
   record Component(String name, Start start, Closeable quiesce, Supplier<String> state) {}
 
@@ -37,15 +39,22 @@ final class HeadComponents {
     this.all = ImmutableList.copyOf(inOrder);
   }
 
-  /** Begins all up to this one that have not begun; if one fails, the others wait. */
+  /**
+   * Starts all components up to and including the named one that have not been started. If one
+   * fails, the later ones are not started.
+   */
   void beginTo(String last) throws IOException {
     for (int i = begun; i <= at(last); i++) {
-      begun = i + 1; // before: what has begun in part has to end as well
+      // Count the component first, because a partly started component must be stopped too.
+      begun = i + 1;
       all.get(i).start().start();
     }
   }
 
-  /** Ends all from the last one to this; if one fails, the others end all the same. */
+  /**
+   * Stops the components from the last one back to the named one. If one fails, the others are
+   * still stopped.
+   */
   void endTo(String first) throws IOException {
     int left = Math.min(begun, at(first));
     try (Closer inReverse = Closer.create()) {
@@ -58,7 +67,7 @@ final class HeadComponents {
     return all.stream().map(Component::name).toList().indexOf(name);
   }
 
-  /** How they are, in their order. */
+  /** Returns the status of the components, in order. */
   List<HeadsStatus.Component> status() {
     int now = begun;
     return all.stream()

@@ -14,16 +14,16 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * What a node that serves targets together with others reports to them about itself:
- * docs/reference/formats.md, Records.
+ * The information that a node publishes about itself to the other nodes with which it serves
+ * targets; see docs/reference/formats.md, Records.
  *
- * @param group tag of its portal group, which is the node's number
- * @param node its name
- * @param incarnation for which the rest counts
- * @param portals where initiators find it, as discovery reports them
- * @param interlink where the other head connects to it, if it has one
- * @param arrays UUIDs of the LUNs whose arrays it has in use
- * @param sessions of initiators at it, by target
+ * @param group the tag of the node's portal group, which is the node's number
+ * @param node the node's name
+ * @param incarnation the incarnation to which the other components apply
+ * @param portals the addresses at which initiators reach the node, as discovery reports them
+ * @param interlink the address at which the other head connects to the node, if it has an interlink
+ * @param arrays the UUIDs of the LUNs whose arrays the node has in use
+ * @param sessions the initiator sessions at the node, by target
  */
 record HeadEntry(
     int group,
@@ -51,7 +51,8 @@ record HeadEntry(
   }
 
   /**
-   * Those of its portals that have an address of their own, so that hosts can hear it elsewhere.
+   * Returns the portals that have an explicit host address, and that other heads can therefore
+   * advertise.
    */
   List<String> addresses() {
     return portals.stream().filter(portal -> !portal.startsWith(":")).toList();
@@ -65,7 +66,7 @@ record HeadEntry(
     try {
       Content content = MAPPER.readValue(text, Content.class);
       checkArgument(content.version() == VERSION, "its version is %s", content.version());
-      return requireNonNull(content.head(), "no head is in it");
+      return requireNonNull(content.head(), "it contains no head entry");
     } catch (JacksonException e) {
       throw new IOException(e.getOriginalMessage(), e);
     } catch (IllegalArgumentException | NullPointerException e) {

@@ -13,7 +13,9 @@ import java.util.UUID;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
-/** The heads of one LUN that they serve together; each has a group with one port. */
+/**
+ * The port groups of a LUN that several heads serve jointly. Each head has one group with one port.
+ */
 final class HeadGroups implements PortGroups {
   private final UUID array;
   private final TargetMode mode;
@@ -23,14 +25,20 @@ final class HeadGroups implements PortGroups {
   private final @Nullable CommandProxy neighbour;
   private volatile Known known = new Known(Heads.NONE, HeadRoles.NONE, false, false, List.of());
 
-  /** What follows from what; asked for each command. */
+  /**
+   * The cached port groups and the inputs from which they were derived. They are consulted for each
+   * command.
+   */
   private record Known(
       Heads heads, HeadRoles roles, boolean linked, boolean isMaster, List<PortGroup> groups) {}
 
   /**
-   * @param own tag of this head's group
-   * @param heads as they are now; the same object as long as nothing has changed
-   * @param link by which another head carries out commands, if the mode has use for that
+   * Creates the port groups of one LUN.
+   *
+   * @param own the tag of this head's group
+   * @param heads supplies the current heads, and returns the same object as long as nothing has
+   *     changed
+   * @param link the path over which another head executes commands, if the mode needs it
    */
   HeadGroups(UUID array, TargetMode mode, int own, Supplier<Heads> heads, CommandProxy link) {
     this.array = array;
@@ -71,16 +79,17 @@ final class HeadGroups implements PortGroups {
         isMaster
             ? AccessState.OPTIMIZED
             : serves(head, now, roles, linked) ? mode.others() : AccessState.UNAVAILABLE;
-    // while another is the master, initiators would go to the preferred one, and undo that
+    // If another head were the master, initiators would move to the preferred head and undo that
+    // choice.
     boolean isPreferred = isMaster && roles.preferred().filter(one -> one == tag).isPresent();
     return new PortGroup(tag, state, isPreferred, List.of(tag));
   }
 
   /**
-   * Whether a head that is not the master can do what its mode asks of it.
+   * Returns whether a head that is not the master can do what its mode requires.
    *
-   * @param linked whether the interlink is up; a head that is not one of its two ends cannot know,
-   *     and assumes that it is up
+   * @param linked whether the interlink is up; a head that is not one of its two ends cannot know
+   *     this, and assumes that it is up
    */
   private boolean serves(Heads.Head head, Heads now, HeadRoles roles, boolean linked) {
     if (mode != TargetMode.PROXY) {
@@ -90,7 +99,7 @@ final class HeadGroups implements PortGroups {
     return linked
         && now.isLinked(head.entry().group())
         && (master.isEmpty() || now.isLinked(master.get().entry().group()))
-        && now.haveAny(array); // whether it has the array itself or not
+        && now.haveAny(array); // It does not matter whether this head has the array itself.
   }
 
   @Override

@@ -26,10 +26,10 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The interlink of a head, by which the master of a LUN carries out what comes to the other head.
- * One instance is for one incarnation of the node.
+ * The interlink of a head, over which the master of a LUN executes the commands that arrive at the
+ * other head. An instance serves one incarnation of the node.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class HeadLink implements LinkView, Closeable {
   private static final System.Logger LOG = System.getLogger(HeadLink.class.getName());
@@ -38,10 +38,10 @@ public final class HeadLink implements LinkView, Closeable {
   private static final Endpoint.Tcp NOWHERE = new Endpoint.Tcp("", 0);
 
   /**
-   * What the node says of its interlink.
+   * The node's interlink settings.
    *
-   * @param config empty if it has none
-   * @param ensemble of the cluster
+   * @param config the configuration, or empty if the node has no interlink
+   * @param ensemble the identity of the cluster
    */
   public record Setup(
       Optional<LinkConfig> config, UUID ensemble, Duration sessionTimeout, Duration ioMargin) {}
@@ -56,15 +56,17 @@ public final class HeadLink implements LinkView, Closeable {
   private final Env env;
   private volatile @Nullable Interlink link;
 
-  /** How it is while it cannot be started. */
+  /** The status while the interlink cannot be started. */
   private volatile Optional<InterlinkStatus> failed = Optional.empty();
 
   private long tried;
   private boolean closed;
 
   /**
-   * @param group tag of this head's portal group, which is the node's number
-   * @param proxy the way to the master of any LUN
+   * Creates an interlink that has not been started.
+   *
+   * @param group the tag of this head's portal group, which is the node's number
+   * @param proxy the path to the master of any LUN
    */
   HeadLink(
       Setup setup,
@@ -89,7 +91,7 @@ public final class HeadLink implements LinkView, Closeable {
     return setup.config().isPresent();
   }
 
-  /** To be called again and again: starts it, if the node is to have one. */
+  /** Starts the interlink if the node is configured to have one. Must be called periodically. */
   synchronized void look() {
     long now = env.ticker().read();
     if (closed || !isWanted() || link != null || (failed.isPresent() && now - tried < PAUSE)) {
@@ -108,7 +110,7 @@ public final class HeadLink implements LinkView, Closeable {
     }
   }
 
-  /** Where the other head finds it. */
+  /** Returns the address at which the other head reaches this interlink. */
   Optional<String> address() {
     return Optional.ofNullable(link).map(now -> now.address().toString());
   }
@@ -118,7 +120,7 @@ public final class HeadLink implements LinkView, Closeable {
     return now == null ? failed : Optional.of(surplus(now.status()));
   }
 
-  /** The same with the reason, if there are two heads without this one. */
+  /** Adds an explanation to the status if the interlink connects two other heads. */
   private InterlinkStatus surplus(InterlinkStatus status) {
     Heads now = heads.get();
     if (status.up() || !now.isInReserve(group)) {
@@ -126,7 +128,7 @@ public final class HeadLink implements LinkView, Closeable {
     }
     List<Heads.Head> two = now.linked();
     String why =
-        "it connects two nodes, which are %s and %s; %s is one too many"
+        "the interlink connects only two nodes, which are %s and %s; %s is one too many"
             .formatted(two.get(0).entry().node(), two.get(1).entry().node(), node);
     return new InterlinkStatus(false, status.since(), Optional.of(why), status.connections());
   }
@@ -136,7 +138,9 @@ public final class HeadLink implements LinkView, Closeable {
     return new LinkPeer(group, node, incarnation, NOWHERE);
   }
 
-  /** The head to which this one is connected, or is to be: two are, no more. */
+  /**
+   * Returns the head to which this head is or should be connected. At most two heads are connected.
+   */
   @Override
   public Optional<LinkPeer> other() {
     Heads now = heads.get();
@@ -188,7 +192,8 @@ public final class HeadLink implements LinkView, Closeable {
   private LinkTerms.Unit unit(TargetRecord target, TargetRecord.Lun lun) {
     UUID array = lun.arrayUuid();
     UnitSource.Unit unit = served.units().get(array);
-    boolean isKnown = unit != null && heads.get().haveAll(array); // else a head lacks the size
+    // Otherwise one head does not know the size.
+    boolean isKnown = unit != null && heads.get().haveAll(array);
     UnitShape shape = lun.shape();
     String flags =
         String.join(

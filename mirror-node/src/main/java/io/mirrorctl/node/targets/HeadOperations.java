@@ -15,10 +15,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * What operators do with the heads that serve targets together. Each method returns what was done,
- * in a sentence, or fails with what is in the way.
+ * The operator commands for the heads that serve targets jointly. Each method returns a sentence
+ * that describes what was done, or fails with the reason.
  *
- * <p>Threading: any thread; they wait for disks.
+ * <p>Threading: may be called from any thread; the methods wait for disks.
  */
 public final class HeadOperations {
   private final String node;
@@ -35,12 +35,15 @@ public final class HeadOperations {
     this.env = env;
   }
 
-  /** Something that is asked of a LUN; returns why it cannot be. */
+  /** An operation on a LUN, which returns the reason if it cannot be performed. */
   private interface Move {
     Optional<String> make(UUID array, UnitSource.Unit unit) throws InterruptedException;
   }
 
-  /** Asks all at once, as each may have to wait for a disk; returns the reasons, by array. */
+  /**
+   * Runs an operation on all LUNs concurrently, because each may have to wait for a disk. Returns
+   * the reasons for any failures, by array.
+   */
   private Map<String, String> forEachLun(Move move) {
     var reasons = new ConcurrentHashMap<String, String>();
     var all = new ArrayList<CompletableFuture<Void>>();
@@ -62,17 +65,17 @@ public final class HeadOperations {
     }
   }
 
-  /** Has other heads lead what this one leads, as far as they can. */
+  /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
   void handOver() {
     Map<String, String> _ = forEachLun(masters::giveUp);
   }
 
-  /** Has other heads lead all that this one leads. */
+  /** Transfers the mastership of all of this head's LUNs to other heads. */
   public String failOver() throws CommandException {
-    masters.abstain(); // it may be back for less than half a minute
+    masters.abstain(); // This head may have returned less than half a minute ago.
     List<String> led = led();
     if (led.isEmpty()) {
-      return "%s is the master of no LUN".formatted(node);
+      return "%s is not the master of any LUN".formatted(node);
     }
     Map<String, String> reasons = forEachLun(masters::giveUp);
     List<String> left = led();
@@ -85,7 +88,7 @@ public final class HeadOperations {
                       .map(array ->
                           "%s: %s"
                               .formatted(
-                                  array, reasons.getOrDefault(array, "it was made that again")))
+                                  array, reasons.getOrDefault(array, "it became the master again")))
                       .collect(joining("; "))));
     }
     return "%s is not the master of %s any more".formatted(node, String.join(", ", led));
@@ -102,7 +105,7 @@ public final class HeadOperations {
         .toList();
   }
 
-  /** Has the preferred head of each LUN lead it. */
+  /** Makes the preferred head of each LUN its master. */
   public String failBack() throws CommandException {
     Map<String, String> reasons = forEachLun(masters::giveBack);
     List<String> others =
@@ -113,7 +116,7 @@ public final class HeadOperations {
                     .formatted(
                         lun.preferred().get(),
                         lun.array(),
-                        reasons.getOrDefault(lun.array(), "another node was made that again")))
+                        reasons.getOrDefault(lun.array(), "another node became the master again")))
             .toList();
     if (!others.isEmpty()) {
       throw refused(String.join("; ", others));
@@ -122,15 +125,16 @@ public final class HeadOperations {
   }
 
   /**
-   * Says which head is to be the master of a LUN.
+   * Sets the preferred master of a LUN.
    *
-   * @param head its name or number
+   * @param head the name or number of the head
    */
   public String prefer(String array, String head) throws CommandException {
     UnitSource.Unit lun = lun(array);
     HeadEntry to = find(head).entry();
     HeadRoles before = lun.state().record().roles();
-    boolean isOld = before.preferred().equals(Optional.of(to.group())); // it may have given it up
+    // The head may have given up the mastership.
+    boolean isOld = before.preferred().equals(Optional.of(to.group()));
     Optional<String> why =
         make(
             (uuid, unit) ->
@@ -145,7 +149,8 @@ public final class HeadOperations {
     if (why.isPresent()) {
       throw refused("%s prefers the same node as before: %s".formatted(array, why.get()));
     }
-    return "%s prefers %s, which is its master whenever it can be".formatted(array, to.node());
+    return "%s prefers %s, which is its master whenever that node is available"
+        .formatted(array, to.node());
   }
 
   private UnitSource.Unit lun(String array) throws CommandException {
@@ -153,11 +158,11 @@ public final class HeadOperations {
         .unit(array)
         .orElseThrow(() ->
             refused(
-                "%s is no LUN that several nodes serve; mirrorctl ha status shows them"
+                "%s is not a LUN that several nodes serve; mirrorctl ha status lists those LUNs"
                     .formatted(array)));
   }
 
-  /** The head with a name or number. */
+  /** Returns the head with the given name or number. */
   Heads.Head find(String named) throws CommandException {
     return roster.heads().all().values().stream()
         .filter(head ->
@@ -166,11 +171,11 @@ public final class HeadOperations {
         .findFirst()
         .orElseThrow(() ->
             refused(
-                "%s serves no targets with other nodes; mirrorctl ha status shows who does"
+                "%s serves no targets with other nodes; mirrorctl ha status shows the nodes that do"
                     .formatted(named)));
   }
 
-  /** Has the LUNs that prefer a head prefer their master. */
+  /** Makes the LUNs that prefer the given head prefer their current master instead. */
   void preferNowhere(HeadEntry gone) throws CommandException {
     Map<String, String> reasons =
         forEachLun((_, unit) -> masters.change(unit, roles -> without(roles, gone.group())));
@@ -185,7 +190,10 @@ public final class HeadOperations {
     }
   }
 
-  /** The LUN's next master is preferred, if the record still names that head as the master. */
+  /**
+   * Removes the preference for a head. If the record still names that head as the master, the LUN's
+   * next master becomes the preferred head.
+   */
   static HeadRoles without(HeadRoles roles, int group) {
     return roles.preferred().equals(Optional.of(group))
         ? new HeadRoles(

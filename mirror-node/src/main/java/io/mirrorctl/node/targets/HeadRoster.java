@@ -4,43 +4,48 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * What one head knows of all heads, and what it has published about itself.
+ * One head's view of all heads, and the entry that it has published about itself.
  *
- * <p>Threading: any thread; one at a time publishes.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may publish.
  */
 final class HeadRoster {
   private final int group;
   private final SharedTargets store;
   private volatile Heads heads = Heads.NONE;
 
-  /** What the others know of this head. */
+  /** The entry that the other heads know for this head. */
   private Optional<HeadEntry> published = Optional.empty();
 
   /**
-   * @param group tag of this head's portal group
+   * Creates an empty roster.
+   *
+   * @param group the tag of this head's portal group
    */
   HeadRoster(int group, SharedTargets store) {
     this.group = group;
     this.store = store;
   }
 
-  /** The same object as long as nothing has changed: each command checks that. */
+  /**
+   * Returns the heads. The same object is returned as long as nothing has changed, because each
+   * command checks for changes.
+   */
   Heads heads() {
     return heads;
   }
 
-  /** The same with the deaths since the last look. */
+  /** Returns the heads, updated with the deaths since the last refresh. */
   Heads living() {
     return heads.without(store::isGone);
   }
 
-  /** Learns what the other heads say of themselves. */
+  /** Adopts the entries that the other heads have published. */
   synchronized void meet(Heads now) {
     Heads.Head own = heads.all().get(group);
     know(own == null ? now : now.with(own.entry()));
   }
 
-  /** This head goes by its entry from now on. */
+  /** Updates this head's own entry locally. */
   synchronized void knowSelf(HeadEntry entry) {
     know(living().with(entry));
   }
@@ -51,7 +56,7 @@ final class HeadRoster {
     }
   }
 
-  /** So do all heads. */
+  /** Updates this head's own entry and publishes it to all heads. */
   void publish(HeadEntry entry) throws IOException {
     knowSelf(entry);
     if (!published.equals(Optional.of(entry))) {

@@ -13,21 +13,21 @@ import java.util.function.LongPredicate;
 import java.util.stream.Stream;
 
 /**
- * The nodes that serve a cluster's targets together, as one of them knows them at a moment.
+ * A snapshot of the nodes that serve a cluster's targets jointly, as one of them sees them.
  *
- * @param all by the tags of their portal groups, also those that are away
+ * @param all the heads by portal group tag, including those that are offline
  */
 record Heads(SortedMap<Integer, Head> all) {
   static final Heads NONE = new Heads(ImmutableSortedMap.of());
 
   /**
-   * One of them.
+   * One head.
    *
-   * @param isUp whether the incarnation in its entry is in the cluster
+   * @param isUp whether the incarnation in the head's entry is in the cluster
    */
   record Head(HeadEntry entry, boolean isUp) {
 
-    /** Whether it has the array of a LUN in use. */
+    /** Returns whether the head has the array of a LUN in use. */
     boolean has(UUID array) {
       return isUp && entry.arrays().contains(array.toString());
     }
@@ -47,14 +47,14 @@ record Heads(SortedMap<Integer, Head> all) {
     return new Heads(all.build());
   }
 
-  /** The names of those that serve now. */
+  /** Returns the names of the heads that are currently serving. */
   List<String> names() {
     return serving().map(HeadEntry::node).toList();
   }
 
   /**
-   * The names of those that serve beside others and listen at every address, so that the others
-   * cannot announce them to hosts.
+   * Returns the names of the heads that serve alongside others but listen on the wildcard address,
+   * so that the others cannot advertise them to hosts.
    */
   List<String> withoutAddress() {
     return serving().count() < 2
@@ -69,8 +69,9 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * The two heads whose interlinks connect to each other, or the one that waits for a second: those
-   * longest in the cluster, so that a newcomer breaks no connection. All heads find the same.
+   * Returns the two heads whose interlinks connect to each other, or the single head that is
+   * waiting for a second. These are the heads that have been in the cluster longest, so that a
+   * newcomer breaks no connection. All heads compute the same result.
    */
   List<Head> linked() {
     return all.values().stream()
@@ -84,12 +85,15 @@ record Heads(SortedMap<Integer, Head> all) {
     return linked().stream().anyMatch(head -> head.entry().group() == group);
   }
 
-  /** Whether an interlink connects two other heads, so that nobody would reach this one by it. */
+  /**
+   * Returns whether an interlink connects two other heads, so that no head can reach the given one
+   * through it.
+   */
   boolean isInReserve(int group) {
     return linked().size() == 2 && !isLinked(group);
   }
 
-  /** The sessions with a target, at any of the heads. */
+  /** Returns the sessions with a target across all heads. */
   List<TargetStatus.Session> sessions(String target) {
     return all.values().stream()
         .filter(Head::isUp)
@@ -97,7 +101,7 @@ record Heads(SortedMap<Integer, Head> all) {
         .toList();
   }
 
-  /** The same, updated with which heads are away by now. */
+  /** Returns this snapshot, updated to reflect which heads are now offline. */
   Heads without(LongPredicate gone) {
     boolean isSame =
         all.values().stream()
@@ -110,19 +114,19 @@ record Heads(SortedMap<Integer, Head> all) {
                 .toList());
   }
 
-  /** The same with what a head says of itself now. */
+  /** Returns this snapshot with the given entry for its head. */
   Heads with(HeadEntry entry) {
     var next = new TreeMap<>(all);
     next.put(entry.group(), new Head(entry, true));
     return next.equals(all) ? this : new Heads(next);
   }
 
-  /** Whether one of them has the array of a LUN in use. */
+  /** Returns whether any head has the array of a LUN in use. */
   boolean haveAny(UUID array) {
     return all.values().stream().anyMatch(head -> head.has(array));
   }
 
-  /** Whether all that are there have it. */
+  /** Returns whether all heads that are up have the array of a LUN in use. */
   boolean haveAll(UUID array) {
     return all.values().stream().allMatch(head -> !head.isUp() || head.has(array));
   }
@@ -131,12 +135,12 @@ record Heads(SortedMap<Integer, Head> all) {
     return Optional.ofNullable(all.get(group)).filter(Head::isUp).isPresent();
   }
 
-  /** The head that can be the master of a LUN; empty if it cannot now. */
+  /** Returns the given head if it can currently be the master of a LUN. */
   Optional<Head> able(int group, UUID array) {
     return Optional.ofNullable(all.get(group)).filter(head -> head.has(array));
   }
 
-  /** The master of a LUN, if it can go on as that. */
+  /** Returns the master of a LUN, if it is able to remain the master. */
   Optional<Head> master(HeadRoles roles, UUID array) {
     return roles
         .master()
@@ -144,7 +148,7 @@ record Heads(SortedMap<Integer, Head> all) {
             master -> able(master.group(), array).filter(head -> head.asMaster().equals(master)));
   }
 
-  /** Whether what the master of a LUN reports about itself is not known here yet. */
+  /** Returns whether the entry of a LUN's master is not yet known on this node. */
   boolean isMasterNew(HeadRoles roles) {
     return roles
         .master()
@@ -156,9 +160,10 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * The next master of a LUN that has none: the preferred head, or the first other one.
+   * Returns the next master of a LUN that has none: the preferred head, or else the first
+   * candidate.
    *
-   * @param byLink whether the others reach the master by an interlink only
+   * @param byLink whether the other heads can reach the master only through an interlink
    */
   Optional<Head> heir(HeadRoles roles, UUID array, boolean byLink) {
     return roles
@@ -168,7 +173,7 @@ record Heads(SortedMap<Integer, Head> all) {
         .or(() -> candidates(array, byLink).findFirst());
   }
 
-  /** The heads that can be the master of a LUN, the best one first. */
+  /** Returns the heads that can be the master of a LUN, best first. */
   Stream<Head> candidates(UUID array, boolean byLink) {
     return all.values().stream()
         .filter(head -> head.has(array))

@@ -15,7 +15,7 @@ import java.util.TreeMap;
 import java.util.UUID;
 import java.util.stream.Stream;
 
-/** What one head can report about all heads, and about the LUNs that they serve together. */
+/** A builder for one head's status report on all heads and on the LUNs that they serve jointly. */
 final class HeadsLook {
   private final String self;
   private final Heads heads;
@@ -25,14 +25,16 @@ final class HeadsLook {
   private final Set<Integer> masters = new HashSet<>();
   private final Set<Integer> preferred = new HashSet<>();
 
-  /** As which initiators see LUNs, by the group of the head. */
+  /** The access states in which initiators see the LUNs, by the group of the head. */
   private final TreeMap<Integer, Set<AccessState>> states = new TreeMap<>();
 
-  /** Of which arrays one head at most is left if another one dies. */
+  /** Descriptions of the LUNs that fewer than two heads can serve. */
   private final List<String> lonely = new ArrayList<>();
 
   /**
-   * @param dying incarnations whose death is not sure yet, and why
+   * Collects the status of all LUNs.
+   *
+   * @param dying the incarnations whose death is not yet confirmed, with the reasons
    */
   HeadsLook(String self, Heads heads, ServedTargets served, Map<Long, String> dying) {
     this.self = self;
@@ -92,13 +94,16 @@ final class HeadsLook {
     return lonely.isEmpty() ? untold() : Optional.of(String.join("; ", lonely));
   }
 
-  /** Names heads without an address of their own: a host hears of them from nobody else. */
+  /**
+   * Returns a warning that names the heads without an address of their own, which no other head can
+   * advertise to hosts.
+   */
   private Optional<String> untold() {
     List<String> nodes = Heads.of(living().toList()).withoutAddress();
     return nodes.isEmpty()
         ? Optional.empty()
         : Optional.of(
-            "a host that asks one node for targets hears of one path only; start %s with an address of its own in --iscsi"
+            "a host that discovers targets through one node finds one path only; start %s with an address of its own in --iscsi"
                 .formatted(String.join(" and ", nodes)));
   }
 
@@ -107,7 +112,9 @@ final class HeadsLook {
   }
 
   /**
-   * @param link of this head, if it has one
+   * Returns the status.
+   *
+   * @param link the status of this head's interlink, if it has one
    * @param other the head at the other end of that link
    */
   HeadsStatus status(
@@ -132,7 +139,10 @@ final class HeadsLook {
         Optional.ofNullable(dying.get(head.entry().incarnation())).filter(_ -> head.isUp());
     Set<AccessState> seen =
         waiting.isPresent() && !states.isEmpty()
-            ? Set.of(AccessState.UNAVAILABLE) // whatever the others have to say until it is sure
+            ? Set.of(
+                AccessState
+                    .UNAVAILABLE) // This overrides what the other heads have to report until the
+                                  // death is confirmed.
             : states.getOrDefault(group, Set.of());
     return new HeadsStatus.Head(
         head.entry().node(),

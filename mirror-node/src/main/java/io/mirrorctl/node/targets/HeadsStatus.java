@@ -5,18 +5,18 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The nodes that serve targets together, as {@code ha status} shows them; the names are the keys of
- * its JSON.
+ * The status of the nodes that serve targets jointly, as {@code ha status} shows it. The component
+ * names are the keys of its JSON form.
  *
- * @param mode of the targets, as {@link TargetMode} has it; {@code mixed} if they have several;
- *     empty if there are none
- * @param state {@code ha} if each LUN has another head that can take over; else {@code single};
- *     {@code unknown} while this node is not in its cluster, and so serves nothing
- * @param reason why it is {@code single} though several heads are up, or why hosts may not find
- *     them all
- * @param self this node
- * @param components of this node as a head, in the order in which they begin
- * @param link between the heads; empty if this node has none
+ * @param mode the mode of the targets, as named by {@link TargetMode}; {@code mixed} if they have
+ *     several modes; empty if there are no targets
+ * @param state {@code ha} if each LUN has another head that can take over, and {@code single}
+ *     otherwise; {@code unknown} while this node is not in its cluster and therefore serves nothing
+ * @param reason why the state is {@code single} although several heads are up, or why hosts may not
+ *     find all heads
+ * @param self the name of this node
+ * @param components the components of this node's head, in the order in which they start
+ * @param link the interlink between the heads; empty if this node has none
  */
 public record HeadsStatus(
     Optional<String> mode,
@@ -28,7 +28,7 @@ public record HeadsStatus(
     List<Lun> luns,
     Optional<Link> link) {
 
-  /** Of a node that was thrown out of its cluster, and is not back yet. */
+  /** Returns the status of a node that was ejected from its cluster and has not rejoined yet. */
   static HeadsStatus unknown(String self) {
     return new HeadsStatus(
         Optional.empty(),
@@ -42,31 +42,33 @@ public record HeadsStatus(
   }
 
   /**
-   * A part of this node as a head.
+   * A component of this node's head.
    *
-   * @param state {@code waiting} until those before it have begun
+   * @param state the component's state, which is {@code waiting} until the preceding components
+   *     have started
    */
   public record Component(String component, String state) {}
 
   /**
-   * The interlink.
+   * The status of the interlink.
    *
    * @param state {@code up} or {@code down}
-   * @param reason why it is down, if one was tried
-   * @param node to which it connects this node; empty if there is none
+   * @param reason why the link is down, if a connection was attempted
+   * @param node the node to which the link connects this node; empty if there is none
    */
   public record Link(String state, Instant since, Optional<String> reason, Optional<String> node) {}
 
   /**
-   * A node that serves them, or did.
+   * A node that serves the targets, or did so earlier.
    *
-   * @param state {@code up}; {@code dying} while its death is not sure, so that nobody takes its
-   *     place; or {@code away}
-   * @param role {@code master} if it is that of a LUN; else {@code slave}
-   * @param preferred whether it is to be the master of a LUN
-   * @param aluaState how initiators see LUNs by it; {@code mixed} if they differ; empty if there
-   *     are none
-   * @param waiting what its death waits for, and how to end that
+   * @param state {@code up}; {@code dying} while the node's death is not confirmed, so that no
+   *     other node takes over; or {@code away}
+   * @param role {@code master} if the node is the master of a LUN, and {@code slave} otherwise
+   * @param preferred whether the node is the preferred master of a LUN
+   * @param aluaState the state in which initiators see the LUNs through the node; {@code mixed} if
+   *     the LUNs differ; empty if there are none
+   * @param waiting what the confirmation of the node's death is waiting for, and how to end the
+   *     wait
    */
   public record Head(
       String node,
@@ -77,11 +79,11 @@ public record HeadsStatus(
       Optional<String> waiting) {}
 
   /**
-   * A LUN that they serve.
+   * A LUN that the heads serve.
    *
-   * @param master empty if it has none now
-   * @param preferred the head that is to be the master
-   * @param trouble why nobody can use it until an operator does something
+   * @param master the current master; empty if there is none
+   * @param preferred the preferred master
+   * @param trouble why no initiator can use the LUN until an operator intervenes
    */
   public record Lun(
       String target,

@@ -29,11 +29,11 @@ import java.util.function.BiFunction;
 import java.util.function.BooleanSupplier;
 
 /**
- * The targets that the heads of a cluster serve together, on one of them: docs/protocols/heads.md.
- * One instance is for one incarnation of the node.
+ * One head's part in serving the targets that the heads of a cluster serve jointly; see
+ * docs/protocols/heads.md. An instance serves one incarnation of the node.
  *
- * <p>Threading: any thread; a thread that changes the targets holds the lock of {@link
- * NodeTargets}.
+ * <p>Threading: safe to call from any thread. A thread that changes the targets holds the lock of
+ * {@link NodeTargets}.
  */
 public final class JointTargets implements Closeable {
   private static final System.Logger LOG = System.getLogger(JointTargets.class.getName());
@@ -63,8 +63,8 @@ public final class JointTargets implements Closeable {
   private final HeadLink link;
 
   /**
-   * They end in the reverse order: other heads lead this one's LUNs before its portals close, and
-   * hear then that it has no arrays any more.
+   * The components stop in reverse order. Other heads become the masters of this head's LUNs before
+   * its portals close, and then learn that it no longer has any arrays.
    */
   private final HeadComponents components;
 
@@ -78,10 +78,12 @@ public final class JointTargets implements Closeable {
   private boolean begun;
 
   /**
-   * @param changes held by the thread that changes what this node serves
-   * @param group tag of this node's portal group
-   * @param follow has this node learn what others have changed
-   * @param interlink of this node
+   * Creates the joint targets of this head.
+   *
+   * @param changes the lock that is held by the thread that changes what this node serves
+   * @param group the tag of this node's portal group
+   * @param follow makes this node apply the changes of other heads
+   * @param interlink the interlink settings of this node
    */
   JointTargets(
       String node,
@@ -150,12 +152,13 @@ public final class JointTargets implements Closeable {
     return roster.heads();
   }
 
-  // changes
+  // Changes
 
   /**
-   * Makes a change while no other head makes one, by all that others have changed before.
+   * Makes a change while no other head makes one, after applying all earlier changes of other
+   * heads.
    *
-   * @param concernsAll whether all heads have to know of it before this returns
+   * @param concernsAll whether all heads must know about the change before this method returns
    */
   String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
     return turn.change(() -> {
@@ -174,14 +177,20 @@ public final class JointTargets implements Closeable {
     return link.isWanted();
   }
 
-  /** A new LUN is this head's, and the others find that when they hear of it. */
+  /**
+   * Makes this head the master of a new LUN, so that the other heads find a master when they learn
+   * of the LUN.
+   */
   void lead(UUID array) throws IOException {
     awaitReady(served.units().get(array));
     look();
     masters.settle(array);
   }
 
-  /** The array may have to be taken over from a dead node first, which does not take long. */
+  /**
+   * Waits until a LUN is ready. Its array may first have to be taken over from a dead node, which
+   * does not take long.
+   */
   private void awaitReady(UnitSource.Unit lun) throws IOException {
     long until = env.ticker().read() + FOR_TAKEOVER.toNanos();
     try {
@@ -194,16 +203,22 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** The initiators connected to a target at other heads, with the names of those heads. */
+  /**
+   * Returns the initiators that are connected to a target at other heads, with the names of those
+   * heads.
+   */
   List<String> initiatorsElsewhere(String target) {
     return heads().sessions(target).stream()
-        .filter(session -> !session.head().equals(node)) // those here are known better
+        .filter(session ->
+            !session
+                .head()
+                .equals(node)) // The local sessions are known more accurately from another source.
         .map(session -> "%s (at %s)".formatted(session.initiator(), session.head()))
         .distinct()
         .toList();
   }
 
-  /** The initiators of a LUN at other heads that reach its array only through this head. */
+  /** Returns the initiators at other heads that can reach a LUN's array only through this head. */
   List<String> dependents(TargetRecord target, UUID array) {
     boolean isAlone =
         heads().all().values().stream()
@@ -213,7 +228,10 @@ public final class JointTargets implements Closeable {
         : List.of();
   }
 
-  /** Once all heads know of a change: nothing is kept about arrays that are no LUNs any more. */
+  /**
+   * Removes the stored state of arrays that are no longer LUNs. Called once all heads know about a
+   * change.
+   */
   private void forgetFormerLuns() throws IOException {
     Set<UUID> luns =
         store.read().stream()
@@ -227,26 +245,27 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Serves what these records say from now on, together with these heads. */
+  /** Starts serving the targets in the given records, jointly with the given heads. */
   void follow(List<TargetRecord> records, Heads heads) throws IOException {
     roster.meet(heads);
     served.follow(records);
     settle();
     if (begun) {
-      look(); // the head that made a change may rely on which initiators are connected here
+      // The head that made a change may rely on knowing which initiators are connected here.
+      look();
     }
   }
 
   /**
-   * Whether the arrays of all LUNs are in use, here or, in proxy mode, at another head. A LUN that
-   * waits for an operator counts as well.
+   * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another
+   * head. A LUN that is waiting for an operator also counts as ready.
    */
   public boolean isReady() {
     return served.units().values().stream()
         .allMatch(unit -> unit.isReady() || unit.state().isLost() || isElsewhere(unit));
   }
 
-  /** Whether the interlink connects two other heads. */
+  /** Returns whether the interlink connects two other heads. */
   public boolean isInReserve() {
     return heads().isInReserve(group);
   }
@@ -257,17 +276,17 @@ public final class JointTargets implements Closeable {
         && heads().haveAny(unit.array());
   }
 
-  /** Serves, but for the arrays that are not in use here yet; lets no initiator in. */
+  /** Sets up the LUNs whose arrays are in use on this node, but does not accept initiators yet. */
   void prepare() throws IOException {
     components.beginTo(LUNS);
   }
 
-  /** Serves all that there is from now on. */
+  /** Starts serving all targets. */
   public void begin() throws IOException {
     components.beginTo(MASTERSHIP);
   }
 
-  /** From now on initiators are let in whenever there is something for them. */
+  /** Starts accepting initiators whenever there is a target to serve. */
   private void openDoor() throws IOException {
     changes.lock();
     try {
@@ -278,7 +297,7 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Opens or closes the door, if that is due. */
+  /** Opens or closes the portals as needed. */
   void settle() throws IOException {
     boolean wanted = begun && !served.all().isEmpty();
     if (wanted && !open) {
@@ -291,7 +310,10 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Initiators that come find the targets, and their disks by this head. */
+  /**
+   * Advertises the targets, so that connecting initiators find them and their disks through this
+   * head.
+   */
   private void show(List<Endpoint> addresses) {
     portals = addresses.stream().map(TargetLogins::told).toList();
     roster.knowSelf(entry());
@@ -311,17 +333,22 @@ public final class JointTargets implements Closeable {
     return all;
   }
 
-  // heads
+  // Heads
 
-  /** Learns what all heads have reported about themselves so far, unless this one is cut off. */
+  /**
+   * Reads the entries that all heads have published so far, unless this head has lost its lease.
+   */
   void catchUp() throws IOException {
     if (gates.hasLease()) {
-      var _ = Await.answer(gates.lockspace().catchUp(), "asking who serves targets");
+      var _ = Await.answer(gates.lockspace().catchUp(), "determining which nodes serve targets");
       roster.meet(store.heads());
     }
   }
 
-  /** Call repeatedly: publishes this head's entry, and has each LUN get its master. */
+  /**
+   * Publishes this head's entry and ensures that each LUN has a master. Must be called
+   * periodically.
+   */
   public void look() throws IOException {
     looking.lock();
     try {
@@ -333,13 +360,20 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** An array has come or gone: the other heads can know when this returns. */
+  /**
+   * Publishes that an array has been assembled or stopped. The other heads can see the change when
+   * this method returns.
+   */
   void arraysChanged() {
     if (open) {
       try {
         look();
       } catch (IOException e) {
-        LOG.log(Level.DEBUG, "which arrays node {0} has is told later: {1}", node, e.getMessage());
+        LOG.log(
+            Level.DEBUG,
+            "the list of arrays of node {0} will be published later: {1}",
+            node,
+            e.getMessage());
       }
     }
   }
@@ -366,19 +400,22 @@ public final class JointTargets implements Closeable {
         .status(components.status(), link.status(), link.other().map(LinkPeer::name));
   }
 
-  /** What operators do with the heads, by what other nodes have just done too. */
+  /**
+   * Returns the operator commands for the heads, after catching up with the latest changes of other
+   * nodes.
+   */
   HeadOperations operations() throws IOException {
     catchUp();
     return operations;
   }
 
-  /** See {@link TargetOperations#forget}. */
+  /** Forgets a head; see {@link TargetOperations#forget}. */
   String forget(String head) throws IOException {
     return turn.change(() -> {
       HeadEntry gone = operations().find(head).entry();
       if (gates.isMember(gone.group())) {
         throw TargetOperations.refused(
-            "%s is not forgotten, as it is in the cluster; stop it first".formatted(gone.node()));
+            "cannot forget %s because it is in the cluster; stop it first".formatted(gone.node()));
       }
       operations.preferNowhere(gone);
       store.forget(gone);
@@ -387,14 +424,17 @@ public final class JointTargets implements Closeable {
     });
   }
 
-  /** Has other heads lead what this one leads, as far as they can. */
+  /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
   void handOver() {
     if (gates.hasLease()) {
       operations.handOver();
     }
   }
 
-  /** Has other heads lead, and goes on serving; first of all when this head ends. */
+  /**
+   * Transfers the mastership to other heads while continuing to serve. This is the first step when
+   * this head stops.
+   */
   void endMastership() throws IOException {
     components.endTo(MASTERSHIP);
   }
@@ -406,18 +446,18 @@ public final class JointTargets implements Closeable {
   }
 
   /**
-   * Notifies the others that they cannot make this head the master, and that it has no sessions.
+   * Notifies the other heads that this head cannot become the master and that it has no sessions.
    */
   private void rest() {
     looking.lock();
     try {
-      if (gates.hasLease()) { // else they know that it is away
+      if (gates.hasLease()) { // Otherwise the other heads know that this head is offline.
         store.tell(entry(List.of(), Map.of()));
       }
     } catch (IOException e) {
       LOG.log(
           Level.INFO,
-          "others may take node {0} for a head until it has left: {1}",
+          "other nodes may treat node {0} as a head until it has left: {1}",
           node,
           e.getMessage());
     } finally {
@@ -425,12 +465,12 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Follows no more changes of other heads. */
+  /** Stops following the changes of other heads. */
   void endFollowing() {
     turn.end();
   }
 
-  /** Serves nothing more; disconnects the remaining initiators. */
+  /** Stops serving and disconnects the remaining initiators. */
   @Override
   public void close() throws IOException {
     endFollowing();

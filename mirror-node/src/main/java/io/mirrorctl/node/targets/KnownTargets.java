@@ -15,31 +15,35 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What a node knows of targets: those that it serves, and in a cluster those of other nodes too.
+ * A node's registry of iSCSI targets: the targets that it serves and, in a cluster, the targets of
+ * the other nodes.
  *
- * <p>Threading: one thread at a time changes it, any reads.
+ * <p>Threading: one thread at a time modifies the registry, and any thread may read it.
  */
 public final class KnownTargets {
   private final String node;
   private final boolean isShared;
   private final LunArrays arrays;
 
-  /** Null while another node of the cluster may serve the targets without a mode. */
+  /** The targets without a mode, or null while another node of the cluster may serve them. */
   private volatile @Nullable ServedTargets single;
 
-  /** Null while this node is not one of several heads. */
+  /** The targets with a mode, or null while this node is not one of several heads. */
   private volatile @Nullable JointTargets joint;
 
-  /** Whether it has been one, and will be again. */
+  /** Whether this node has been one of several heads, and therefore will be again. */
   private volatile boolean isHead;
 
-  /** Of the incarnation that served last; outlasts its targets, as sessions and logins do. */
+  /**
+   * The lease check of the incarnation that served last. Like sessions and logins, it outlives the
+   * targets of that incarnation.
+   */
   private volatile BooleanSupplier hasLease = () -> true;
 
-  /** For people: which node serves the single ones, if one does. */
+  /** The display name of the node that serves the targets without a mode, if there is one. */
   private volatile Supplier<Optional<String>> head = Optional::empty;
 
-  /** As the cluster had them when this node looked last. */
+  /** The cluster's targets as of the last time that this node read them. */
   private volatile List<TargetRecord> records = List.of();
 
   private volatile Supplier<Heads> heads = () -> Heads.NONE;
@@ -48,9 +52,10 @@ public final class KnownTargets {
   private volatile Map<UUID, Long> identities = Map.of();
 
   /**
-   * An array as a LUN.
+   * The use of an array as a LUN.
    *
-   * @param initiators those connected to the target here, or at a head that needs this one for it
+   * @param initiators the initiators that are connected to the target on this node, or on a head
+   *     that depends on this node for the LUN
    */
   public record Use(String target, TargetRecord.Lun lun, List<String> initiators) {
     @Override
@@ -60,6 +65,8 @@ public final class KnownTargets {
   }
 
   /**
+   * Creates an empty registry.
+   *
    * @param isShared whether the node belongs to a cluster
    */
   KnownTargets(String node, boolean isShared, LunArrays arrays) {
@@ -68,7 +75,7 @@ public final class KnownTargets {
     this.arrays = arrays;
   }
 
-  // what changes
+  // Updates
 
   void beginSingle(ServedTargets ours) {
     hasLease = ours::mayAnswer;
@@ -78,7 +85,7 @@ public final class KnownTargets {
   void endSingle(ServedTargets ours) {
     single = null;
     head = Optional::empty;
-    if (ours.isLoaded()) { // else what was known before is more than what is here
+    if (ours.isLoaded()) { // Otherwise the earlier records are more complete than the loaded ones.
       records =
           Stream.concat(records.stream().filter(TargetRecord::hasMode), ours.records().stream())
               .toList();
@@ -109,7 +116,7 @@ public final class KnownTargets {
     identities = stored;
   }
 
-  // what this node serves
+  // Targets that this node serves
 
   String node() {
     return node;
@@ -123,7 +130,10 @@ public final class KnownTargets {
     return isShared;
   }
 
-  /** Whether no other node can have changed what this one serves, or has served last. */
+  /**
+   * Returns whether it is certain that no other node has changed the targets that this node serves,
+   * or served last.
+   */
   boolean hasLease() {
     return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);
   }
@@ -136,19 +146,28 @@ public final class KnownTargets {
     return Optional.ofNullable(joint);
   }
 
-  /** The targets without a mode, or why they cannot be changed here. */
+  /**
+   * Returns the targets without a mode.
+   *
+   * @throws CommandException if they cannot be changed on this node
+   */
   ServedTargets requireSingle() throws CommandException {
-    Optional<String> other = head().filter(name -> !name.equals(node)); // this one has just ended
+    // This node has just stopped serving.
+    Optional<String> other = head().filter(name -> !name.equals(node));
     return single()
         .orElseThrow(() ->
             refused(
                 other.isPresent()
-                    ? "node %s does not change targets, as %s serves them for the cluster; give the command to that node"
+                    ? "node %s does not change targets, as %s serves them for the cluster; run the command on that node"
                         .formatted(node, other.get())
                     : "no node serves the cluster's targets now, and only one that does can change them; start one with --iscsi ADDR, or wait until it has taken over"));
   }
 
-  /** The targets with a mode, or why they cannot be changed here. */
+  /**
+   * Returns the targets with a mode.
+   *
+   * @throws CommandException if they cannot be changed on this node
+   */
   JointTargets requireJoint() throws CommandException {
     if (!isShared) {
       throw refused(
@@ -163,20 +182,20 @@ public final class KnownTargets {
                         node,
                         others.isEmpty()
                             ? "start one with --iscsi ADDR"
-                            : "give the command to " + String.join(" or ", others))));
+                            : "run the command on " + String.join(" or ", others))));
   }
 
-  /** Of both kinds. */
+  /** Returns the targets that this node serves, both with and without a mode. */
   Stream<ServedTargets> served() {
     return Stream.concat(single().stream(), joint().map(JointTargets::served).stream());
   }
 
-  /** Those among which this node serves a target. */
+  /** Returns the set of served targets that contains the named target. */
   Optional<ServedTargets> among(String target) {
     return served().filter(some -> some.find(target).isPresent()).findFirst();
   }
 
-  /** A target as it is kept; empty if this node serves none of this name. */
+  /** Returns the record of the named target, or empty if this node does not serve it. */
   Optional<TargetRecord> here(String name) {
     return among(name).flatMap(some -> some.find(name)).map(ServedTarget::record);
   }
@@ -185,12 +204,15 @@ public final class KnownTargets {
     return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
   }
 
-  /** Whether the cluster lists this node as a head, even if it is down. */
+  /** Returns whether the cluster lists the named node as a head, even if it is down. */
   public boolean hasHead(String name) {
     return heads.get().all().values().stream().anyMatch(one -> one.entry().node().equals(name));
   }
 
-  /** Whether this node runs every array that the targets without a mode need. Does not block. */
+  /**
+   * Returns whether this node runs every array that the targets without a mode need. Does not
+   * block.
+   */
   public boolean hasAllFailoverArrays() {
     return single().map(ServedTargets::records).orElse(records).stream()
         .filter(target -> !target.hasMode())
@@ -198,7 +220,7 @@ public final class KnownTargets {
         .allMatch(lun -> arrays.cards().of(lun.arrayUuid()).isPresent());
   }
 
-  /** What an array is used for, if it is a LUN that this node serves. */
+  /** Returns how an array is used, if it is a LUN that this node serves. */
   public Optional<Use> use(UUID array) {
     return served()
         .flatMap(some -> some.all().stream())
@@ -214,7 +236,7 @@ public final class KnownTargets {
     return Stream.concat(target.initiators().stream(), elsewhere).toList();
   }
 
-  /** The same as {@link #use}, by what other nodes have just done too. */
+  /** Returns the same as {@link #use}, but first catches up with recent changes by other nodes. */
   public Optional<Use> useNow(UUID array) throws IOException {
     JointTargets ours = joint;
     if (ours != null && use(array).isPresent()) {
@@ -223,9 +245,9 @@ public final class KnownTargets {
     return use(array);
   }
 
-  // what any node serves
+  // Targets that any node serves
 
-  /** The cluster's targets; none for a node alone. */
+  /** Returns the cluster's targets. The list is empty on a standalone node. */
   List<TargetRecord> inCluster() {
     return records;
   }
@@ -234,7 +256,7 @@ public final class KnownTargets {
     return records.stream().filter(target -> target.name().equals(name)).findFirst();
   }
 
-  /** What an array is used for, if it is a LUN of any node. */
+  /** Returns how an array is used, if it is a LUN of any node. */
   Optional<Use> anyUse(UUID array) {
     Stream<Use> elsewhere =
         records.stream()
@@ -255,7 +277,7 @@ public final class KnownTargets {
         .toList();
   }
 
-  /** All targets, by name. */
+  /** Returns the status of all targets, sorted by name. */
   public List<TargetStatus> list() {
     Optional<ServedTargets> ours = single().filter(ServedTargets::isLoaded);
     List<String> alone = head().stream().toList();
@@ -279,28 +301,28 @@ public final class KnownTargets {
     return TargetStatus.of(target, isShared, heads, sessions, arrays, this::unit, identities);
   }
 
-  /** The node that serves the targets without a mode, if one does. */
+  /** Returns the node that serves the targets without a mode, if there is one. */
   public Optional<String> head() {
     return head.get();
   }
 
-  /** The nodes that serve the targets with a mode. */
+  /** Returns the nodes that serve the targets with a mode. */
   Heads heads() {
     return joint().map(JointTargets::heads).orElseGet(heads);
   }
 
   /**
-   * The same as {@code ha status} shows them.
+   * Returns the status of the heads, as {@code ha status} shows it.
    *
-   * @param dying incarnations whose death is not sure yet, and why
+   * @param dying the incarnations that have not been declared dead yet, with the reason for each
    */
   public HeadsStatus heads(Map<Long, String> dying) throws CommandException {
     return joint == null && isHead ? HeadsStatus.unknown(node) : requireJoint().status(dying);
   }
 
   /**
-   * Where initiators find the targets that several nodes serve together: the addresses of each node
-   * that serves them now, as far as this one knows.
+   * Returns the portals of the targets that several nodes serve together: the addresses of each
+   * node that currently serves them, as far as this node knows.
    */
   public List<String> portals() {
     return heads().all().values().stream()
@@ -310,8 +332,9 @@ public final class KnownTargets {
   }
 
   /**
-   * The nodes that serve targets together with others and have no address of their own. A host that
-   * asks another node for targets does not hear of their paths.
+   * Returns the nodes that serve targets together with other nodes but have no address of their
+   * own. A host that runs discovery against another node does not learn of the paths through these
+   * nodes.
    */
   public List<String> headsWithoutAddress() {
     return heads().withoutAddress();

@@ -6,17 +6,21 @@ import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 
-/** The arrays of a node, as its LUNs use them. Threading: any thread. */
+/**
+ * The interface through which LUNs access the arrays of a node.
+ *
+ * <p>Threading: any thread.
+ */
 public interface LunArrays {
 
   /**
-   * An array that is in use.
+   * The properties of a running array.
    *
-   * @param blockBytes the least that is read or written
-   * @param physicalBlockBytes what its disks write at once
-   * @param givesBack whether its disks take space back, and read zeroes there
-   * @param readOnly whether it was assembled so
-   * @param coherent whether it orders the requests of several nodes
+   * @param blockBytes the smallest unit that can be read or written
+   * @param physicalBlockBytes the unit that the disks write in one operation
+   * @param givesBack whether the disks support discard and read discarded ranges as zeroes
+   * @param readOnly whether the array was assembled read-only
+   * @param coherent whether the array serializes overlapping requests from different nodes
    */
   record Found(
       UUID uuid,
@@ -27,65 +31,71 @@ public interface LunArrays {
       boolean coherent) {}
 
   /**
-   * Looks an array up by its name on this node.
+   * Looks up an array by its name on this node.
    *
-   * @throws IOException if it is not in use
+   * @throws IOException if the array is not running
    */
   Found find(String array) throws IOException;
 
   /**
-   * An array for as long as it is a LUN: it need not be in use yet, and may go and come back. While
-   * it is not there its size is 0, and requests fail.
+   * Returns a device that represents an array for as long as the array is a LUN. The array need not
+   * be running yet, and may stop and start again. While the array is unavailable, the size of the
+   * device is 0 and requests fail.
    *
-   * <p>Closing it leaves the array as it is, and takes it away from the LUN: when that returns, no
-   * request of an initiator is under way, and none will be.
+   * <p>Closing the device detaches the array from the LUN without affecting the array. When {@code
+   * close} returns, no initiator request is in flight, and none will start.
    *
-   * @param lun how it is mapped: unless NBD clients may write to it, it has to be claimed
-   * @param ordered whether it is there only if it orders the requests of several nodes
-   * @param admission asked each time the array has come into use, before the LUN uses it; empty to
-   *     only look at it
+   * @param lun the mapping; the array has to be claimed unless NBD clients may write to it
+   * @param ordered whether the array counts as available only if it is coherent
+   * @param admission called each time the array has started, before the LUN uses it; empty if the
+   *     array is only inspected
    */
   BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission);
 
-  /** Whether a LUN may use an array, by the card on its disks. May wait for them. */
+  /**
+   * A check that decides from the LUN label on the disks whether a LUN may use an array. It may
+   * block on disk I/O.
+   */
   @FunctionalInterface
   interface Admission {
     boolean admits(LunCards.Place place) throws IOException;
   }
 
-  /** What the disks say of their arrays as LUNs. */
+  /** Returns the LUN labels of the arrays. */
   LunCards cards();
 
   /**
-   * Lets NBD clients of this node only read the array from now on, also when it is assembled anew.
+   * Makes the array read-only for the NBD clients of this node, even after the array is assembled
+   * again.
    *
-   * @throws IOException if one is connected that may write; it stays so then
+   * @throws IOException if a client with write access is connected, in which case nothing changes
    */
   void claim(UUID array) throws IOException;
 
   /**
-   * Lets NBD clients of all nodes only read an array that is claimed.
+   * Makes a claimed array read-only for the NBD clients of all nodes.
    *
-   * @throws IOException if one is connected to another node and may write
+   * @throws IOException if a client with write access is connected to another node
    */
   void claimEverywhere(UUID array) throws IOException;
 
   /**
-   * The same for an array that is a LUN on another node, even if clients are connected here.
+   * Like {@link #claim}, but for an array that is a LUN on another node. Succeeds even if clients
+   * are connected to this node.
    *
-   * @return the NBD clients that were connected before, and may go on writing
+   * @return the NBD clients that were already connected and may continue to write
    */
   List<String> claimElsewhere(UUID array);
 
   /**
-   * Takes the end of an array that is in use for atomic writes, or gives it back; nothing happens
-   * if it is so already. While other nodes use the array, it stays taken.
+   * Reserves the end of a running array for atomic writes, or releases it. Does nothing if the
+   * array is already in that state. The area stays reserved while other nodes use the array.
    *
-   * @param force whether what is there may be lost
-   * @throws IOException if something is there
+   * @param force whether existing data in the area may be lost
+   * @throws IOException if the area contains data
    */
   void keepAtomicWrites(UUID array, boolean keeps, boolean force) throws IOException;
 
-  /** Ends what {@link #claim} began, for clients that connect from now on. */
+  /** Reverses {@link #claim} for clients that connect from now on. */
   void release(UUID array);
 }

@@ -8,14 +8,15 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What the disks of an array say of it as a LUN, wherever they go: docs/reference/formats.md.
+ * A LUN label: the record on an array's disks that describes the array as a LUN and moves with the
+ * disks. See docs/reference/formats.md.
  *
- * @param owner the node that has the LUN for itself, or the cluster, in words for people; {@code
- *     nobody} if the array is no LUN now
- * @param target whose LUN it is
- * @param lun its number
- * @param record what initiators have set; of a cluster's LUN only the identity counts, as ZooKeeper
- *     has the rest
+ * @param owner the human-readable name of the standalone node or the cluster that owns the LUN;
+ *     {@code nobody} if the array is not currently a LUN
+ * @param target the target to which the LUN belongs
+ * @param lun the LUN number
+ * @param record the state that initiators have set; for a cluster's LUN only the identity is valid,
+ *     because ZooKeeper stores the rest
  * @param blocks the block sizes that initiators have seen; empty in labels of earlier releases
  * @param stale whether a program that does not update labels has used the array, so that the
  *     reservations may be outdated
@@ -128,26 +129,29 @@ public record LunCard(
     return Optional.of(new Blocks(1 << logical, 1 << physical));
   }
 
-  /** Whether the array is no LUN. */
+  /** Returns whether the array is not currently a LUN. */
   boolean isUnmapped() {
     return owner.equals(NOBODY);
   }
 
-  /** Whether ZooKeeper had the reservations: the card does not record them then. */
+  /**
+   * Returns whether the LUN belonged to a cluster. ZooKeeper then stored the reservations, and the
+   * label does not record them.
+   */
   boolean isOfCluster() {
     return owner.startsWith(OF_CLUSTER);
   }
 
-  /** The text that {@link #decode} reads. */
+  /** Returns the text that {@link #decode} reads. */
   public String encode() {
     return "%s\nowner %s\ntarget %s\nlun %d\n%s"
         .formatted(KIND, owner, target, lun, LunRecordCodec.encode(record));
   }
 
   /**
-   * Reads a card.
+   * Parses a label.
    *
-   * @throws IOException saying what is wrong with the text
+   * @throws IOException if the text is invalid; the message describes the problem
    */
   public static LunCard decode(String text) throws IOException {
     List<String> lines = text.lines().limit(LINES).toList();
@@ -156,7 +160,7 @@ public record LunCard(
     }
     String number = value(lines.get(3), "lun ");
     if (!number.matches("\\d{1,3}")) {
-      throw new IOException("\"%s\" is no number of a LUN".formatted(number));
+      throw new IOException("\"%s\" is not a LUN number".formatted(number));
     }
     int length = lines.stream().mapToInt(line -> line.length() + 1).sum();
     return new LunCard(
@@ -173,7 +177,7 @@ public record LunCard(
     return line.substring(key.length());
   }
 
-  /** What the card says, for people. */
+  /** Returns a human-readable description of the label. */
   @Override
   public String toString() {
     return "LUN %d of %s on %s".formatted(lun, target, owner);

@@ -4,37 +4,43 @@ import java.io.IOException;
 import java.util.Optional;
 import java.util.UUID;
 
-/** The cards on the disks of this node's arrays. Threading: any thread. */
+/**
+ * Access to the LUN labels on the disks of this node's arrays.
+ *
+ * <p>Threading: any thread.
+ */
 public interface LunCards {
 
-  /** How this node, or its cluster, signs. */
+  /** Returns the owner name that this node, or its cluster, writes into labels. */
   String owner() throws IOException;
 
-  /** Where the card of an array is; empty if that is not in use here. */
+  /** Returns the storage of an array's label, or empty if the array is not running on this node. */
   Optional<Place> of(UUID array);
 
-  /** The disks of one array. */
+  /** The storage of the label on the disks of one array. */
   interface Place {
 
     /**
-     * The card.
+     * Reads the label.
      *
-     * @throws IOException if the disks cannot be read, or the card cannot be understood
+     * @throws IOException if the disks cannot be read or the label is invalid
      */
     Kept read() throws IOException;
 
     /**
-     * Replaces the card, durably on all disks; empty for none.
+     * Replaces the label durably on all disks, or removes it if the argument is empty.
      *
-     * @return its number; 0 if the array is only read, or its disks have no room
+     * @return the label's sequence number; 0 if the array is read-only or its disks have no room
+     *     for a label
      */
     long write(Optional<LunCard> card) throws IOException;
   }
 
   /**
-   * A card as it is kept.
+   * A label as it is stored.
    *
-   * @param number rises with each change, by any writer; 0 if there never was a card
+   * @param number a sequence number that increases with each change by any writer; 0 if there has
+   *     never been a label
    */
   record Kept(long number, Optional<LunCard> card) {}
 }

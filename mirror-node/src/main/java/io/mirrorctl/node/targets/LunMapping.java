@@ -14,7 +14,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.function.Supplier;
 
-/** Makes one array a LUN of a target, as {@code target map} does. */
+/** The {@code target map} operation, which makes one array a LUN of a target. */
 final class LunMapping {
   private static final System.Logger LOG = System.getLogger(LunMapping.class.getName());
 
@@ -27,7 +27,9 @@ final class LunMapping {
   private final LunArrays.Found array;
 
   /**
-   * @param array is in use, and no LUN
+   * Prepares the operation.
+   *
+   * @param array an array that is running and is not a LUN yet
    */
   LunMapping(
       ServedTargets served, ServedTarget target, TargetChange.Map wanted, LunArrays.Found array) {
@@ -43,9 +45,10 @@ final class LunMapping {
   /**
    * Maps the array and returns the message for the operator.
    *
-   * @param connected the initiators that may have a disk of the target open; asked after the disks,
-   *     which may be slow
-   * @param beforeOthersKnow runs when the unit is there, before the change is kept
+   * @param connected supplies the initiators that may have a LUN of the target open; called after
+   *     the disks have been read, which may be slow
+   * @param beforeOthersKnow runs after the logical unit has been created, before the change is
+   *     persisted
    */
   String make(Supplier<List<String>> connected, ServedTargets.Keep beforeOthersKnow)
       throws IOException {
@@ -65,12 +68,13 @@ final class LunMapping {
       if (!lun.sharedWithNbd()) {
         arrays.claimEverywhere(uuid);
       }
-      store.removeLun(uuid); // of an earlier life as a LUN
-      // before a target names it: a LUN without a record has lost it
+      // Remove any record of an earlier mapping. The new record is saved before a target refers to
+      // the array, because a LUN without a record is treated as having lost it.
+      store.removeLun(uuid);
       store.lun(uuid).save(first);
       labelled = true;
       sign(LunCard.of(arrays.cards().owner(), record.name(), lun, first));
-      // the array has the LUN's size before any initiator sees it; what fails later undoes this
+      // The array gets the LUN's size before any initiator sees it. A later failure undoes this.
       arrays.keepAtomicWrites(uuid, lun.atomic(), wanted.force());
       var _ =
           served.replace(
@@ -95,7 +99,7 @@ final class LunMapping {
         .formatted(wanted.array(), number, wanted.target(), warning.map("; "::concat).orElse(""));
   }
 
-  /** Has the array's disks say whose LUN it is. */
+  /** Writes the LUN label to the array's disks. */
   private void sign(LunCard card) throws IOException {
     Optional<LunCards.Place> place = arrays.cards().of(array.uuid());
     if (place.isPresent()) {
@@ -103,7 +107,7 @@ final class LunMapping {
     }
   }
 
-  /** A free number by which no host may mean another array. */
+  /** Returns a free LUN number that no host can still associate with another array. */
   private int number(LunNumbers numbers, LunOrigin origin, List<String> connected)
       throws CommandException {
     int number;
@@ -117,25 +121,30 @@ final class LunMapping {
     }
     if (record.lun(number).isPresent()) {
       throw refused(
-          "LUN %d of %s is %s; leave --lun out for a free number"
+          "LUN %d of %s is %s; omit --lun to use a free number"
               .formatted(number, record.name(), record.lun(number).get().array()));
     }
     Set<String> users = numbers.users(number, array.uuid(), connected);
     if (!users.isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "LUN %d of %s was another array, which %s may still have open, and would write to this one; leave --lun out, or log out there first"
+          ("LUN %d of %s was another array, which %s may still have open, so writes"
+                  + " could reach this array; omit --lun, or log out there first")
               .formatted(number, record.name(), String.join(", ", users)));
     }
     return number;
   }
 
-  /** The number that hosts know; if another array has it by now, a person has to decide. */
+  /**
+   * Returns the number by which hosts know the array. If another array now has that number, the
+   * operator has to decide.
+   */
   private int former(int number) throws CommandException {
     if (record.lun(number).isPresent()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%s was LUN %d of %s, which is %s now, and hosts may still mean %s by it; take that away first, or choose a number with --lun"
+          ("%s was LUN %d of %s, which is %s now, and hosts may still expect %s at that"
+                  + " number; unmap the other array first, or choose a number with --lun")
               .formatted(
                   wanted.array(),
                   number,
@@ -149,9 +158,10 @@ final class LunMapping {
   private CommandException noNumber() {
     return refused(
         record.luns().size() > TargetRecord.HIGHEST_LUN
-            ? "%s has %d LUNs, and no target has more; make another one"
+            ? "%s has %d LUNs, which is the maximum; create another target"
                 .formatted(record.name(), record.luns().size())
-            : "each free number of %s was an array that a connected initiator may still have open; log out there, or make another target"
+            : ("each free number of %s belonged to an array that a connected initiator may"
+                    + " still have open; log out there, or create another target")
                 .formatted(record.name()));
   }
 
@@ -160,7 +170,9 @@ final class LunMapping {
     String name = wanted.array();
     if (record.needsOrder() && !array.coherent()) {
       throw refused(
-          "%s does not order the writes of several nodes, so the heads of %s could leave its disks different; stop it on all nodes, and assemble it with --coherent"
+          ("%s does not order the writes of several nodes, so the heads of %s could"
+                  + " cause mismatches between its disks; stop it on all nodes, and assemble it"
+                  + " with --coherent")
               .formatted(name, record.name()));
     }
     if (array.readOnly() && !wanted.readOnly()) {
@@ -178,13 +190,13 @@ final class LunMapping {
     }
     if (block < least) {
       throw refused(
-          "%s has blocks of %d bytes, and a LUN cannot have smaller ones; leave --block-size out"
+          "%s has blocks of %d bytes, and a LUN cannot have smaller ones; omit --block-size"
               .formatted(name, array.blockBytes()));
     }
     boolean thin = wanted.thin().orElse(array.givesBack());
     if (thin && !array.givesBack()) {
       throw refused(
-          "the disks of %s take no space back, so the LUN cannot be thin; use --thick"
+          "the disks of %s do not support discard, so the LUN cannot be thin; use --thick"
               .formatted(name));
     }
     return new TargetRecord.Lun(

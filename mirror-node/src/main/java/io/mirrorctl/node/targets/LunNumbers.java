@@ -18,24 +18,26 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * Which numbers of a target belonged to arrays that are LUNs no more. A host that was connected may
- * still have such a disk open, and would write to whatever has its number now.
+ * The LUN numbers of a target that belonged to arrays that have since been unmapped. A host that
+ * was connected at the time may still have such a disk open, and would write to whichever array has
+ * its number now.
  *
- * @param former the first to be given up comes first; each number once
+ * @param former the released numbers, oldest first; each number appears once
  */
 record LunNumbers(ImmutableList<Former> former) {
   static final LunNumbers NONE = new LunNumbers(ImmutableList.of());
 
-  /** More than a cluster's record takes must not come together. */
+  /** The maximum length of the encoded text, which must fit into a cluster record. */
   private static final int LONGEST = 64 << 10;
 
   private static final ImmutableSet<String> ANY = ImmutableSet.of(TargetChange.ANY);
 
   /**
-   * A number that was given up.
+   * A LUN number that was released.
    *
-   * @param array whose it was
-   * @param initiators that were connected then; {@link TargetChange#ANY} stands for all
+   * @param array the array that had the number
+   * @param initiators the initiators that were connected at the time; {@link TargetChange#ANY}
+   *     represents all initiators
    */
   record Former(int number, UUID array, ImmutableSet<String> initiators) {
     private ImmutableSet<String> stillAmong(Collection<String> connected) {
@@ -46,11 +48,12 @@ record LunNumbers(ImmutableList<Former> former) {
   }
 
   /**
-   * The number for an array: the one that it had; else one that nobody had; else the one that was
-   * given up first of those that nobody can still mean. Empty if there is none.
+   * Chooses a LUN number for an array. The first choice is the array's previous number, then a
+   * number that was never used, and then the oldest released number that no connected initiator can
+   * still have open. Returns empty if there is no such number.
    *
-   * @param taken by LUNs
-   * @param connected initiators
+   * @param taken the numbers of the current LUNs
+   * @param connected the connected initiators
    */
   OptionalInt choose(UUID array, Set<Integer> taken, Collection<String> connected) {
     OptionalInt own = of(array);
@@ -71,7 +74,7 @@ record LunNumbers(ImmutableList<Former> former) {
             .findFirst();
   }
 
-  /** The number that this array had. */
+  /** Returns the number that the array had most recently. */
   OptionalInt of(UUID array) {
     return former.reversed().stream()
         .filter(one -> one.array().equals(array))
@@ -79,12 +82,12 @@ record LunNumbers(ImmutableList<Former> former) {
         .findFirst();
   }
 
-  /** Whether an array had this number. */
+  /** Returns whether the number belonged to an array that was unmapped. */
   boolean has(int number) {
     return former.stream().anyMatch(one -> one.number() == number);
   }
 
-  /** Which of these initiators may still have another array open under this number. */
+  /** Returns the connected initiators that may still have another array open under this number. */
   ImmutableSet<String> users(int number, UUID array, Collection<String> connected) {
     return former.stream()
         .filter(one -> one.number() == number && !one.array().equals(array))
@@ -92,7 +95,10 @@ record LunNumbers(ImmutableList<Former> former) {
         .collect(toImmutableSet());
   }
 
-  /** An array has given up its number while these were connected. */
+  /**
+   * Returns a copy that records that an array released its number while the given initiators were
+   * connected.
+   */
   LunNumbers givenUp(int number, UUID array, Collection<String> connected) {
     var next =
         new LunNumbers(
@@ -111,13 +117,13 @@ record LunNumbers(ImmutableList<Former> former) {
             .collect(toImmutableList()));
   }
 
-  /** The number is a LUN's again. */
+  /** Returns a copy without the number, which is in use by a LUN again. */
   LunNumbers taken(int number) {
     return new LunNumbers(
         former.stream().filter(one -> one.number() != number).collect(toImmutableList()));
   }
 
-  /** A line for each number: docs/reference/formats.md. */
+  /** Encodes one line for each number. See docs/reference/formats.md. */
   String encode() {
     return former.stream()
         .map(one -> {
@@ -131,9 +137,9 @@ record LunNumbers(ImmutableList<Former> former) {
   }
 
   /**
-   * Reads them.
+   * Parses the text that {@link #encode} returns.
    *
-   * @throws IllegalArgumentException saying what is wrong with the text
+   * @throws IllegalArgumentException if the text is invalid; the message describes the problem
    */
   static LunNumbers decode(String text) {
     ImmutableList.Builder<Former> all = ImmutableList.builder();
@@ -141,7 +147,7 @@ record LunNumbers(ImmutableList<Former> former) {
       List<String> words = Splitter.on(' ').omitEmptyStrings().splitToList(line);
       checkArgument(
           words.size() >= 2 && words.getFirst().matches("\\d{1,3}"),
-          "\"%s\" is no number with the array that had it",
+          "\"%s\" is not a LUN number followed by the UUID of its array",
           line);
       all.add(
           new Former(

@@ -12,9 +12,9 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * Decides what a new LUN inherits from the label on its disks: the WWID, block sizes, number and
- * reservations. A label cannot show whether the disks were moved or copied, so the operator must
- * specify that if the label was written elsewhere.
+ * The logic that decides what a new LUN inherits from the label on its disks: the WWID, block
+ * sizes, number and reservations. A label cannot show whether the disks were moved or copied, so
+ * the operator must specify that if the label was written elsewhere.
  */
 final class LunOrigin {
   private static final LunCards.Kept NO_LABEL = new LunCards.Kept(0, Optional.empty());
@@ -41,7 +41,10 @@ final class LunOrigin {
             && !isInterruptedMap();
   }
 
-  /** An unmap removes the LUN's record, whereas a crash during a map leaves it behind. */
+  /**
+   * Returns whether a crash interrupted a map. An unmap removes the LUN's record, whereas such a
+   * crash leaves it behind.
+   */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(card -> !card.isUnmapped()).isPresent()
         && source.store().lun(array).load().isPresent();
@@ -59,7 +62,7 @@ final class LunOrigin {
     boolean mapped = label.filter(card -> !card.isUnmapped()).isPresent();
     if (wanted.moved() && (lastMapping().isEmpty() || (seen && !mapped))) {
       throw refused(
-          "the disks of %s have no LUN label from another node; leave --moved out"
+          "the disks of %s have no LUN label from another node; omit --moved"
               .formatted(wanted.array()));
     }
     LunRecord fresh =
@@ -90,7 +93,10 @@ final class LunOrigin {
     return last.record().with(HeadRoles.NONE).started();
   }
 
-  /** Node names are not unique, so a node that has lost its state must also use the same target. */
+  /**
+   * Returns whether this node or its cluster wrote the label. Node names are not unique, so a node
+   * that has lost its state must also use the same target.
+   */
   private boolean isOurs(LunCard last) {
     return last.owner().equals(owner)
         && (last.isOfCluster() || last.target().equals(wanted.target()));

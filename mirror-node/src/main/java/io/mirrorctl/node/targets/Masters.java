@@ -16,19 +16,19 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * Ensures that each LUN has a master. Only the record of the LUN says which head that is; it
- * changes when no command judged by the old one is at the array, on any head, and what a dead head
- * had begun there is taken over.
+ * The component that ensures that each LUN has a master. The LUN record alone determines which head
+ * is the master. The record changes only when no head has a command in flight at the array that was
+ * admitted under the old record, and when the unfinished work of a dead head has been taken over.
  *
- * <p>Threading: {@link #look} is called by one thread, the others by any.
+ * <p>Threading: one thread calls {@link #look}, and any thread may call the other methods.
  */
 final class Masters {
   private static final System.Logger LOG = System.getLogger(Masters.class.getName());
 
-  /** A head that is back takes a LUN from a worse master after so long. */
+  /** The time after which a head that has returned takes a LUN back from a less suitable master. */
   static final Duration BACK = Duration.ofSeconds(30);
 
-  /** If the heir does not take a LUN in so long, any head does. */
+  /** The time after which any head takes over a LUN if the designated successor has not done so. */
   private static final Duration HEIR = Duration.ofSeconds(3);
 
   private final int own;
@@ -37,8 +37,10 @@ final class Masters {
   private final Map<UUID, Care> cares = new ConcurrentHashMap<>();
 
   /**
-   * @param own tag of this head's group
-   * @param heads as they are now
+   * Creates the election logic of one head.
+   *
+   * @param own the tag of this head's portal group
+   * @param heads supplies the current heads
    */
   Masters(int own, Supplier<Heads> heads, Env env) {
     this.own = own;
@@ -46,13 +48,19 @@ final class Masters {
     this.env = env;
   }
 
-  /** Has this head become the master of what it is to have, without waiting for that. */
+  /**
+   * Starts making this head the master of each LUN that it should lead. Does not wait for the
+   * result.
+   */
   void look(Map<UUID, UnitSource.Unit> units) {
     cares.keySet().retainAll(units.keySet());
     units.forEach((array, unit) -> cares.computeIfAbsent(array, _ -> new Care(array, unit)).look());
   }
 
-  /** If this head has begun to take a LUN, waits until it is the master, or cannot be. */
+  /**
+   * Waits until this head has become the master of the LUN or has failed to, if it has started to
+   * take the LUN over.
+   */
   void settle(UUID array) {
     Care care = cares.get(array);
     if (care != null) {
@@ -61,8 +69,8 @@ final class Masters {
   }
 
   /**
-   * This head takes back no LUN that it does not lead now, until it has been away again; returns
-   * when it has begun to take none.
+   * Prevents this head from taking back any LUN that it does not currently lead, until it has been
+   * unavailable again. Returns when no attempt to take over a LUN is in progress.
    */
   void abstain() {
     cares.values().forEach(Care::abstain);
@@ -96,7 +104,7 @@ final class Masters {
     record Vacant(long since) implements Leadership {}
   }
 
-  /** What this head has seen of one LUN. */
+  /** This head's election state for one LUN. */
   private final class Care {
     private final UUID array;
     private final UnitSource.Unit unit;
@@ -104,7 +112,10 @@ final class Masters {
     private Candidacy candidacy = new Candidacy.Unavailable();
     private Leadership leadership = new Leadership.Led();
 
-    /** Whether the LUN prefers this head, by which an operator may mean something newer. */
+    /**
+     * Whether the LUN prefers this head. A change of the preference may express a newer decision of
+     * the operator.
+     */
     private boolean preferred;
 
     private volatile CompletableFuture<Void> taking = CompletableFuture.completedFuture(null);
@@ -198,9 +209,9 @@ final class Masters {
   }
 
   /**
-   * Has another head lead a LUN, if this one leads it.
+   * Makes another head the master of a LUN, if this head is its master.
    *
-   * @return why none does; empty if all is well
+   * @return the reason why no other head became the master; empty on success
    */
   Optional<String> giveUp(UUID array, UnitSource.Unit unit) throws InterruptedException {
     Heads now = heads.get();
@@ -218,7 +229,11 @@ final class Masters {
         : Optional.of("no other node has it in use");
   }
 
-  /** Has the preferred head of a LUN lead it, if it has one; returns why not, as above. */
+  /**
+   * Makes the preferred head of a LUN its master, if the LUN has a preferred head.
+   *
+   * @return the reason why that failed; empty on success
+   */
   Optional<String> giveBack(UUID array, UnitSource.Unit unit) throws InterruptedException {
     Heads now = heads.get();
     HeadRoles roles = unit.state().record().roles();
@@ -227,26 +242,30 @@ final class Masters {
     }
     int to = roles.preferred().get();
     return isOnlyPath(unit, now, to)
-        ? Optional.of("the interlink connects other nodes, and it would be the only path")
+        ? Optional.of("the interlink connects other nodes, so that node would be the only path")
         : lead(unit.state(), array, roles.master(), to);
   }
 
-  /** Whether a head would be the only path as the master, as no interlink reaches it. */
+  /**
+   * Returns whether a head would be the only path if it were the master, because no interlink
+   * reaches it.
+   */
   private static boolean isOnlyPath(UnitSource.Unit unit, Heads now, int head) {
     return isByLink(unit) && now.isInReserve(head);
   }
 
-  /** Whether the others reach the master by an interlink only. */
+  /** Returns whether the other heads reach the master only through an interlink. */
   private static boolean isByLink(UnitSource.Unit unit) {
     return unit.groups().proxy() != null;
   }
 
   /**
-   * Makes a head the master of a LUN, unless somebody else has become that meanwhile. The change
-   * may have to wait for a death, after which the heads are not as they were.
+   * Makes a head the master of a LUN, unless another head has become the master in the meantime.
+   * The change may have to wait until a node is declared dead, after which the set of heads is
+   * different.
    *
    * @param from the current master according to the record
-   * @return why that cannot be now; empty if it is so
+   * @return the reason why the head cannot become the master now; empty on success
    */
   private Optional<String> lead(LunState state, UUID array, Optional<HeadRoles.Master> from, int to)
       throws InterruptedException {
@@ -279,7 +298,7 @@ final class Masters {
     }
   }
 
-  /** Why a head cannot be the master of a LUN now; empty if it can. */
+  /** Returns the reason why a head cannot be the master of a LUN now, or empty if it can. */
   private Optional<String> obstacle(int head, UUID array) {
     Heads now = heads.get();
     if (now.able(head, array).isPresent()) {
@@ -287,10 +306,14 @@ final class Masters {
     }
     String node =
         Optional.ofNullable(now.all().get(head)).map(one -> one.entry().node()).orElse("it");
-    return Optional.of(node + (now.isUp(head) ? " does not have the array in use" : " is away"));
+    return Optional.of(node + (now.isUp(head) ? " does not have the array assembled" : " is away"));
   }
 
-  /** Changes what the heads have agreed on about a LUN; returns why that cannot be now. */
+  /**
+   * Changes the head roles of a LUN.
+   *
+   * @return the reason why the change is not possible now; empty on success
+   */
   Optional<String> change(UnitSource.Unit unit, UnaryOperator<HeadRoles> to)
       throws InterruptedException {
     try {

@@ -5,12 +5,13 @@ import java.util.HexFormat;
 import java.util.UUID;
 
 /**
- * The name by which initiators know an array as a disk, on every path and after every restart: an
- * NAA identifier that is assigned locally (type 3), made from the array's UUID.
+ * The identifier by which initiators recognize an array as the same disk on every path and after
+ * every restart. It is a locally assigned (type 3) NAA identifier that is derived from the array's
+ * UUID.
  *
- * <p>Windows' validation of failover clusters wants type 6, which needs a company number from the
- * IEEE. A second name beside this one would rename the disks of Linux hosts, as udev prefers type
- * 6.
+ * <p>The validation of Windows failover clusters expects type 6, which requires a company ID from
+ * the IEEE. Adding a second identifier would rename the disks on Linux hosts, because udev prefers
+ * type 6.
  */
 final class Naa {
   private static final long LOCALLY_ASSIGNED = 3L << 60;
@@ -28,7 +29,7 @@ final class Naa {
     return LOCALLY_ASSIGNED | hash >>> 4;
   }
 
-  /** As Linux shows it after {@code wwn-0x}, and ESXi as it is. */
+  /** Formats the identifier as ESXi shows it. Linux shows the same digits after {@code wwn-0x}. */
   static String text(long identity) {
     return "naa." + HexFormat.of().toHexDigits(identity);
   }

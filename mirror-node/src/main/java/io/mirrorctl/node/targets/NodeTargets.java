@@ -21,16 +21,16 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The targets of a node, or of its cluster, and when this node serves them. A target without a mode
- * has one head at a time, which a node alone always is. Several heads serve one with a mode
- * together.
+ * The iSCSI targets of a node or its cluster, and the logic that determines when this node serves
+ * them. A target without a mode has one head at a time, and a standalone node is always that head.
+ * A target with a mode is served by several heads together.
  *
- * <p>Threading: any thread; changes are made one at a time, and logins do not wait for them.
+ * <p>Threading: any thread. Changes are serialized, and logins do not wait for them.
  */
 public final class NodeTargets implements Closeable {
   private static final System.Logger LOG = System.getLogger(NodeTargets.class.getName());
 
-  /** The portal group of any node that serves a target alone. */
+  /** The portal group tag of any node that is the only head of a target. */
   private static final int ONLY_GROUP = 1;
 
   private final LunArrays arrays;
@@ -39,44 +39,47 @@ public final class NodeTargets implements Closeable {
   private final TargetOperations operations;
   private final TargetLogins logins;
 
-  /** Held by the thread that changes what is served. */
+  /** Held by the thread that changes the served targets. */
   private final ReentrantLock changes = new ReentrantLock();
 
-  /** The arrays that NBD clients can only read because of {@link #claim}. */
+  /** The arrays that {@link #claim} has made read-only for NBD clients. */
   private final Set<UUID> claimed = new HashSet<>();
 
   /**
-   * Hears what operators should know of initiators. The two arguments form a sentence; after a
-   * flood, "8 more" stands in place of the initiator's name.
+   * A listener for initiator events that operators should know about. The two arguments form a
+   * sentence. After a flood of events, text such as "8 more" replaces the initiator's name.
    *
-   * <p>Threading: any thread; must not block.
+   * <p>Threading: called on any thread, and must not block.
    */
   public interface LoginReport {
 
-    /** An initiator was not let in. */
+    /** Called when an initiator's login was rejected. */
     void refused(String initiator, String message);
 
-    /** A session has ended without a logout. */
+    /** Called when a session has ended without a logout. */
     void lost(String initiator, String message);
   }
 
-  /** The way of initiators to this node. */
+  /** The portals through which initiators connect to this node. */
   public interface Door {
     /**
-     * Lets them in.
+     * Starts accepting initiators.
      *
-     * @param shows called with the addresses, before the first initiator comes
+     * @param shows called with the addresses before the first initiator connects
      */
     void open(Consumer<List<Endpoint>> shows) throws IOException;
 
-    /** Lets them in no more; sessions may go on, if others need the way. */
+    /**
+     * Stops accepting initiators. Existing sessions may continue if other targets still need the
+     * portals.
+     */
     void close() throws IOException;
   }
 
   /**
-   * The targets of a node that has them for itself.
+   * Creates the targets of a standalone node.
    *
-   * @param directory where they are kept
+   * @param directory the directory in which the targets are stored
    */
   public NodeTargets(String node, Path directory, LunArrays arrays, LoginReport report, Env env) {
     this(new KnownTargets(node, false, arrays), arrays, report, env);
@@ -84,7 +87,7 @@ public final class NodeTargets implements Closeable {
     known.headIs(() -> Optional.of(node));
   }
 
-  /** The targets of a cluster on one of its nodes. */
+  /** Creates the targets of a node that belongs to a cluster. */
   public NodeTargets(String node, LunArrays arrays, LoginReport report, Env env) {
     this(new KnownTargets(node, true, arrays), arrays, report, env);
   }
@@ -97,22 +100,22 @@ public final class NodeTargets implements Closeable {
     this.logins = new TargetLogins(known, report, env);
   }
 
-  /** How they are. */
+  /** Returns the current state of the targets. */
   public KnownTargets known() {
     return known;
   }
 
-  /** What operators do to them. */
+  /** Returns the operations that operators can perform on the targets. */
   public TargetOperations operations() {
     return operations;
   }
 
-  /** What initiators see and do of them. */
+  /** Returns the interface through which initiators discover the targets and log in. */
   public Targets logins() {
     return logins;
   }
 
-  // one head
+  // Targets with one head
 
   private ServedTargets single(
       Optional<HeadGates> gates, TargetStore store, @Nullable BooleanSupplier isHead) {
@@ -120,10 +123,10 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * Begins with what is kept, before any of the arrays is in use.
+   * Loads the stored targets, before any of the arrays is running.
    *
-   * @throws IOException if that cannot be read, or is in use by another node; it is tried again
-   *     with the next change
+   * @throws IOException if the store cannot be read or is in use by another node; the next change
+   *     retries the load
    */
   public void load() throws IOException {
     changes.lock();
@@ -135,10 +138,10 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * This node has the cluster's targets without a mode for itself from now on.
+   * Makes this node the only head of the cluster's targets without a mode.
    *
-   * @param gates of this incarnation
-   * @param isHead whether no other node can, at the moment in which it is asked
+   * @param gates the gates of this incarnation
+   * @param isHead returns whether, at the time of the call, no other node can be the head
    */
   public void begin(HeadGates gates, SharedTargets shared, BooleanSupplier isHead)
       throws IOException {
@@ -156,7 +159,10 @@ public final class NodeTargets implements Closeable {
     }
   }
 
-  /** Whether none of their LUNs waits for its array. One that is lost waits for an operator. */
+  /**
+   * Returns whether no LUN of a target without a mode is waiting for its array. A lost LUN does not
+   * count, because it waits for an operator.
+   */
   public boolean isReady() {
     return known.list().stream()
         .filter(target -> target.mode().equals("failover"))
@@ -164,7 +170,7 @@ public final class NodeTargets implements Closeable {
         .noneMatch(lun -> lun.state().equals("waiting"));
   }
 
-  /** Initiators find them at these addresses from now on. */
+  /** Sets the addresses at which initiators find the targets without a mode. */
   public void servedAt(List<Endpoint> addresses) {
     List<PortalAddress> portals =
         addresses.stream()
@@ -175,18 +181,23 @@ public final class NodeTargets implements Closeable {
         .ifPresent(ours -> ours.showAt(new ServedTargets.Place(ONLY_GROUP, () -> portals)));
   }
 
-  /** Notifies all nodes that this one serves them, as its portals are open. */
+  /**
+   * Notifies all nodes that this node has opened its portals and serves the targets without a mode.
+   */
   public void tellHead(SharedTargets shared) throws IOException {
     known.headIs(() -> Optional.of(known.node()));
     shared.serves(known.node());
   }
 
-  /** Lets initiators in to them no more, and returns when none is connected. */
+  /**
+   * Stops accepting logins to the targets without a mode, and returns when no initiator is
+   * connected to them.
+   */
   public void shut(Door door) throws IOException {
     known.requireSingle().shut(door);
   }
 
-  /** Ends {@link #begin}, when no initiator is connected any more. */
+  /** Reverses {@link #begin}, once no initiator is connected. */
   public void end() throws IOException {
     changes.lock();
     try {
@@ -201,14 +212,14 @@ public final class NodeTargets implements Closeable {
     }
   }
 
-  // several heads
+  // Targets with several heads
 
   /**
-   * This node serves the cluster's targets with a mode together with others from now on.
+   * Makes this node one of the heads that serve the cluster's targets with a mode.
    *
-   * @param gates of this incarnation
-   * @param group tag of its portal group
-   * @param door opened when there is something for initiators, from {@link JointTargets#begin} on
+   * @param gates the gates of this incarnation
+   * @param group the tag of this node's portal group
+   * @param door opened when there is a target to serve, but not before {@link JointTargets#begin}
    */
   public JointTargets join(
       HeadGates gates, SharedTargets shared, int group, Door door, HeadLink.Setup interlink)
@@ -230,19 +241,23 @@ public final class NodeTargets implements Closeable {
     return ours;
   }
 
-  /** An array of this node has come or gone, which a command on another node may go by at once. */
+  /**
+   * Reports that an array has started or stopped on this node. A command on another node may depend
+   * on that immediately.
+   */
   public void arraysChanged() {
     known.joint().ifPresent(JointTargets::arraysChanged);
   }
 
-  /** Ends {@link #join}. */
+  /** Reverses {@link #join}. */
   public void leave() throws IOException {
     Optional<JointTargets> ours = known.joint();
     if (ours.isEmpty()) {
       return;
     }
     try {
-      ours.get().endMastership(); // other heads need what this one knows until they lead
+      // The other heads need this head's state until they have become the masters.
+      ours.get().endMastership();
     } finally {
       changes.lock();
       try {
@@ -254,9 +269,9 @@ public final class NodeTargets implements Closeable {
     }
   }
 
-  // any node of a cluster
+  // Any node of a cluster
 
-  /** Learns what the cluster's targets are now, and which nodes serve them. */
+  /** Reads the cluster's current targets and the nodes that serve them. */
   public void follow(SharedTargets shared) throws IOException {
     Optional<SharedTargets.Server> server = shared.server();
     changes.lock();
@@ -268,7 +283,7 @@ public final class NodeTargets implements Closeable {
                 .map(SharedTargets.Server::name));
       }
       List<TargetRecord> records = shared.read();
-      Heads heads = shared.heads(); // a head lists an array as in use before mapping it
+      Heads heads = shared.heads(); // A head lists an array as in use before mapping it.
       if (!records.equals(known.inCluster())) {
         known.identitiesAre(shared.identities());
       }
@@ -284,8 +299,8 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * NBD clients of this node can only read what is a LUN of any. The units of targets that this
-   * node serves alone claim their arrays themselves.
+   * Makes every array that is a LUN of any node read-only for the NBD clients of this node. The
+   * logical units of targets that only this node serves claim their arrays themselves.
    */
   private void claim() {
     var luns = new HashSet<UUID>();
@@ -306,14 +321,16 @@ public final class NodeTargets implements Closeable {
       if (!writers.isEmpty()) {
         LOG.log(
             Level.WARNING,
-            "array {0} is a LUN, and NBD clients of this node still write to it, whatever initiators reserve; nodes that know that do not serve it until you disconnect them: {1}",
+            "array {0} is a LUN, and NBD clients of this node still write to it,"
+                + " regardless of reservations; nodes that detect this do not serve the LUN"
+                + " until you disconnect these clients: {1}",
             MdUuid.format(array),
             String.join(", ", writers));
       }
     }
   }
 
-  /** Lets another process have them. */
+  /** Releases the target store, so that another process can use it. */
   @Override
   public void close() throws IOException {
     logins.reportRest();

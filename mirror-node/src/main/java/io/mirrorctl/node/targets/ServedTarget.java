@@ -20,9 +20,9 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A target with the initiators that use it.
+ * A target that this node serves, together with the sessions of its initiators.
  *
- * <p>Threading: any thread; the record is changed by one at a time.
+ * <p>Threading: any thread, but only one thread at a time changes the record.
  */
 final class ServedTarget {
   private static final long PATIENCE = TimeUnit.SECONDS.toNanos(30);
@@ -32,7 +32,7 @@ final class ServedTarget {
   private final Env env;
   private final List<Session> sessions = new CopyOnWriteArrayList<>();
 
-  /** Guards what follows, and additions to {@link #sessions}. */
+  /** Guards the fields below, and additions to {@link #sessions}. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition someLeft = lock.newCondition();
@@ -40,7 +40,9 @@ final class ServedTarget {
   private boolean retired;
 
   /**
-   * @param scsi has its name
+   * Creates a target without sessions.
+   *
+   * @param scsi the SCSI target of the same name
    * @param mayAnswer see {@link ServedTargets}
    */
   ServedTarget(TargetRecord record, ScsiTarget scsi, @Nullable BooleanSupplier mayAnswer, Env env) {
@@ -58,20 +60,20 @@ final class ServedTarget {
     return scsi;
   }
 
-  /** In the order in which they came. */
+  /** Returns the sessions, oldest first. */
   List<Session> sessions() {
     return sessions;
   }
 
-  /** The names of the connected initiators. */
+  /** Returns the names of the connected initiators. */
   List<String> initiators() {
     return sessions.stream().map(one -> one.initiator().name()).distinct().toList();
   }
 
   /**
-   * Applies this record from now on, and ends the sessions of initiators that it does not let in.
+   * Applies the new record, and ends the sessions of initiators that it does not allow.
    *
-   * @return whether they are over: nothing that they have sent takes effect any more
+   * @return whether those sessions have ended, so that none of their commands can still take effect
    */
   boolean change(TargetRecord now) throws IOException {
     lock.lock();
@@ -107,7 +109,7 @@ final class ServedTarget {
     lock.lock();
     try {
       while (!awaitEnd(List.copyOf(sessions))) {
-        // a disk still has a request; the caller must not continue until it ends
+        // A disk request is still in flight, and the caller must not continue until it completes.
       }
     } finally {
       lock.unlock();
@@ -118,7 +120,7 @@ final class ServedTarget {
     return record.entryFor(session.initiator().name()).isPresent();
   }
 
-  /** Lets nobody in any more; false, and nothing has changed, if somebody is there. */
+  /** Rejects all further logins. Returns false and changes nothing if an initiator is connected. */
   boolean retire() {
     lock.lock();
     try {
@@ -129,7 +131,7 @@ final class ServedTarget {
     }
   }
 
-  /** Ends all sessions as if their connections were lost; does not wait. */
+  /** Ends all sessions as if their connections were lost. Does not wait for them to end. */
   void disconnect() {
     sessions.forEach(session -> session.end.run());
   }
@@ -147,7 +149,7 @@ final class ServedTarget {
   /**
    * Connects an initiator that has logged in.
    *
-   * @return empty if it may not any more
+   * @return empty if the initiator is no longer allowed to connect
    */
   Optional<Nexus> connect(InitiatorPort initiator, int group, Runnable end) {
     var session = new Session(scsi.connect(initiator, group), env.wallClock().instant(), end);
@@ -164,7 +166,9 @@ final class ServedTarget {
     return Optional.empty();
   }
 
-  /** The sessions, as {@code target list} shows them; the caller supplies the node's name. */
+  /**
+   * Returns the sessions as {@code target list} shows them. The caller supplies the node's name.
+   */
   List<TargetStatus.Session> sessions(String node) {
     return sessions.stream()
         .map(one ->
@@ -228,7 +232,7 @@ final class ServedTarget {
       try {
         return nexus.leave();
       } finally {
-        over(); // also if a lack of memory, say, ends that
+        over(); // This also runs after an error such as running out of memory.
       }
     }
 

@@ -16,10 +16,10 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Targets that this node shows to initiators, with their units: those with a mode, or those
- * without.
+ * A set of targets that this node presents to initiators, with their logical units. The set
+ * contains either the targets with a mode or the targets without one.
  *
- * <p>Threading: one thread at a time changes them, any reads.
+ * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
 final class ServedTargets {
   private final UnitSource source;
@@ -31,18 +31,18 @@ final class ServedTargets {
   private volatile boolean loaded;
 
   /**
-   * Where initiators find them.
+   * The portals at which initiators find the targets.
    *
-   * @param group tag of this node's portal group
-   * @param portals on all nodes that serve them
+   * @param group the tag of this node's portal group
+   * @param portals the portals on all nodes that serve the targets
    */
   record Place(int group, Supplier<List<PortalAddress>> portals) {}
 
   /**
-   * None yet.
+   * Creates an empty set.
    *
-   * @param mayAnswer whether what this node knows of them counts at this moment, and no other node
-   *     can have changed it; null if none ever does
+   * @param mayAnswer returns whether this node's state of the targets is currently authoritative,
+   *     so that no other node can have changed it; null if no other node ever changes it
    */
   ServedTargets(UnitSource source, @Nullable BooleanSupplier mayAnswer) {
     this.source = source;
@@ -61,7 +61,7 @@ final class ServedTargets {
     return mayAnswer == null || mayAnswer.getAsBoolean();
   }
 
-  /** Initiators can log in there from now on. */
+  /** Allows initiators to log in at the given portals. */
   void showAt(Place now) {
     place = Optional.of(now);
   }
@@ -70,7 +70,7 @@ final class ServedTargets {
     return place;
   }
 
-  /** By their names. */
+  /** Returns the targets, sorted by name. */
   Collection<ServedTarget> all() {
     return all.values();
   }
@@ -83,10 +83,14 @@ final class ServedTargets {
     return all.values().stream().map(ServedTarget::record).toList();
   }
 
-  /** Begins with what is kept. If that fails, the next call goes on with what is missing. */
+  /**
+   * Loads the stored targets. If that fails, the next call loads the targets that are still
+   * missing.
+   */
   void load() throws IOException {
     if (!loaded) {
-      for (TargetRecord record : store().read()) { // removes none: that would release its LUNs
+      for (TargetRecord record :
+          store().read()) { // No target is removed here, because that would release its LUNs.
         if (record.hasMode() == source.isJoint() && !all.containsKey(record.name())) {
           add(record);
         }
@@ -95,18 +99,22 @@ final class ServedTargets {
     }
   }
 
-  /** Whether {@link #load} has succeeded. */
+  /** Returns whether {@link #load} has succeeded. */
   boolean isLoaded() {
     return loaded;
   }
 
-  /** Serves what those of the records say that are of its kind, and nothing else. */
+  /**
+   * Updates this set to serve exactly those of the given records that are of its kind (with or
+   * without a mode).
+   */
   void follow(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();
     records.stream()
         .filter(one -> one.hasMode() == source.isJoint())
         .forEach(one -> wanted.put(one.name(), one));
-    // an array may be another LUN now, also of another target, and is not two at a time
+    // Remove LUNs first, because an array may now be another LUN, even of another target, and must
+    // not be two LUNs at once.
     for (ServedTarget target : List.copyOf(all())) {
       TargetRecord old = target.record();
       TargetRecord now = wanted.get(old.name());
@@ -130,7 +138,7 @@ final class ServedTargets {
   private void become(ServedTarget target, TargetRecord now) throws IOException {
     if (!replace(target, now, () -> {})) {
       throw new IOException(
-          "a disk still has a request of an initiator that %s lets in no longer"
+          "a disk still has a request from an initiator that %s no longer allows"
               .formatted(now.name()));
     }
   }
@@ -143,7 +151,7 @@ final class ServedTargets {
         target.scsi().map(lun.number(), open(record, lun).logical());
       }
     } catch (IOException e) {
-      try (Closer each = Closer.create()) { // they stay LUNs, and it may be tried again
+      try (Closer each = Closer.create()) { // The arrays remain LUNs, and the caller may retry.
         record.luns().forEach(lun -> each.register(() -> closeUnit(lun)));
       } catch (IOException also) {
         e.addSuppressed(also);
@@ -159,16 +167,16 @@ final class ServedTargets {
     return unit;
   }
 
-  /** What makes a change last. */
+  /** An action that persists a change. */
   @FunctionalInterface
   interface Keep {
     void keep() throws IOException;
   }
 
   /**
-   * Changes a target: initiators see what is new once the change is kept.
+   * Changes a target. Initiators see the new state after the change has been persisted.
    *
-   * @return false if a disk still has a request of an initiator that the record keeps out
+   * @return false if a disk request is still in flight for an initiator that the new record denies
    */
   boolean replace(ServedTarget target, TargetRecord now, Keep change) throws IOException {
     List<TargetRecord.Lun> gone = missing(target.record(), now);
@@ -198,13 +206,16 @@ final class ServedTargets {
     return from.luns().stream().filter(lun -> !in.luns().contains(lun)).toList();
   }
 
-  /** Takes a target away that nobody uses. */
+  /** Removes a target that no initiator uses. */
   void remove(ServedTarget target) throws IOException {
     all.remove(target.record().name());
     close(target.record().luns());
   }
 
-  /** They are no LUNs any more; one that cannot be closed keeps only its own array. */
+  /**
+   * Closes the LUNs and releases their arrays. If a LUN cannot be closed, only its own array stays
+   * claimed.
+   */
   private void close(List<TargetRecord.Lun> luns) throws IOException {
     try (Closer each = Closer.create()) {
       for (TargetRecord.Lun lun : luns) {
@@ -223,20 +234,20 @@ final class ServedTargets {
     }
   }
 
-  /** The unit of the array that this node knows by a name. */
+  /** Returns the logical unit of the array that has the given name on this node. */
   Optional<UnitSource.Unit> unit(String array) {
     return units.values().stream().filter(one -> one.medium().name().equals(array)).findFirst();
   }
 
-  /** The units by their arrays. */
+  /** Returns the logical units by array UUID. */
   Map<UUID, UnitSource.Unit> units() {
     return units;
   }
 
-  /** Lets initiators in no more, and returns when none is connected. */
+  /** Stops accepting logins, and returns when no initiator is connected. */
   void shut(NodeTargets.Door door) throws IOException {
     if (!mayAnswer()) {
-      all().forEach(ServedTarget::disconnect); // their commands need not be finished
+      all().forEach(ServedTarget::disconnect); // Their commands do not need to be completed.
     }
     place = Optional.empty();
     door.close();
@@ -246,7 +257,7 @@ final class ServedTargets {
     }
   }
 
-  /** Takes all away, which stay LUNs; no initiator is connected. */
+  /** Stops serving all targets, whose arrays remain LUNs. No initiator may be connected. */
   void clear() throws IOException {
     all.clear();
     try (Closer each = Closer.create()) {

@@ -21,9 +21,9 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * The targets of a cluster, in records that its nodes share: docs/reference/formats.md. Any node
- * reads them; a target is changed only by its one head, or by a head that has the {@link
- * TargetTurn}.
+ * The store for a cluster's targets, which keeps them in records that all nodes share. See
+ * docs/reference/formats.md. Any node may read the records. A target is changed only by its single
+ * head, or by a head that holds the {@link TargetTurn}.
  */
 public final class SharedTargets implements TargetStore {
   private static final String HEAD = "head";
@@ -37,7 +37,9 @@ public final class SharedTargets implements TargetStore {
   private final Map<Integer, OwnRecord> own = new HashMap<>();
 
   /**
-   * @param node one incarnation of it
+   * Creates the store.
+   *
+   * @param node one incarnation of this node
    */
   public SharedTargets(Lockspace.Node node) {
     this.node = node;
@@ -48,16 +50,16 @@ public final class SharedTargets implements TargetStore {
     this.configured = new SharedRecords(node, "configured");
   }
 
-  /** Runs a task whenever targets, or their heads, may have changed; it must not block. */
+  /** Runs a task whenever the targets or their heads may have changed. The task must not block. */
   public void watch(Runnable task) throws IOException {
     var _ = Await.answer(targets.watch(task), "watching the targets");
-    var _ = Await.answer(heads.watch(task), "watching who serves the targets");
+    var _ = Await.answer(heads.watch(task), "watching the heads of the targets");
   }
 
   @Override
   public List<TargetRecord> read() throws IOException {
     List<TargetRecord> all = new ArrayList<>();
-    for (String name : Await.answer(targets.names(), "the names of the targets")) {
+    for (String name : Await.answer(targets.names(), "listing the targets")) {
       Optional<SharedRecord> record = Await.answer(targets.read(name), "reading target " + name);
       if (record.isPresent()) {
         all.add(decode(name, record.get().text()));
@@ -69,18 +71,19 @@ public final class SharedTargets implements TargetStore {
   private static TargetRecord decode(String name, String text) throws IOException {
     try {
       TargetRecord target = TargetRecord.decode(text);
-      checkArgument(target.name().equals(name), "it is that of %s", target.name());
+      checkArgument(target.name().equals(name), "the record belongs to %s", target.name());
       return target;
     } catch (IOException | IllegalArgumentException e) {
       throw new IOException(
-          "what the cluster knows of target %s cannot be used: %s; run the same release on all nodes"
+          "the cluster's record of target %s cannot be used: %s; run the same release on all nodes"
               .formatted(name, e.getMessage()),
           e);
     }
   }
 
   private OwnRecord target(String name) {
-    return new OwnRecord(targets, name, "target " + name); // another head may have changed it
+    // Another head may have changed the record.
+    return new OwnRecord(targets, name, "target " + name);
   }
 
   @Override
@@ -95,7 +98,7 @@ public final class SharedTargets implements TargetStore {
   }
 
   private OwnRecord numbersOf(String target) {
-    return new OwnRecord(numbers, target, "the numbers of " + target);
+    return new OwnRecord(numbers, target, "the former LUN numbers of " + target);
   }
 
   @Override
@@ -105,7 +108,7 @@ public final class SharedTargets implements TargetStore {
       return text.map(LunNumbers::decode).orElse(LunNumbers.NONE);
     } catch (IllegalArgumentException e) {
       throw new IOException(
-          "what the cluster knows of the numbers of %s cannot be used: %s"
+          "the cluster's record of the former LUN numbers of %s cannot be used: %s"
               .formatted(target, e.getMessage()),
           e);
     }
@@ -117,7 +120,7 @@ public final class SharedTargets implements TargetStore {
   }
 
   private OwnRecord record(UUID array) {
-    return new OwnRecord(luns, array.toString(), "what is reserved of array " + array);
+    return new OwnRecord(luns, array.toString(), "the LUN record of array " + array);
   }
 
   @Override
@@ -132,7 +135,7 @@ public final class SharedTargets implements TargetStore {
 
       @Override
       public boolean canLose() {
-        return true; // it is written before a target names the array
+        return true; // The record is written before a target refers to the array.
       }
 
       @Override
@@ -167,9 +170,9 @@ public final class SharedTargets implements TargetStore {
     }
   }
 
-  /** Of which arrays there are records. */
+  /** Returns the arrays that have a LUN record. */
   List<UUID> luns() throws IOException {
-    return Await.answer(luns.names(), "the names of the LUNs").stream()
+    return Await.answer(luns.names(), "listing the LUN records").stream()
         .map(UUID::fromString)
         .toList();
   }
@@ -196,9 +199,11 @@ public final class SharedTargets implements TargetStore {
     return new OwnRecord(configured, name, "the configuration digests of a node");
   }
 
-  // which node serves them
+  // The head of the targets without a mode
 
-  /** Whether this node was the last head and crashed or lost its lease instead of stopping. */
+  /**
+   * Returns whether this node was the last head, and crashed or lost its lease instead of stopping.
+   */
   public boolean wasInterrupted(String name) throws IOException {
     return server().filter(last -> last.name().equals(name)).isPresent();
   }
@@ -214,35 +219,35 @@ public final class SharedTargets implements TargetStore {
   }
 
   private OwnRecord head() {
-    return new OwnRecord(heads, HEAD, "who serves the targets");
+    return new OwnRecord(heads, HEAD, "the record of the node that serves the targets");
   }
 
-  /** A node that has said so; it may be gone since. */
+  /** A node that has announced that it serves the targets. It may have died since. */
   record Server(String name, long incarnation) {}
 
-  /** The last one that said that it serves them. */
+  /** Returns the last node that announced that it serves the targets. */
   Optional<Server> server() throws IOException {
-    return Await.answer(heads.read(HEAD), "who serves the targets")
+    return Await.answer(heads.read(HEAD), "reading which node serves the targets")
         .map(record -> record.text().strip().split(" ", 2))
         .filter(parts -> parts.length == 2 && parts[0].matches("[0-9]{1,18}"))
         .map(parts -> new Server(parts[1], Long.parseLong(parts[0])));
   }
 
-  /** Whether that incarnation of a node can serve no more. */
+  /** Returns whether the given incarnation can no longer serve targets. */
   boolean isGone(long incarnation) {
     return node.standing().isGone(incarnation);
   }
 
-  // which nodes serve them together
+  // The heads of the targets with a mode
 
-  /** What the heads last reported about themselves. */
+  /** Returns the entries that the heads last published. */
   Heads heads() throws IOException {
     var all = new ArrayList<Heads.Head>();
-    for (String name : Await.answer(heads.names(), "the names of the heads")) {
+    for (String name : Await.answer(heads.names(), "listing the heads")) {
       Optional<SharedRecord> record =
           name.equals(HEAD)
               ? Optional.empty()
-              : Await.answer(heads.read(name), "what head %s says of itself".formatted(name));
+              : Await.answer(heads.read(name), "reading the entry of head %s".formatted(name));
       if (record.isPresent()) {
         HeadEntry entry = HeadEntry.decode(record.get().text());
         all.add(new Heads.Head(entry, !isGone(entry.incarnation())));
@@ -255,34 +260,34 @@ public final class SharedTargets implements TargetStore {
   void tell(HeadEntry entry) throws IOException {
     own.computeIfAbsent(
             entry.group(),
-            group -> new OwnRecord(heads, Integer.toString(group), "what this head says of itself"))
+            group -> new OwnRecord(heads, Integer.toString(group), "the entry of this head"))
         .write(entry.encode());
   }
 
   /**
-   * Removes the entry of a head that is gone, unless the head is back. No other node does so at the
-   * same time.
+   * Removes the entry of a head that is down, unless the head has returned. No other node may do so
+   * concurrently.
    */
   void forget(HeadEntry gone) throws IOException {
     var record =
         new OwnRecord(
-            heads, Integer.toString(gone.group()), "what %s says of itself".formatted(gone.node()));
+            heads, Integer.toString(gone.group()), "the entry of head %s".formatted(gone.node()));
     Optional<String> text = record.read();
     if (text.isPresent()) {
       if (HeadEntry.decode(text.get()).incarnation() != gone.incarnation()) {
         throw new IOException(gone.node() + " is back");
       }
-      record.remove(); // only what was read
+      record.remove(); // This removes only the version that was read.
     }
   }
 
   @Override
   public void close() {
-    // the records stay, for the next one
+    // The records remain for the next head.
   }
 
   /**
-   * A record of the cluster that no other node writes, as this one has a lock.
+   * A cluster record that no other node writes, because this node holds a lock.
    *
    * <p>Threading: one thread at a time.
    */
@@ -291,14 +296,16 @@ public final class SharedTargets implements TargetStore {
     private final String name;
     private final String what;
 
-    /** Of what is there; empty if nothing is. */
+    /** The version of the stored record, or empty if there is no record. */
     private OptionalInt version = OptionalInt.empty();
 
-    /** Whether that is so. */
+    /** Whether {@link #version} is known to be current. */
     private boolean known;
 
     /**
-     * @param what for messages, as in "target a"
+     * Creates a handle for the record.
+     *
+     * @param what the description for messages, such as "target a"
      */
     OwnRecord(SharedRecords kind, String name, String what) {
       this.kind = kind;
@@ -313,7 +320,10 @@ public final class SharedTargets implements TargetStore {
       return found.map(SharedRecord::text);
     }
 
-    /** Durable when it returns; if it fails, it may have been written all the same. */
+    /**
+     * Writes the record durably. If this method fails, the record may nevertheless have been
+     * written.
+     */
     void write(String text) throws IOException {
       learn();
       try {
@@ -322,7 +332,7 @@ public final class SharedTargets implements TargetStore {
         known = true;
       } catch (IllegalArgumentException e) {
         known = true;
-        throw new IOException("%s cannot be kept: %s".formatted(what, e.getMessage()), e);
+        throw new IOException("%s cannot be stored: %s".formatted(what, e.getMessage()), e);
       }
     }
 
@@ -335,7 +345,9 @@ public final class SharedTargets implements TargetStore {
       known = true;
     }
 
-    /** Nothing is known from here on, until a change has succeeded. */
+    /**
+     * Reads the version if necessary, and then treats it as unknown until a change has succeeded.
+     */
     private void learn() throws IOException {
       if (!known) {
         var _ = read();
@@ -349,7 +361,8 @@ public final class SharedTargets implements TargetStore {
         case PutOutcome.Outdated _ ->
             throw new IOException(what + " was changed by another node meanwhile; try again");
         case PutOutcome.Over _ ->
-            throw new IOException(what + " was not changed: this node is out of its cluster");
+            throw new IOException(
+                what + " was not changed: this node is no longer a member of its cluster");
       };
     }
   }

@@ -11,16 +11,16 @@ import io.mirrorctl.iscsi.IscsiName;
 import java.util.Optional;
 import java.util.OptionalInt;
 
-/** What an operator changes about a target, as it comes over the control socket. */
+/** An operator's request to change a target, as it is sent over the control socket. */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "change")
 public sealed interface TargetChange {
-  /** Stands for every initiator. */
+  /** The wildcard that matches every initiator. */
   String ANY = "any";
 
-  /** The name of the target. */
+  /** Returns the name of the target. */
   String target();
 
-  /** The command as it was typed, without options. */
+  /** Returns the command as the operator typed it, without options. */
   default String typed() {
     String what =
         switch (this) {
@@ -35,9 +35,10 @@ public sealed interface TargetChange {
   }
 
   /**
-   * A new target, which has no LUNs and lets nobody in.
+   * A request to create a target, which initially has no LUNs and allows no initiators.
    *
-   * @param mode how the heads of a cluster serve it together; empty if one node at a time does
+   * @param mode how the heads of a cluster serve the target together; empty if one node at a time
+   *     serves it
    */
   @JsonTypeName("create")
   record Create(String target, Optional<TargetMode> mode) implements TargetChange {
@@ -45,13 +46,13 @@ public sealed interface TargetChange {
       target = IscsiName.of(target);
     }
 
-    /** A target that one node at a time serves. */
+    /** Creates a request for a target that one node at a time serves. */
     public Create(String target) {
       this(target, Optional.empty());
     }
   }
 
-  /** The end of a target. */
+  /** A request to delete a target. */
   @JsonTypeName("delete")
   record Delete(String target) implements TargetChange {
     public Delete {
@@ -60,17 +61,19 @@ public sealed interface TargetChange {
   }
 
   /**
-   * An array becomes a LUN.
+   * A request to map an array as a LUN.
    *
-   * @param lun if left out, the array's previous number or an unused one
-   * @param thin whether initiators can give space back; if the array can, if left out
-   * @param blockSize 512 or 4096; if left out, the LUN's previous size or else the array's
-   * @param sharedWithNbd NBD clients may go on writing to it
-   * @param atomic whether it gets atomic writes, for which it becomes smaller
-   * @param force what the array has in their place may be lost; with {@code moved}, outdated
-   *     reservations may be cleared
-   * @param moved the disks were another node's LUN, and have come here with all that was reserved
-   * @param copy the disks are a copy of another LUN's
+   * @param lun the LUN number; by default, the array's previous number or an unused one
+   * @param thin whether initiators can discard blocks; by default, true if the array supports
+   *     discard
+   * @param blockSize 512 or 4096; by default, the LUN's previous block size or else the array's
+   * @param sharedWithNbd whether NBD clients may continue to write to the array
+   * @param atomic whether the LUN supports atomic writes, which reduces its size
+   * @param force whether data in the area needed for atomic writes may be lost; with {@code moved},
+   *     also whether outdated reservations may be cleared
+   * @param moved whether the disks were another node's LUN and have moved here with their
+   *     reservations
+   * @param copy whether the disks are a copy of another LUN's disks
    */
   @JsonTypeName("map")
   record Map(
@@ -93,18 +96,18 @@ public sealed interface TargetChange {
       target = IscsiName.of(target);
       checkArgument(
           lun.orElse(0) >= 0 && lun.orElse(0) <= TargetRecord.HIGHEST_LUN,
-          "LUN %s: a number from 0 to %s is needed",
+          "LUN %s: the number must be from 0 to %s",
           lun.orElse(0),
           TargetRecord.HIGHEST_LUN);
       checkArgument(
           blockSize.orElse(512) == 512 || blockSize.orElse(512) == 4096,
-          "blocks of %s bytes: a LUN has blocks of 512 or 4096",
+          "blocks of %s bytes: the block size of a LUN must be 512 or 4096",
           blockSize.orElse(512));
-      checkArgument(!(atomic && readOnly), "a LUN that is read only has no atomic writes");
-      checkArgument(!(moved && copy), "the disks have moved here, or they are a copy: not both");
+      checkArgument(!(atomic && readOnly), "a read-only LUN cannot have atomic writes");
+      checkArgument(!(moved && copy), "the disks can be either moved or a copy, but not both");
     }
 
-    /** The same with this number. */
+    /** Returns a copy of this request with the given LUN number. */
     Map at(int number) {
       return new Map(
           target,
@@ -223,7 +226,7 @@ public sealed interface TargetChange {
     }
   }
 
-  /** A LUN is taken away. */
+  /** A request to unmap a LUN. */
   @JsonTypeName("unmap")
   record Unmap(String target, int lun) implements TargetChange {
     public Unmap {
@@ -232,11 +235,11 @@ public sealed interface TargetChange {
   }
 
   /**
-   * An initiator may log in.
+   * A request to allow an initiator to log in.
    *
-   * @param initiator its name, or {@link #ANY}
-   * @param chap what it has to prove
-   * @param mutual what the target proves to it
+   * @param initiator the initiator's name, or {@link #ANY}
+   * @param chap the CHAP credentials with which the initiator must authenticate
+   * @param mutual the CHAP credentials with which the target authenticates to the initiator
    */
   @JsonTypeName("allow")
   record Allow(
@@ -250,16 +253,17 @@ public sealed interface TargetChange {
       initiator = initiatorName(initiator);
       checkArgument(
           mutual.isEmpty() || chap.isPresent(),
-          "the target proves who it is only to an initiator that does so too; give the user and secret of both");
+          "mutual CHAP requires the initiator to authenticate too; give the user and"
+              + " secret of both");
     }
 
-    /** Nobody has to prove anything. */
+    /** Creates a request without authentication. */
     public Allow(String target, String initiator) {
       this(target, initiator, Optional.empty(), Optional.empty());
     }
   }
 
-  /** An initiator may not log in any longer. */
+  /** A request to revoke an initiator's permission to log in. */
   @JsonTypeName("deny")
   record Deny(String target, String initiator) implements TargetChange {
     public Deny {
@@ -269,9 +273,9 @@ public sealed interface TargetChange {
   }
 
   /**
-   * The name of an initiator, or {@link #ANY}.
+   * Validates and returns the name of an initiator, or {@link #ANY}.
    *
-   * @throws IllegalArgumentException if it is neither
+   * @throws IllegalArgumentException if the text is neither
    */
   static String initiatorName(String text) {
     return text.equals(ANY) ? text : IscsiName.ofInitiator(text);

@@ -20,8 +20,8 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The targets of a node that has them for itself, a file each: docs/reference/formats.md. One
- * process at a time uses them, until it closes this or ends.
+ * Stores the targets of a standalone node, one file per target; see docs/reference/formats.md. Only
+ * one process can use the files at a time, until it closes this store or exits.
  *
  * <p>Threading: one thread at a time.
  */
@@ -31,7 +31,7 @@ final class TargetFiles implements TargetStore {
 
   private final Path directory;
 
-  /** Null until there is something to lock. */
+  /** The lock on the directory, or null until the directory exists and is first used. */
   private @Nullable LockFile lock;
 
   TargetFiles(Path directory) {
@@ -68,9 +68,10 @@ final class TargetFiles implements TargetStore {
     TargetRecord target;
     try {
       target = TargetRecord.decode(SmallFile.readText(file));
-      checkArgument(file.equals(file(target.name())), "it is that of %s", target.name());
+      checkArgument(
+          file.equals(file(target.name())), "it contains the definition of %s", target.name());
     } catch (CharacterCodingException e) {
-      throw unusable(file, "it is no text");
+      throw unusable(file, "it is not a text file");
     } catch (FileSystemException e) {
       throw e;
     } catch (IOException | IllegalArgumentException e) {
@@ -142,7 +143,7 @@ final class TargetFiles implements TargetStore {
     }
     String text = SmallFile.readText(file).strip();
     if (!text.matches("\\d{1,18}")) {
-      throw unusable(file, "\"%s\" is no number".formatted(text));
+      throw unusable(file, "\"%s\" is not a number".formatted(text));
     }
     return Long.parseLong(text);
   }
@@ -166,7 +167,7 @@ final class TargetFiles implements TargetStore {
   }
 
   private Path file(String name) {
-    return directory.resolve(name + ENDING); // names have no slashes
+    return directory.resolve(name + ENDING); // Target names contain no slashes.
   }
 
   @Override

@@ -7,7 +7,7 @@ import java.util.Map;
 public final class TargetKeys {
   private TargetKeys() {}
 
-  /** Returns the entry, without the switches that are off. */
+  /** Returns the configuration entry for the target, omitting the options that are false. */
   public static Map<String, Object> of(WantedTarget target) {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("name", target.name());

@@ -20,14 +20,22 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
 
-/** The targets of a node as initiators see them. Threading: any thread. */
+/**
+ * Presents a node's targets to initiators during discovery and login, and reports refused logins
+ * and lost sessions.
+ *
+ * <p>Threading: may be used from any thread.
+ */
 final class TargetLogins implements Targets {
   private static final String NO_LEASE =
       "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
 
   private final KnownTargets known;
 
-  /** Separate, so that a flood of refusals or of losses does not hide the other kind. */
+  /**
+   * Refused logins and lost sessions are rate-limited separately, so that a flood of one kind does
+   * not hide the other.
+   */
   private final Incidents refusals;
 
   private final Incidents losses;
@@ -39,8 +47,8 @@ final class TargetLogins implements Targets {
   }
 
   /**
-   * An address as it is reported to initiators. A wildcard address is reported without a host: the
-   * initiator uses the one at which it has reached the portal.
+   * Returns the address in the form that is advertised to initiators. A wildcard address is
+   * advertised without a host, so the initiator uses the address at which it reached the portal.
    */
   static String told(Endpoint address) {
     return address instanceof Endpoint.Tcp(String host, int port)
@@ -94,7 +102,8 @@ final class TargetLogins implements Targets {
               target.name(), place.group(), place.portals().get(), ChapSecret.of(entry.get())));
     } catch (IOException e) {
       refusals.report(
-          initiator, "not let in to %s: %s".formatted(target.name(), Failure.of(e).text()));
+          initiator,
+          "not allowed to log in to %s: %s".formatted(target.name(), Failure.of(e).text()));
       return Optional.empty();
     }
   }
@@ -118,10 +127,10 @@ final class TargetLogins implements Targets {
   @Override
   public void refused(String initiator, String peer, String why) {
     String reason = outage().orElseGet(() -> why + advice(initiator).orElse(""));
-    refusals.report(initiator, "at %s was not let in: %s".formatted(peer, reason));
+    refusals.report(initiator, "at %s was refused: %s".formatted(peer, reason));
   }
 
-  /** How to let in an initiator to which no target is offered. */
+  /** Returns a hint on how to allow the initiator, if no target is offered to it. */
   private Optional<String> advice(String initiator) {
     List<String> targets =
         known
@@ -133,7 +142,7 @@ final class TargetLogins implements Targets {
     return targets.isEmpty() || !offersFor(initiator).isEmpty()
         ? Optional.empty()
         : Optional.of(
-            "; to let it in: mirrorctl target allow %s %s"
+            "; to allow it, run: mirrorctl target allow %s %s"
                 .formatted(
                     targets.size() == 1 ? targets.getFirst() : "TARGET", ShellWord.of(initiator)));
   }
@@ -144,16 +153,21 @@ final class TargetLogins implements Targets {
         initiator.name(), "lost its session at %s: %s".formatted(target, outage().orElse(why)));
   }
 
-  /** Reports now how many incidents were only counted so far. */
+  /**
+   * Immediately reports the number of incidents that have been counted but not reported
+   * individually.
+   */
   void reportRest() {
     refusals.reportRest();
     losses.reportRest();
   }
 
   /**
-   * Reports one kind of incident, but not each time: an initiator is named once a minute, and only
-   * so many initiators are. The incidents of further ones are counted, and the count follows within
-   * a minute. Threading: any thread.
+   * Reports one kind of incident with a rate limit. Each initiator is named at most once a minute,
+   * and only a limited number of initiators are named. Incidents of further initiators are counted,
+   * and the count is reported within a minute.
+   *
+   * <p>Threading: may be used from any thread.
    */
   static final class Incidents {
     private static final Duration QUIET = Duration.ofMinutes(1);
@@ -164,12 +178,15 @@ final class TargetLogins implements Targets {
     private final Env env;
     private final Cache<String, Boolean> named;
 
-    /** Counted, and not reported yet. */
+    /** The number of incidents that have been counted but not yet reported. */
     private long rest;
 
     /**
-     * @param listener takes the two parts of a sentence, as {@link NodeTargets.LoginReport} does
-     * @param kind what follows "8 more", as in "logins were refused"
+     * Creates a reporter for one kind of incident.
+     *
+     * @param listener receives the subject and the rest of a sentence, as {@link
+     *     NodeTargets.LoginReport} does
+     * @param kind the text that follows "8 more", such as "logins were refused"
      */
     Incidents(BiConsumer<String, String> listener, String kind, Env env) {
       this.listener = listener;
@@ -196,10 +213,11 @@ final class TargetLogins implements Targets {
       }
     }
 
-    /** Reports the count now, if there is one. */
+    /** Immediately reports the number of suppressed incidents, if there are any. */
     synchronized void reportRest() {
       if (rest > 0) {
-        listener.accept(rest + " more", kind + " in the last minute, too many to name each");
+        listener.accept(
+            rest + " more", kind + " in the last minute, too many to list individually");
         rest = 0;
       }
     }

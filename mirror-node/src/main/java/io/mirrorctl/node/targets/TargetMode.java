@@ -5,23 +5,23 @@ import io.mirrorctl.scsi.protocol.AccessState;
 import java.util.stream.Stream;
 
 /**
- * How all heads of a cluster serve a target at the same time. Of each LUN one of them is the
- * master, which initiators prefer; the mode says what the others do.
+ * The mode in which all heads of a cluster serve a target concurrently. Each LUN has one master
+ * head, which initiators prefer. The mode determines what the other heads do.
  */
 public enum TargetMode {
-  /** They serve it as well, and initiators use them when the master is away. */
+  /** The other heads also serve the LUN, and initiators use them when the master is unreachable. */
   @JsonProperty("active-active")
   ACTIVE_ACTIVE("active-active", AccessState.NON_OPTIMIZED),
-  /** They are as good as the master. */
+  /** The other heads are advertised as equal to the master. */
   @JsonProperty("active-active-balanced")
   BALANCED("active-active", AccessState.OPTIMIZED),
-  /** They report information about it, and let initiators reserve it. */
+  /** The other heads report information about the LUN and allow initiators to reserve it. */
   @JsonProperty("active-standby")
   ACTIVE_STANDBY("active-standby", AccessState.STANDBY),
-  /** They say no more than that they have it. */
+  /** The other heads report only that the LUN exists. */
   @JsonProperty("active-unavailable")
   ACTIVE_UNAVAILABLE("active-unavailable", AccessState.UNAVAILABLE),
-  /** They have the master carry out what comes to them. */
+  /** The other heads forward the commands that they receive to the master. */
   @JsonProperty("proxy")
   PROXY("proxy", AccessState.NON_OPTIMIZED);
 
@@ -34,10 +34,10 @@ public enum TargetMode {
   }
 
   /**
-   * The mode of this name.
+   * Returns the mode with the given name.
    *
-   * @param balanced whether all heads are to be as good as the master, if they can
-   * @throws IllegalArgumentException if there is none
+   * @param balanced whether all heads should be equal to the master, if the mode supports that
+   * @throws IllegalArgumentException if there is no such mode
    */
   public static TargetMode of(String word, boolean balanced) {
     return Stream.of(values())
@@ -45,21 +45,24 @@ public enum TargetMode {
         .findFirst()
         .orElseThrow(() ->
             new IllegalArgumentException(
-                "no mode %s: it is active-active, active-standby, active-unavailable or proxy"
+                "unknown mode %s: use active-active, active-standby, active-unavailable or proxy"
                     .formatted(word)));
   }
 
-  /** As {@code target create --mode} has it. */
+  /** Returns the name of the mode as used by {@code target create --mode}. */
   public String word() {
     return word;
   }
 
-  /** How heads that are not the master show a LUN. */
+  /** Returns the access state that heads other than the master report for a LUN. */
   AccessState others() {
     return others;
   }
 
-  /** Whether several heads write at a time, which only an array does that orders their writes. */
+  /**
+   * Returns whether several heads write concurrently, which requires an array that serializes their
+   * overlapping writes.
+   */
   boolean needsOrder() {
     return others.isActive() && this != PROXY;
   }

@@ -14,11 +14,12 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * What operators do to the targets that a node serves. A change counts at once, also for initiators
- * that are connected, and is durable when it is answered. Each method returns what was done, in a
- * sentence, or fails with what is in the way.
+ * Implements the operator commands for the targets that a node serves. A change takes effect
+ * immediately, even for connected initiators, and is durable when the method returns. Each method
+ * returns a sentence that describes what was done, or throws an exception that explains what
+ * prevented it.
  *
- * <p>Threading: any thread; changes are made one at a time.
+ * <p>Threading: may be used from any thread; changes are applied one at a time.
  */
 public final class TargetOperations {
   private final KnownTargets known;
@@ -26,7 +27,9 @@ public final class TargetOperations {
   private final ReentrantLock changes;
 
   /**
-   * @param changes held by the thread that changes what this node serves
+   * Creates the operations for a node's targets.
+   *
+   * @param changes the lock that a thread holds while it changes what this node serves
    */
   TargetOperations(KnownTargets known, ReentrantLock changes) {
     this.known = known;
@@ -34,15 +37,15 @@ public final class TargetOperations {
     this.changes = changes;
   }
 
-  /** Makes a change. */
+  /** Applies a change to a target. */
   public String change(TargetChange change) throws IOException {
     return inTurn(() -> isJoint(change), () -> changeHere(change));
   }
 
   /**
-   * Makes a change while no other thread or node makes one.
+   * Applies a change while no other thread or node applies one.
    *
-   * @param concernsAll whether all heads have to know of it before this returns
+   * @param concernsAll whether all heads must have applied the change before this method returns
    */
   private String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
     Optional<JointTargets> joint = known.joint();
@@ -60,7 +63,7 @@ public final class TargetOperations {
     }
   }
 
-  /** Whether it is about a target that several nodes serve together. */
+  /** Returns whether the change concerns a target that several nodes serve together. */
   private boolean isJoint(TargetChange change) {
     return change instanceof TargetChange.Create create
         ? create.mode().isPresent()
@@ -114,8 +117,7 @@ public final class TargetOperations {
   }
 
   private static CommandException exists(String target) {
-    return refused(
-        "there is a target %s already; mirrorctl target list shows it".formatted(target));
+    return refused("target %s already exists; mirrorctl target list shows it".formatted(target));
   }
 
   private String delete(ServedTargets served, ServedTarget target) throws IOException {
@@ -125,7 +127,8 @@ public final class TargetOperations {
     if (!elsewhere.isEmpty() || !target.retire()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%s is not deleted, as %s may be using it; log out there, or end that with mirrorctl target deny %s INITIATOR"
+          ("%s is not deleted, as %s may be using it; log out on that host, or revoke"
+                  + " its access with mirrorctl target deny %s INITIATOR")
               .formatted(
                   name,
                   String.join(", ", elsewhere.isEmpty() ? target.initiators() : elsewhere),
@@ -147,7 +150,7 @@ public final class TargetOperations {
     Optional<KnownTargets.Use> use = known.anyUse(array.uuid());
     if (use.isPresent()) {
       throw refused(
-          "%s is %s already; take it away there first with mirrorctl target unmap %s %d"
+          "%s is %s already; unmap it first with mirrorctl target unmap %s %d"
               .formatted(wanted.array(), use.get(), use.get().target(), use.get().lun().number()));
     }
     ServedTargets.Keep beforeOthersKnow =
@@ -156,7 +159,7 @@ public final class TargetOperations {
         .make(() -> connected(target), beforeOthersKnow);
   }
 
-  /** The initiators that may have a disk of the target open. */
+  /** Returns the initiators that may have a LUN of the target open. */
   private List<String> connected(ServedTarget target) {
     return Stream.concat(
             target.initiators().stream(),
@@ -166,7 +169,10 @@ public final class TargetOperations {
         .toList();
   }
 
-  /** The same with hosts that are known by name: one may have lost its connection for a moment. */
+  /**
+   * Returns the {@link #connected} initiators and those that are allowed by name, because a host
+   * may have lost its connection only briefly.
+   */
   private List<String> users(ServedTarget target) {
     Stream<String> known =
         target.record().initiators().stream()
@@ -183,7 +189,7 @@ public final class TargetOperations {
             .lun(wanted.lun())
             .orElseThrow(() ->
                 refused(
-                    "%s has no LUN %d; mirrorctl target list shows those it has"
+                    "%s has no LUN %d; mirrorctl target list shows its LUNs"
                         .formatted(record.name(), wanted.lun())));
     TargetRecord now = record.without(lun);
     TargetStore store = served.store();
@@ -194,10 +200,11 @@ public final class TargetOperations {
             target,
             now,
             () -> {
-              store.putNumbers(record.name(), numbers); // first: else the number would be free
+              // Record the number first; otherwise it could be reused.
+              store.putNumbers(record.name(), numbers);
               store.put(now);
             });
-    return "%s is no LUN of %s any more".formatted(lun.array(), record.name());
+    return "%s is no longer a LUN of %s".formatted(lun.array(), record.name());
   }
 
   private static String allow(ServedTargets served, ServedTarget target, TargetChange.Allow wanted)
@@ -216,12 +223,15 @@ public final class TargetOperations {
                 : ", once this node has a portal: start it with --iscsi ADDR");
   }
 
-  /** Returns once no request of an initiator that the record keeps out can take effect. */
+  /**
+   * Replaces the target's record, and returns once no request from an initiator that the new record
+   * excludes can take effect.
+   */
   private static void replace(ServedTargets served, ServedTarget target, TargetRecord now)
       throws IOException {
     if (!served.replace(target, now, () -> served.store().put(now))) {
       throw refused(
-          "%s lets them in no longer, but a disk still has a request of theirs, which may take effect; see mirrorctl why"
+          "%s no longer allows those initiators, but a disk still has a request from them, which may take effect; see mirrorctl why"
               .formatted(now.name()));
     }
   }
@@ -230,12 +240,15 @@ public final class TargetOperations {
     return initiator.equals(TargetChange.ANY);
   }
 
-  /** Lets these in to a target that this node serves, and nobody else. */
+  /** Replaces the allowed initiators of a target that this node serves with the given entries. */
   void allowOnly(String name, List<TargetRecord.Initiator> entries) throws IOException {
     Optional<TargetRecord> joint = known.here(name).filter(TargetRecord::hasMode);
     if (joint.isEmpty()) {
       var _ = locked(() -> allowOnly(known.requireSingle(), name, entries));
-    } else if (!joint.get().initiators().equals(entries)) { // else no other node is waited for
+    } else if (!joint
+        .get()
+        .initiators()
+        .equals(entries)) { // If nothing changes, there is no need to wait for other nodes.
       var _ = inTurn(() -> true, () -> allowOnly(known.requireJoint().served(), name, entries));
     }
   }
@@ -244,7 +257,8 @@ public final class TargetOperations {
       throws IOException {
     ServedTarget target = find(served, name);
     for (TargetRecord.Initiator entry : entries) {
-      // in a cluster, a head that lacks a secret serves the other initiators, and refuses that one
+      // In a cluster, a head that lacks an initiator's secret refuses that initiator and serves the
+      // others.
       if (!known.isShared() || !target.record().initiators().contains(entry)) {
         var _ = ChapSecret.of(entry);
       }
@@ -262,15 +276,16 @@ public final class TargetOperations {
     String name = wanted.initiator();
     if (!isAny(name) && record.entry(TargetChange.ANY).isPresent()) {
       throw refused(
-          "%s lets any initiator in, so %s alone cannot be kept out; allow the others by name, then use mirrorctl target deny %s any"
+          ("%s allows any initiator, so %s cannot be denied individually; allow the"
+                  + " others by name, then use mirrorctl target deny %s any")
               .formatted(record.name(), name, record.name()));
     }
     if (record.entry(name).isEmpty()) {
       throw refused(
-          "%s does not let %s in; it lets in %s"
+          "%s does not allow %s; it allows %s"
               .formatted(
                   record.name(),
-                  isAny(name) ? "just any initiator" : name,
+                  isAny(name) ? "arbitrary initiators" : name,
                   record.initiators().isEmpty()
                       ? "nobody"
                       : record.initiators().stream()
@@ -278,11 +293,11 @@ public final class TargetOperations {
                           .collect(joining(", "))));
     }
     replace(served, target, record.without(name));
-    return "%s may not log in to %s any longer"
+    return "%s may no longer log in to %s"
         .formatted(isAny(name) ? "an initiator that is not allowed by name" : name, record.name());
   }
 
-  /** Has an array served as a LUN again though what initiators had reserved of it is lost. */
+  /** Resumes serving an array as a LUN although its reservations have been lost. */
   public String renew(String array) throws IOException {
     LunState state =
         known
@@ -291,7 +306,7 @@ public final class TargetOperations {
             .findFirst()
             .orElseThrow(() ->
                 refused(
-                    "%s is no LUN that node %s serves; mirrorctl target list shows who does"
+                    "%s is not a LUN that node %s serves; mirrorctl target list shows which node serves it"
                         .formatted(array, known.node())))
             .state();
     if (!state.isLost()) {
@@ -305,14 +320,14 @@ public final class TargetOperations {
     return "%s is served again, with nothing reserved".formatted(array);
   }
 
-  /** What operators do with the nodes that serve targets together. */
+  /** Returns the operator commands for the heads that serve targets together. */
   public HeadOperations ofHeads() throws IOException {
     return known.requireJoint().operations();
   }
 
   /**
-   * Forgets a head that does not come back: it is no longer reported to initiators, and LUNs that
-   * prefer it prefer their master.
+   * Removes a head that will not return. The head is no longer advertised to initiators, and LUNs
+   * that preferred it now prefer their current master.
    */
   public String forget(String head) throws IOException {
     return known.requireJoint().forget(head);
@@ -323,7 +338,7 @@ public final class TargetOperations {
     if (target.isEmpty()) {
       throw refused(
           served.all().isEmpty()
-              ? "no target %s: this node has none; make it with mirrorctl target create %s"
+              ? "no target %s: this node has none; create it with mirrorctl target create %s"
                   .formatted(name, name)
               : "no target %s: this node has %s"
                   .formatted(

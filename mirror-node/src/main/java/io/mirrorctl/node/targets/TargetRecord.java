@@ -21,16 +21,17 @@ import tools.jackson.databind.DeserializationFeature;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * A target as it is kept: docs/reference/formats.md.
+ * The stored definition of a target; see docs/reference/formats.md.
  *
- * @param name its iSCSI name
- * @param mode how the heads of a cluster serve it together; empty if one node at a time does
- * @param luns by number
- * @param initiators that may log in
+ * @param name the iSCSI name of the target
+ * @param mode the mode in which the heads of a cluster serve the target together, or empty if one
+ *     node serves it at a time
+ * @param luns the LUNs, sorted by number
+ * @param initiators the initiators that may log in
  */
 public record TargetRecord(
     String name, Optional<TargetMode> mode, List<Lun> luns, List<Initiator> initiators) {
-  /** No LUN has a higher number: so far all initiators can count. */
+  /** The highest LUN number. All initiators can address LUNs up to this number. */
   static final int HIGHEST_LUN = 255;
 
   private static final int VERSION = 1;
@@ -50,13 +51,14 @@ public record TargetRecord(
   }
 
   /**
-   * An array as a LUN.
+   * The mapping of an array to a LUN.
    *
-   * @param array under which name the node knew it
-   * @param uuid which array it is, as {@link MdUuid} writes it
-   * @param physicalBlockSize what the disks write at once
-   * @param sharedWithNbd whether NBD clients may write to it as well
-   * @param atomic whether the end of the array is taken for atomic writes; left out if not
+   * @param array the name under which the node knew the array
+   * @param uuid the UUID of the array, in the format of {@link MdUuid}
+   * @param physicalBlockSize the size of the blocks that the disks write as a unit
+   * @param sharedWithNbd whether NBD clients may also write to the array
+   * @param atomic whether the end of the array is reserved for atomic writes; omitted from the JSON
+   *     if false
    */
   public record Lun(
       int number,
@@ -81,15 +83,16 @@ public record TargetRecord(
       return MdUuid.parse(uuid);
     }
 
-    /** As initiators see it. */
+    /** Returns the properties of the LUN that initiators see. */
     UnitShape shape() {
       return new UnitShape(
           arrayUuid(), array, blockSize, physicalBlockSize, thin, removable, readOnly, atomic);
     }
 
     /**
-     * Whether it can be served from its array as that is in use under a name. If that was assembled
-     * with {@code --readonly}, the data may be older than under another name.
+     * Returns whether this LUN can be served from its array when the array is running under the
+     * given name. An array that was assembled with {@code --readonly} may have older data than the
+     * same array under another name.
      */
     public boolean takes(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));
@@ -108,7 +111,7 @@ public record TargetRecord(
           .build();
     }
 
-    /** Whether this is what such a command makes. */
+    /** Returns whether the given command would create this LUN. */
     boolean isWhat(TargetChange.Map wanted) {
       return wanted.array().equals(array)
           && wanted.lun().orElse(number) == number
@@ -124,23 +127,24 @@ public record TargetRecord(
   /**
    * An initiator that may log in.
    *
-   * @param name of an initiator, or {@link TargetChange#ANY}
+   * @param name the name of the initiator, or {@link TargetChange#ANY}
    */
   public record Initiator(String name, Optional<Proof> chap, Optional<Proof> mutual) {
     public Initiator {
       name = TargetChange.initiatorName(name);
     }
 
-    /** What such a command makes. */
+    /** Returns the entry that the given command creates. */
     static Initiator of(TargetChange.Allow wanted) {
       return new Initiator(wanted.initiator(), wanted.chap(), wanted.mutual());
     }
   }
 
   /**
-   * A name for CHAP, and where its secret is.
+   * A CHAP user name and the location of its secret.
    *
-   * @param secretFile absolute; the secret itself is kept nowhere else
+   * @param secretFile the absolute path of the file that contains the secret, which is not stored
+   *     anywhere else
    */
   public record Proof(String user, String secretFile) {
     private static final int LONGEST_USER = 255;
@@ -150,44 +154,47 @@ public record TargetRecord(
           !user.isEmpty()
               && user.length() <= LONGEST_USER
               && user.chars().noneMatch(c -> c <= ' ' || c == 127),
-          "a CHAP user is 1 to %s signs without blanks, not \"%s\"",
+          "a CHAP user is 1 to %s characters without spaces, not \"%s\"",
           LONGEST_USER,
           user);
-      checkArgument(secretFile.startsWith("/"), "%s is no absolute path", secretFile);
+      checkArgument(secretFile.startsWith("/"), "%s is not an absolute path", secretFile);
     }
   }
 
-  /** Whether several heads serve it together. */
+  /** Returns whether several heads serve this target together. */
   boolean hasMode() {
     return mode.isPresent();
   }
 
-  /** See {@link TargetMode#needsOrder}. */
+  /** Returns whether the target has a mode for which {@link TargetMode#needsOrder} is true. */
   boolean needsOrder() {
     return mode.filter(TargetMode::needsOrder).isPresent();
   }
 
-  /** The LUN that an array is. */
+  /** Returns the LUN to which the array is mapped, if any. */
   Optional<Lun> lun(UUID array) {
     return luns.stream().filter(lun -> lun.arrayUuid().equals(array)).findFirst();
   }
 
-  /** The LUN with this number. */
+  /** Returns the LUN with the given number, if any. */
   Optional<Lun> lun(int number) {
     return luns.stream().filter(lun -> lun.number() == number).findFirst();
   }
 
-  /** Those of its LUNs. */
+  /** Returns the numbers of this target's LUNs. */
   Set<Integer> numbers() {
     return luns.stream().map(Lun::number).collect(toSet());
   }
 
-  /** The entry that counts for an initiator: its own before the one for all. */
+  /**
+   * Returns the entry that applies to an initiator. An entry with the initiator's name takes
+   * precedence over the wildcard entry.
+   */
   Optional<Initiator> entryFor(String initiator) {
     return entry(initiator).or(() -> entry(TargetChange.ANY));
   }
 
-  /** The entry with exactly this name. */
+  /** Returns the entry with exactly the given name, if any. */
   Optional<Initiator> entry(String initiator) {
     return initiators.stream().filter(one -> one.name().equals(initiator)).findFirst();
   }
@@ -207,7 +214,7 @@ public record TargetRecord(
     return new TargetRecord(name, mode, now, initiators);
   }
 
-  /** Without LUNs that are not among these. */
+  /** Returns a copy that retains only the LUNs in the given list. */
   TargetRecord keeping(List<Lun> known) {
     return withLuns(luns.stream().filter(known::contains).toList());
   }
@@ -235,21 +242,21 @@ public record TargetRecord(
         initiators.stream().filter(one -> !one.name().equals(initiator)).toList());
   }
 
-  /** The text that is kept. */
+  /** Returns the stored form of this record. */
   String encode() {
     return MAPPER.writeValueAsString(new Content(VERSION, this));
   }
 
   /**
-   * Reads one.
+   * Parses the stored form of a record.
    *
-   * @throws IOException saying what is wrong with the text
+   * @throws IOException if the text is invalid; the message describes the problem
    */
   static TargetRecord decode(String text) throws IOException {
     try {
       Content content = MAPPER.readValue(text, Content.class);
       checkArgument(content.version() == VERSION, "its version is %s", content.version());
-      return requireNonNull(content.target(), "no target is in it");
+      return requireNonNull(content.target(), "it contains no target");
     } catch (JacksonException e) {
       throw new IOException(e.getOriginalMessage(), e);
     } catch (IllegalArgumentException | NullPointerException e) {

@@ -8,16 +8,17 @@ import java.util.UUID;
 import java.util.function.Function;
 
 /**
- * A target as {@code target list} shows it; the names are the keys of its JSON.
+ * The status of a target as shown by {@code target list}. The component names are the JSON keys.
  *
- * @param iqn its name
- * @param mode {@code single} if it belongs to one node; {@code failover} if one node of a cluster
- *     at a time serves it; else as {@link TargetMode} has it
- * @param balanced whether all heads are as good as the master
- * @param head the node that serves it now; empty if none does, or several can
- * @param heads all that do
- * @param initiators that may log in
- * @param sessions of those that have logged in
+ * @param iqn the name of the target
+ * @param mode {@code single} if the target belongs to one node, {@code failover} if one node of a
+ *     cluster serves it at a time, and otherwise the name of its {@link TargetMode}
+ * @param balanced whether all heads are equal to the master
+ * @param head the node that currently serves the target, or empty if no node does or several nodes
+ *     can
+ * @param heads all nodes that serve the target
+ * @param initiators the initiators that may log in
+ * @param sessions the sessions of the initiators that are logged in
  */
 public record TargetStatus(
     String iqn,
@@ -30,9 +31,10 @@ public record TargetStatus(
     List<Session> sessions) {
 
   /**
-   * A target with the heads that serve it, and the state of its LUNs on this node.
+   * Returns the status of a target, with the heads that serve it and the state of its LUNs on this
+   * node.
    *
-   * @param units those of this node's LUNs
+   * @param units returns the unit for each LUN that this node serves
    * @param identities the WWIDs of the LUNs that other nodes serve
    */
   static TargetStatus of(
@@ -56,15 +58,21 @@ public record TargetStatus(
         sessions);
   }
 
-  /** Why a LUN whose record is lost is not served, and how to end that. */
+  /** Returns the explanation and remedy for a LUN that is not served because its record is lost. */
   public static String lost(String array) {
-    return "ZooKeeper has lost what initiators had reserved; stop those that rely on reservations, then run mirrorctl ha renew %s"
+    return ("ZooKeeper has lost the reservations of this LUN; stop the initiators that rely on"
+            + " reservations, then run mirrorctl ha renew %s")
         .formatted(array);
   }
 
-  /** Why a LUN is not served whose disks say that it is another node's, and how to end that. */
+  /**
+   * Returns the explanation and remedy for a LUN that is not served because its LUN label names
+   * another node.
+   */
   public static String foreign(String target, int lun, String array) {
-    return "its disks say that it is another node's LUN; run mirrorctl target unmap %s %d, then mirrorctl target map %s %s --moved if they have moved here, or the same with --copy if they are a copy"
+    return ("its LUN label says that it is another node's LUN; run mirrorctl target unmap %s"
+            + " %d, then mirrorctl target map %s %s --moved if the disks have moved here, or the"
+            + " same with --copy if they are a copy")
         .formatted(target, lun, target, array);
   }
 
@@ -107,12 +115,13 @@ public record TargetStatus(
   }
 
   /**
-   * An array as a LUN.
+   * The status of a LUN.
    *
-   * @param lun its number
-   * @param identity by which initiators know it on every path: {@code naa.} and 16 digits
-   * @param state {@code ready}; {@code waiting} for its array to be in use; {@code lost}, as are
-   *     its reservations; or {@code foreign}, as its disks say that it is another node's LUN
+   * @param lun the LUN number
+   * @param identity the identifier by which initiators recognize the LUN on every path: {@code
+   *     naa.} followed by 16 digits
+   * @param state {@code ready}; {@code waiting} if its array is not running yet; {@code lost} if
+   *     its reservations are lost; or {@code foreign} if the label on its disks names another node
    */
   public record Lun(
       int lun,
@@ -129,18 +138,18 @@ public record TargetStatus(
   /**
    * An initiator that may log in.
    *
-   * @param name of an initiator, or {@code any}
-   * @param chap {@code none}; {@code one-way} if the initiator has to authenticate; {@code mutual}
-   *     if the target does too
+   * @param name the name of the initiator, or {@code any}
+   * @param chap {@code none}; {@code one-way} if the initiator must authenticate; or {@code mutual}
+   *     if the target also authenticates
    */
   public record Allowed(String name, String chap) {}
 
   /**
-   * A session.
+   * An iSCSI session.
    *
-   * @param isid what tells the sessions of an initiator apart
-   * @param head the node that it has logged in to
-   * @param since in UTC, as ISO 8601 writes it
+   * @param isid the ID that distinguishes the sessions of one initiator
+   * @param head the node to which the initiator has logged in
+   * @param since the login time in UTC, in ISO 8601 format
    */
   public record Session(String initiator, String isid, String head, String since) {}
 }

@@ -7,43 +7,54 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * Where targets are kept, with the records of their LUNs. One node at a time uses them, until it
- * closes this or ends.
+ * Persistent storage for targets and the records of their LUNs. Only one node uses them at a time,
+ * until it closes this store or exits.
  *
- * <p>Threading: one thread at a time. Failure: what cannot be read is never taken for nothing, as
- * LUNs would be gone by that.
+ * <p>Threading: one thread at a time.
+ *
+ * <p>Failure: unreadable data is never treated as absent, because that would make LUNs disappear.
  */
 interface TargetStore extends Closeable {
 
-  /** All there are. */
+  /** Returns all stored targets. */
   List<TargetRecord> read() throws IOException;
 
-  /** Keeps one, instead of what was kept under its name; durable when it returns. */
+  /**
+   * Stores a target, replacing any target with the same name. The change is durable when this
+   * method returns.
+   */
   void put(TargetRecord target) throws IOException;
 
-  /** Forgets one, with its numbers. */
+  /** Removes a target and the record of its previously used LUN numbers. */
   void remove(String name) throws IOException;
 
-  /** Which numbers of a target were arrays' that are LUNs no more. */
+  /** Returns the target's LUN numbers that belonged to arrays that have since been unmapped. */
   LunNumbers numbers(String target) throws IOException;
 
-  /** Keeps them; durable when it returns. */
+  /**
+   * Stores the target's previously used LUN numbers. The change is durable when this method
+   * returns.
+   */
   void putNumbers(String target, LunNumbers numbers) throws IOException;
 
-  /** Where the record of an array is kept while that is a LUN: docs/reference/formats.md. */
+  /**
+   * Returns the store that holds an array's LUN record while the array is mapped; see
+   * docs/reference/formats.md.
+   */
   LunStore lun(UUID array);
 
   /**
-   * The number of the last card that this node has written on an array's disks, or gone by. Lower
-   * ones are history, also when the array is a LUN no more. 0 where records are kept elsewhere.
+   * Returns the number of the last LUN label that this node wrote to, or adopted from, the array's
+   * disks. Labels with lower numbers are obsolete, even after the array has been unmapped. Returns
+   * 0 if LUN records are stored elsewhere.
    */
   default long lastCard(UUID array) throws IOException {
     return 0;
   }
 
-  /** Keeps that number. */
+  /** Stores the number that {@link #lastCard(UUID)} returns. */
   default void lastCard(UUID array, long number) throws IOException {}
 
-  /** Forgets what was reserved of an array, if anything was. */
+  /** Removes the array's LUN record, including any reservations. */
   void removeLun(UUID array) throws IOException;
 }

@@ -21,20 +21,23 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Has the heads of a cluster change its targets one at a time, and each know of a change before it
- * is answered: docs/protocols/heads.md.
+ * Serializes target changes among the heads of a cluster, and ensures that every head has applied a
+ * change before it is acknowledged. See docs/protocols/heads.md.
  *
- * <p>A head that changes something holds the lock {@code targets-turn} in EX. Each head holds
- * {@code targets-known} in PR. A head that has made a change requests that lock in EX, and each
- * head gives way once it has followed the change.
+ * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head
+ * holds {@code targets-known} in PR mode. After making a change, a head requests that lock in EX
+ * mode, and each other head releases it once it has applied the change.
  *
- * <p>Threading: any thread.
+ * <p>Threading: may be used from any thread.
  */
 final class TargetTurn implements Closeable {
   private static final System.Logger LOG = System.getLogger(TargetTurn.class.getName());
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
-  /** Others of this node's changes are waited for as long as those of other nodes. */
+  /**
+   * The timeout for waiting on another change by this node, which equals the timeout for changes by
+   * other nodes.
+   */
   private static final Duration PATIENCE = Duration.ofSeconds(60);
 
   private final Lockspace lockspace;
@@ -43,21 +46,24 @@ final class TargetTurn implements Closeable {
   private final Follow follow;
   private final Env env;
 
-  /** Held by the thread that uses {@link #turn}; before {@link #telling}. */
+  /** Held by the thread that uses {@link #turn}. Must be acquired before {@link #telling}. */
   private final ReentrantLock changing = new ReentrantLock(true);
 
   /** Held by the thread that uses {@link #known}. */
   private final ReentrantLock telling = new ReentrantLock();
 
-  /** Whether another head waits for this one, and nobody here sees to it. */
+  /**
+   * Whether another head is waiting for this head, and no local thread has started to handle that
+   * yet.
+   */
   private final AtomicBoolean wanted = new AtomicBoolean();
 
   private volatile boolean closed;
 
-  /** Learns what others have changed. */
+  /** Applies the changes that other heads have made. */
   @FunctionalInterface
   interface Follow {
-    /** Returns when all of it counts here. */
+    /** Returns when all changes have taken effect on this node. */
     void follow() throws IOException;
   }
 
@@ -69,17 +75,17 @@ final class TargetTurn implements Closeable {
     this.known = lockspace.lock("targets-known", _ -> giveWaySoon());
   }
 
-  /** From now on others wait until this head knows of their changes. */
+  /** Registers this head, so that other heads wait until it has applied their changes. */
   void begin() throws IOException {
     telling.lock();
     try {
-      take(known, LockMode.PR, LockMode.NL, "meeting the nodes that serve targets");
+      take(known, LockMode.PR, LockMode.NL, "joining the nodes that serve targets");
     } finally {
       telling.unlock();
     }
   }
 
-  /** Makes a change while no other head makes one. */
+  /** Runs a change while no other head makes one. */
   <T> T change(Await.Task<T> change) throws IOException {
     awaitOwn();
     try {
@@ -98,7 +104,8 @@ final class TargetTurn implements Closeable {
     try {
       if (!changing.tryLock(PATIENCE.toSeconds(), TimeUnit.SECONDS)) {
         throw new IOException(
-            "this node still waits with another change of targets; mirrorctl nodes shows for whom");
+            "another change of targets on this node is still waiting; mirrorctl nodes"
+                + " shows which node it is waiting for");
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -106,7 +113,10 @@ final class TargetTurn implements Closeable {
     }
   }
 
-  /** Within a change: returns when all heads know what was changed so far. */
+  /**
+   * Waits until all heads have applied the changes made so far. Must be called from within {@link
+   * #change}.
+   */
   void awaitAll() throws IOException {
     telling.lock();
     try {
@@ -114,7 +124,7 @@ final class TargetTurn implements Closeable {
           known,
           LockMode.EX,
           LockMode.PR,
-          "this is done, but another node that serves the targets is silent");
+          "the change was made, but another node that serves the targets is not responding");
       giveBack(known, LockMode.PR);
     } finally {
       telling.unlock();
@@ -122,10 +132,10 @@ final class TargetTurn implements Closeable {
   }
 
   /**
-   * Returns with the lock in a mode. If it fails, the lock does not stay in that mode, also if it
-   * is granted late.
+   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock
+   * does not remain in that mode, even if the grant arrives late.
    *
-   * @param before the mode that it has
+   * @param before the mode in which the lock is currently held
    */
   static void take(Lock lock, LockMode mode, LockMode before, String what) throws IOException {
     CompletableFuture<LockOutcome> asked = lock.convert(mode);
@@ -136,21 +146,24 @@ final class TargetTurn implements Closeable {
       outcome = takenBack(lock, asked, before, e);
     }
     if (!(outcome instanceof LockOutcome.Granted)) {
-      throw new IOException(what + ": this node serves no targets any more");
+      throw new IOException(what + ": this node no longer serves targets");
     }
   }
 
-  /** Ends a request that was not answered in time; returns the answer if that came first. */
+  /**
+   * Cancels a lock request that has timed out. Returns the outcome if the request completed before
+   * the cancellation.
+   */
   private static LockOutcome takenBack(
       Lock lock, CompletableFuture<LockOutcome> asked, LockMode before, IOException why)
       throws IOException {
     lock.cancel();
     try {
-      LockOutcome outcome = Await.answer(asked, "taking a request back");
+      LockOutcome outcome = Await.answer(asked, "canceling a lock request");
       if (!(outcome instanceof LockOutcome.Cancelled)) {
         return outcome;
       }
-    } catch (IOException e) { // the servers are away
+    } catch (IOException e) { // The ZooKeeper servers are unreachable.
       why.addSuppressed(e);
       Background.onSuccess(
           asked,
@@ -163,12 +176,15 @@ final class TargetTurn implements Closeable {
     throw why;
   }
 
-  /** Lets others go on. It comes to pass, whether this one can wait for that or not. */
+  /**
+   * Converts the lock to a weaker mode, so that other heads can continue. The conversion takes
+   * effect even if the wait for it fails.
+   */
   private static void giveBack(Lock lock, LockMode mode) throws IOException {
     var _ = Await.answer(lock.convert(mode), "ending a change of targets");
   }
 
-  /** On the loop: another head has changed something, and waits. */
+  /** Schedules the handling of a change for which another head is waiting. Called on the loop. */
   private void giveWaySoon() {
     if (!wanted.getAndSet(true)) {
       env.ioWhenPossible(this::giveWay);
@@ -183,15 +199,16 @@ final class TargetTurn implements Closeable {
         env.sleep(PAUSE);
       }
       if (!closed) {
-        // else, of several heads that give way, one always has PR again before the last has not
+        // Queue behind the other requests. Otherwise, when several heads release the lock, one of
+        // them would always regain PR before the last one has released it.
         var again = new Step(known, LockRequest.to(LockMode.PR).behindOthers());
         var _ =
             Await.answer(
                 lockspace.run(List.of(Step.to(known, LockMode.NL), again)),
-                "telling that this node knows the targets");
+                "acknowledging a change of targets");
       }
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, e.getMessage()); // this node is out, or will be
+      LOG.log(Level.DEBUG, e.getMessage()); // This node has left the cluster or is about to.
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
@@ -204,20 +221,29 @@ final class TargetTurn implements Closeable {
       follow.follow();
       return true;
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "a change of targets does not count here yet: {0}", e.getMessage());
+      LOG.log(
+          Level.WARNING,
+          "a change of targets has not taken effect on this node yet: {0}",
+          e.getMessage());
       return false;
-    } catch (RuntimeException e) { // a bug; heads that wait for this one would wait for ever
-      LOG.log(Level.ERROR, "a change of targets does not count here yet", e);
+    } catch (
+        RuntimeException
+            e) { // This is a bug. Without a retry, the heads that wait for this head would wait
+                 // forever.
+      LOG.log(Level.ERROR, "a change of targets has not taken effect on this node yet", e);
       return false;
     }
   }
 
-  /** This head follows no more changes; a head that makes one waits until this is closed. */
+  /** Stops applying changes. A head that makes a change then waits until this object is closed. */
   void end() {
     closed = true;
   }
 
-  /** Others wait no more for this head, which serves nothing. */
+  /**
+   * Releases the locks, so that other heads stop waiting for this head, which no longer serves any
+   * targets.
+   */
   @Override
   public void close() throws IOException {
     end();

@@ -19,10 +19,13 @@ import java.util.function.BiFunction;
 import java.util.function.Supplier;
 
 /**
- * What targets and their units are made of. Threading: one thread at a time.
+ * A factory for SCSI targets and their logical units.
  *
- * @param gates of this node among the heads of its cluster; empty if it belongs to none
- * @param groups the heads of an array that is served in a mode; empty for targets without a mode
+ * <p>Threading: one thread at a time.
+ *
+ * @param gates this node's gates among the heads of its cluster, or empty on a standalone node
+ * @param groups returns the port groups of an array that is served in a given mode; empty for
+ *     targets without a mode
  */
 record UnitSource(
     LunArrays arrays,
@@ -33,12 +36,13 @@ record UnitSource(
   private static final System.Logger LOG = System.getLogger(UnitSource.class.getName());
 
   /**
-   * An array as initiators use it.
+   * An array that is open as a logical unit.
    *
-   * @param medium has size 0 while the array is not there
-   * @param stranger the card on the array's disks, if it is another node's
-   * @param rest the resources that the unit uses, the medium too; closed when the unit is no longer
-   *     a LUN of this node
+   * @param medium the block device, whose size is 0 while the array is not running
+   * @param stranger supplies the LUN label on the array's disks if that label belongs to another
+   *     node
+   * @param rest the resources that the unit uses, including the medium; closed when the unit is no
+   *     longer a LUN of this node
    */
   record Unit(
       LogicalUnit logical,
@@ -56,23 +60,23 @@ record UnitSource(
     }
   }
 
-  /** Whether other heads have its units at the same time. */
+  /** Returns whether other heads serve the same units concurrently. */
   boolean isJoint() {
     return groups.isPresent();
   }
 
-  /** What initiators see by the name of a target. */
+  /** Creates the SCSI target that initiators see under the given name. */
   ScsiTarget target(String name) {
     return isJoint()
         ? new ScsiTarget(name, gates.orElseThrow().incarnation())
         : new ScsiTarget(name);
   }
 
-  /** Makes a unit; nobody but initiators writes to its array from then on. */
+  /** Opens a logical unit. From then on, only initiators write to its array. */
   Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();
     var card = new CardKeeper(arrays.cards(), store, target, lun);
-    Closer rest = Closer.create(); // closes in reverse
+    Closer rest = Closer.create(); // Closes the resources in reverse order.
     LunState state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
     BlockDevice medium =
         rest.register(
@@ -94,7 +98,7 @@ record UnitSource(
       if (heads.hasLease()) {
         state.close();
       } else {
-        env.ioWhenPossible(state::close); // the cluster may not answer any more
+        env.ioWhenPossible(state::close); // The cluster may no longer respond.
       }
     });
     return state;
@@ -111,7 +115,7 @@ record UnitSource(
     if (state.isLost()) {
       LOG.log(
           Level.WARNING,
-          "array {0} is no LUN here yet: {1}; see mirrorctl target list",
+          "array {0} is not served as a LUN on this node yet: {1}; see mirrorctl target list",
           array,
           LunState.LOST);
     }
@@ -124,9 +128,9 @@ record UnitSource(
   }
 
   /**
-   * An array is no LUN any more, and its unit is closed. With one head, others may write to it now;
-   * with several, each head ends its claim when it follows the change, and the record stays until
-   * all have.
+   * Releases an array that has been unmapped and whose unit has been closed. With a single head,
+   * other clients may write to the array immediately. With several heads, each head releases its
+   * claim when it applies the change, and the LUN record remains until all of them have done so.
    */
   void release(TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();

@@ -11,11 +11,12 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A target that the node's configuration names, with all its LUNs and initiators.
+ * A target as defined in the node's configuration, with all its LUNs and initiators.
  *
- * @param mode how all heads of the cluster serve it together; empty if one at a time does
- * @param luns as if each had been mapped by a command
- * @param initiators as if each had been allowed by a command
+ * @param mode the mode in which all heads of the cluster serve the target together, or empty if one
+ *     head serves it at a time
+ * @param luns the LUNs, expressed as the commands that would map them
+ * @param initiators the initiators, expressed as the commands that would allow them
  */
 public record WantedTarget(
     String name,
@@ -27,13 +28,13 @@ public record WantedTarget(
     initiators = ImmutableList.copyOf(initiators);
   }
 
-  /** One that one node at a time serves. */
+  /** Creates a target that one node serves at a time. */
   public WantedTarget(
       String name, List<TargetChange.Map> luns, List<TargetChange.Allow> initiators) {
     this(name, Optional.empty(), luns, initiators);
   }
 
-  /** What is wrong with the files of CHAP secrets as they are now: a sentence for each. */
+  /** Checks the CHAP secret files, and returns one sentence for each problem found. */
   public List<String> wrongSecrets() {
     List<String> wrong = new ArrayList<>();
     for (TargetChange.Allow initiator : initiators) {
@@ -46,7 +47,7 @@ public record WantedTarget(
     return wrong;
   }
 
-  /** Whether a stored target already has exactly these settings. */
+  /** Returns whether a stored target already has exactly these settings. */
   boolean matches(TargetRecord target) {
     return name.equals(target.name())
         && mode.equals(target.mode())

@@ -40,7 +40,10 @@ public final class WantedTargets {
   /** Whether this process has already applied its file or decided not to. */
   private boolean started;
 
-  /** The entries that other heads dispute; see {@link #compareWithOtherHeads}. */
+  /**
+   * The names of the targets whose configuration conflicts with another head's; see {@link
+   * #compareWithOtherHeads}.
+   */
   private Set<String> disputed = Set.of();
 
   public WantedTargets(List<WantedTarget> wanted, NodeTargets targets) {
@@ -130,9 +133,9 @@ public final class WantedTargets {
   }
 
   /**
-   * Does all that can be done when the node starts.
+   * Applies as much of the configuration as is possible when the node starts.
    *
-   * @return arrays that are to be LUNs and are not in use yet
+   * @return the arrays that are configured as LUNs but are not running yet
    */
   synchronized Set<String> apply() throws IOException {
     Set<String> missing = new LinkedHashSet<>();
@@ -156,10 +159,10 @@ public final class WantedTargets {
       var _ = operations.change(new TargetChange.Create(one.name(), one.mode()));
     } else if (!made.get().mode().equals(one.mode())) {
       throw TargetOperations.refused(
-          ("target %s was made %s, and the configuration wants it %s; a target keeps its"
-                  + " mode, so correct the file. If you delete the target instead, it is recreated"
-                  + " from the file, and LUN mappings and access rules that are not in the file are"
-                  + " lost")
+          ("target %s was created %s, but the configuration defines it %s; the mode of a"
+                  + " target cannot be changed, so correct the file. If you delete the target"
+                  + " instead, it is recreated from the file, and LUN mappings and access rules"
+                  + " that are not in the file are lost")
               .formatted(one.name(), inWords(made.get().mode()), inWords(one.mode())));
     }
   }
@@ -182,7 +185,8 @@ public final class WantedTargets {
       }
     }
     Map<TargetChange.Map, Integer> former = formerNumbers(one);
-    Set<TargetChange.Map> luns = new LinkedHashSet<>(former.keySet()); // first: hosts know them
+    // Map these first, because hosts already know their numbers.
+    Set<TargetChange.Map> luns = new LinkedHashSet<>(former.keySet());
     luns.addAll(one.luns());
     for (TargetChange.Map map : luns) {
       if (!makeLun(one, map, former)) {
@@ -191,7 +195,10 @@ public final class WantedTargets {
     }
   }
 
-  /** The numbers that arrays had which are to be LUNs again. Reads the disks of each array. */
+  /**
+   * Returns the previous LUN numbers of the arrays that are about to be mapped again. Reads the
+   * disks of each array.
+   */
   private Map<TargetChange.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
     Map<TargetChange.Map, Integer> former = new LinkedHashMap<>();
     for (TargetChange.Map map : one.luns()) {
@@ -203,7 +210,10 @@ public final class WantedTargets {
     return former;
   }
 
-  /** The number that an array had at a target, by what is kept here or its disks say. */
+  /**
+   * Returns the LUN number that the array previously had in the target, according to the local
+   * store or the LUN label on its disks.
+   */
   private OptionalInt formerNumber(String target, UUID array) throws IOException {
     OptionalInt kept = numbers(target).of(array);
     Optional<LunCards.Place> place = arrays.cards().of(array);
@@ -216,7 +226,7 @@ public final class WantedTargets {
           .mapToInt(LunCard::lun)
           .findFirst();
     } catch (IOException e) {
-      return OptionalInt.empty(); // mapping the array reports the failure
+      return OptionalInt.empty(); // Mapping the array will report the failure.
     }
   }
 
@@ -225,7 +235,7 @@ public final class WantedTargets {
     return (among.isPresent() ? among.get() : known.requireSingle()).store().numbers(target);
   }
 
-  /** The UUID of an array that can be mapped now. */
+  /** Returns the UUID of the array, or empty if the array cannot be mapped now. */
   private Optional<UUID> inUse(String array) {
     try {
       return Optional.of(arrays.find(array).uuid());
@@ -234,7 +244,9 @@ public final class WantedTargets {
     }
   }
 
-  /** Makes an array a LUN, unless it is; false if it is not in use. */
+  /**
+   * Maps the array as a LUN unless it is already mapped. Returns false if the array is not running.
+   */
   private boolean makeLun(
       WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
       throws IOException {
@@ -253,7 +265,8 @@ public final class WantedTargets {
       if (e.code() != ExitCode.PROTECTED) {
         throw e;
       }
-      LOG.log(Level.ERROR, "{0} is no LUN yet: {1}", map.array(), e.getMessage()); // others are
+      // The other LUNs are still mapped.
+      LOG.log(Level.ERROR, "{0} is not mapped as a LUN yet: {1}", map.array(), e.getMessage());
     }
     return true;
   }
@@ -265,8 +278,9 @@ public final class WantedTargets {
   }
 
   /**
-   * With the number that the array had, or else by its place in the list: arrays may come in any
-   * order, and a node that has lost its state has to give them the same numbers again.
+   * Returns the command that maps the array at its previous LUN number or, if it had none, at a
+   * number derived from its position in the list. Arrays may start in any order, and a node that
+   * has lost its state must assign the same numbers again.
    */
   private TargetChange.Map numbered(
       WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
@@ -294,7 +308,7 @@ public final class WantedTargets {
     return number > TargetRecord.HIGHEST_LUN ? map : map.at(number);
   }
 
-  /** An array that was missing may be in use now. */
+  /** Maps the pending LUNs of an array that was missing and may be running now. */
   public synchronized void arrived(String array) throws IOException {
     for (WantedTarget one : wanted) {
       for (TargetChange.Map map : one.luns()) {

@@ -1,6 +1,6 @@
 /**
- * The iSCSI targets of a node: which arrays are their logical units, which initiators may log in,
- * and which have.
+ * Manages the iSCSI targets of a node: which arrays are mapped as their logical units, which
+ * initiators may log in, and which initiators are logged in.
  *
  * <p>Not API: may change in any release.
  */

@@ -8,15 +8,15 @@ import io.mirrorctl.node.targets.SimulatedUnit;
 import java.io.IOException;
 
 /**
- * The product's {@link CoherentRanges} for a tiny simulated array, whose ranges move after a few
- * visits. As on an array with atomic writes, nobody enters a range that was granted while a slot
- * waits for its takeover.
+ * Adapts the product's {@link CoherentRanges} to a tiny simulated array, whose ranges move to
+ * another node after a few forwarded requests. As on an array with atomic writes, no request enters
+ * a range that was granted while a slot awaits its takeover.
  */
 public final class SimulatedRanges implements SharedRanges {
-  /** In one range. */
+  /** The number of blocks in one range. */
   public static final int BLOCKS = 2;
 
-  /** A request counts as so many times larger. */
+  /** The factor by which the size of a request is scaled up. */
   private static final long SCALE = 64;
 
   private static final long RANGE_BYTES = BLOCKS * SimulatedUnit.BLOCK * SCALE;
@@ -29,7 +29,9 @@ public final class SimulatedRanges implements SharedRanges {
   }
 
   /**
-   * @param slots of the nodes that use the array
+   * Creates the ranges of one node.
+   *
+   * @param slots the lockspace of the nodes that use the array
    */
   public SimulatedRanges(Lockspace slots) {
     ranges =
@@ -43,7 +45,7 @@ public final class SimulatedRanges implements SharedRanges {
             });
   }
 
-  /** Runs a request between those of other nodes. */
+  /** Runs a request, ordered with the requests of other nodes. */
   public void ordered(long offset, long length, boolean writes, Request request)
       throws IOException {
     ranges.ordered(
@@ -65,12 +67,12 @@ public final class SimulatedRanges implements SharedRanges {
     ranges.takeNext(offset * SCALE, length * SCALE);
   }
 
-  /** A slot has been taken over. */
+  /** Reports that a slot has been taken over. */
   public void takenOver() {
     ranges.takenOver();
   }
 
-  /** Requests that wait, and all to come, fail. */
+  /** Fails all waiting and future requests. */
   public void end(String reason) {
     ranges.end(reason);
   }

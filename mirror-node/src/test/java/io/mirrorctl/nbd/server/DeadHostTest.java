@@ -21,7 +21,7 @@ import java.util.UUID;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A host that has an array attached, and dies without closing its connection. */
+/** Tests a host that has an array attached and dies without closing its connection. */
 class DeadHostTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
 

@@ -45,7 +45,7 @@ class FailureTest {
   @Test
   void adviceIsAddedWhereThereIsNone() {
     assertThat(Failure.of(new DeviceException(IoFailure.NO_SPACE, "pwrite: full")).text())
-        .isEqualTo("pwrite: full; free some space on the file system below and try again");
+        .isEqualTo("pwrite: full; free some space on the underlying file system and try again");
     assertThat(Failure.of(new DeviceException(IoFailure.GONE, "nbd://a/b: refused")).text())
         .isEqualTo("nbd://a/b: refused; see whether the disk, or its server, is reachable");
     assertThat(Failure.of(new DeviceException(IoFailure.TIMEOUT, "nbd://a/b: silence")).text())

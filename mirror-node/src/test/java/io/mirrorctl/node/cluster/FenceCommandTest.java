@@ -54,14 +54,14 @@ class FenceCommandTest {
   void aCommandThatDoesNotEndIsKilledWithAllThatItStarted() throws IOException {
     Path pids = directory.resolve("pids");
 
-    do { // again if it was killed before it had begun
+    do { // Retry if the command was killed before it had started.
       Answer answer =
           fence("sleep 1000 & echo $! > '%s'; wait".formatted(pids), Duration.ofSeconds(2));
       assertThat(answer).isInstanceOf(Answer.NotYet.class);
     } while (Files.notExists(pids));
 
     long child = Long.parseLong(Files.readString(pids).strip());
-    // one that was killed may be seen until its parent has noticed
+    // A killed process may remain visible until its parent has reaped it.
     ProcessHandle.of(child)
         .ifPresent(handle -> handle.onExit().orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join());
   }

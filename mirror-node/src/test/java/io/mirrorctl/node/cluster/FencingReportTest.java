@@ -9,7 +9,7 @@ import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-/** What people are told where deaths wait for a fence command. */
+/** Tests the messages for operators while dead nodes await a fence command. */
 class FencingReportTest {
   private final List<ClusterEvent> events = new ArrayList<>();
   private final Life life =
@@ -28,7 +28,7 @@ class FencingReportTest {
     assertThat(new FencingReport(true, List.of("n1", "n2"), List.of()).text())
         .isEqualTo("required, by the fence command of n1, n2");
     assertThat(new FencingReport(true, List.of("n1"), List.of("n3")).text())
-        .contains("n3, of an older release, will not wait for it without --fence");
+        .contains("nodes of an older release (n3) will not wait for fencing without --fence");
     assertThat(new FencingReport(true, List.of(), List.of()).text())
         .contains(
             "power it off so that it cannot corrupt data, and then run mirrorctl eject NODE --fenced");
@@ -42,8 +42,8 @@ class FencingReportTest {
     assertThat(events.getLast().message())
         .endsWith("mirrorctl eject n2 --fenced on a node that is up");
     assertThat(life.notJoined(failure))
-        .hasMessageStartingWith("no place; start a node that has --fence before")
-        .hasMessageContaining("by n2, this one with --fence exec:true");
+        .hasMessageStartingWith("no place; first start a node that has --fence")
+        .hasMessageContaining("by n2, start this node once with --fence exec:true");
     life.joined();
     life.unfenced(new Incarnation(3, 8), "the switch is off");
     assertThat(events.getLast().name()).isEqualTo("unfenced");

@@ -15,11 +15,11 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** Clusters of nodes with names by chance that come, die, leave work behind and come back. */
+/** Simulates clusters of randomly named nodes that join, die, leave unfinished work and return. */
 class NamesForYearsTest {
   private static final int STEPS = 5_000;
 
-  /** What is not looked at before a number gets another name. */
+  /** The check that is omitted before a node number is reassigned to another name. */
   enum Bug {
     NONE,
     WHO_IS_THERE,
@@ -36,7 +36,7 @@ class NamesForYearsTest {
   private int names;
   private int renamed;
 
-  /** What is wrong with one life, if anything is. */
+  /** Runs one simulation and returns the violation, if any. */
   private static Optional<String> life(long seed, Bug bug) {
     var cluster = new NamesForYearsTest();
     var random = new SplittableRandom(seed);
@@ -97,7 +97,7 @@ class NamesForYearsTest {
                   now)
               .longestAway();
       if (number.isEmpty()) {
-        return Optional.empty(); // it tries again some time
+        return Optional.empty(); // The node retries later.
       }
       Optional<String> wrong = wrong(number.get());
       if (wrong.isPresent()) {

@@ -78,7 +78,7 @@ class NodeNumberAssignmentTest {
     now.addAndGet(time.toMillis());
   }
 
-  /** All numbers have a name, n1 to n64, in this order. */
+  /** Assigns all node numbers to the names n1 to n64, in that order. */
   private void claimAll() throws IOException {
     for (int number = 1; number <= NodeNumbers.HIGHEST; number++) {
       assertThat(claim("n" + number)).isEqualTo(number);
@@ -104,14 +104,14 @@ class NodeNumberAssignmentTest {
   void aNumberThatIsAnothersIsRefusedWithItsOwner() throws IOException {
     claim("a");
 
-    assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 is that of node a");
+    assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 belongs to node a");
     assertThatThrownBy(() -> claim("a", 2)).hasMessageContaining("node a has number 1;");
   }
 
   @Test
   void whenAllNumbersHaveANameThatOfWhoIsAwayLongestGoesToTheNext() throws IOException {
     claimAll();
-    claim("n1"); // was away longest, and is back
+    claim("n1"); // This node was absent longest, but has returned.
     later(Duration.ofSeconds(20));
     assertThat(claim("new")).isEqualTo(2);
     assertThat(claim("n1")).isEqualTo(1);
@@ -143,16 +143,16 @@ class NodeNumberAssignmentTest {
       second.close();
       await().until(() -> !Roll.read(store).join().nodes().contains(2));
       assertThat(claim("a")).isEqualTo(3);
-      assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 is that of node n1;");
-      assertThatThrownBy(() -> claim("b", 2)).hasMessageContaining("number 2 is that of node n2;");
+      assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 belongs to node n1;");
+      assertThatThrownBy(() -> claim("b", 2)).hasMessageContaining("number 2 belongs to node n2;");
       for (int number = 4; number <= NodeNumbers.HIGHEST; number++) {
         claim("n" + number);
       }
       assertThatThrownBy(() -> claim("b"))
           .hasMessageContaining(
-              "all 64 node numbers have a name, and none can go to node b now: 1 is in the cluster,")
-          .hasMessageContaining("1 is away, with a slot in an array")
-          .hasMessageContaining("62 are away for less than 30 s");
+              "all 64 node numbers are assigned, and none can be reassigned to node b now: 1 is in the cluster,")
+          .hasMessageContaining("1 is down, with a slot in an array")
+          .hasMessageContaining("62 are down for less than 30 s");
       LeaveOutcome _ = first.lockspace("array").takenOver(0, 2, Set.of()).join();
       later(Duration.ofHours(1));
       assertThat(claim("b")).isEqualTo(2);
@@ -206,7 +206,7 @@ class NodeNumberAssignmentTest {
       keeper.died(new Incarnation(3, 3));
       assertThat(Farewell.seen(store).sights().values()).noneMatch(LastSeen.Sight::lost);
 
-      keeper.died(new Incarnation(3, 4)); // it came back, and has died by itself
+      keeper.died(new Incarnation(3, 4)); // The node returned, and then died without being ejected.
       assertThat(Farewell.seen(store).isLost(3)).isTrue();
     }
   }

@@ -32,6 +32,7 @@ class QuorumReportTest {
   @Test
   void nodesWithoutAnArbiterAreNamedWhereOthersHaveOne() {
     assertThat(report("STABLE", Optional.empty(), Optional.empty(), List.of("n2", "n3")).text())
-        .isEqualTo("no owner; no --arbiter on n2 and n3: restart with one, or it always wins");
+        .isEqualTo(
+            "no owner; no --arbiter on n2 and n3: restart with one, because a node without an arbiter always wins");
   }
 }

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 import tools.jackson.core.JacksonException;
 
-/** What clients ask of a node. */
+/** Fuzzes the requests that clients send to a node. */
 class ControlFuzzTest {
   @TestFactory
   Stream<DynamicTest> anyLineIsARequestOrRefused() {

@@ -94,7 +94,10 @@ class ControlJsonTest {
     });
   }
 
-  /** Also fails if a record has no wire name, or shares one with another record. */
+  /**
+   * Returns the records of a family by wire name. Fails if a record has no wire name, or shares one
+   * with another record.
+   */
   private static Map<String, Class<?>> byWireName(Class<?> family) {
     Map<String, Class<?>> named = new TreeMap<>();
     for (Class<?> type : records(family)) {

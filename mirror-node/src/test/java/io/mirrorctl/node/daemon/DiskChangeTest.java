@@ -29,7 +29,7 @@ class DiskChangeTest {
     return DiskChange.given(array, "/c").sentence();
   }
 
-  /** On a shared array it does so only after the command. */
+  /** On a shared array, the spare takes the role only after the command has returned. */
   @Test
   void aSpareTakesThePlaceOfAMissingMember() {
     assertThat(given("degraded")).isEqualTo("/c takes the place of a missing member");

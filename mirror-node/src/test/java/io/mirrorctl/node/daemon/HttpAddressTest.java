@@ -27,6 +27,6 @@ class HttpAddressTest {
   void everythingElseIsRefusedWithWhatIsExpected(String text) {
     assertThatThrownBy(() -> HttpAddress.parse(text))
         .isInstanceOf(IllegalArgumentException.class)
-        .hasMessageContaining("\"" + text + "\" is none of host:port");
+        .hasMessageContaining("\"" + text + "\" must be host:port");
   }
 }

@@ -17,7 +17,10 @@ import java.util.HexFormat;
 import java.util.List;
 import org.junit.jupiter.api.Test;
 
-/** What the cards on an array's disks keep when nodes lose their files, or disks move. */
+/**
+ * Tests what the LUN labels on an array's disks preserve when nodes lose their files or disks are
+ * moved.
+ */
 class CardKeeperTest extends OneNode {
 
   /** Registers a host and reserves the LUN for it. */
@@ -92,7 +95,7 @@ class CardKeeperTest extends OneNode {
       assertThat(arrays.cards.card(ARRAY).isUnmapped()).isTrue();
       assertThat(arrays.cards.card(ARRAY).record()).isEqualTo(LunRecord.first(before.identity()));
       assertThatThrownBy(() -> targets.operations().change(known(true, false)))
-          .hasMessageContaining("leave --moved out");
+          .hasMessageContaining("omit --moved");
       targets.operations().change(known(false, true));
       assertThat(targets.known().list().getFirst().luns().getFirst().identity())
           .startsWith("naa.3")
@@ -100,7 +103,8 @@ class CardKeeperTest extends OneNode {
     }
     directory = first;
     arrays.cards = new KeptCards("node n1", arrays.cards.notes());
-    try (NodeTargets targets = open()) { // has it in its files, and does not know of the other node
+    try (NodeTargets targets =
+        open()) { // This node has the LUN in its files, and does not know about the other node.
       Nexus host = connect(targets, HOST, () -> {});
       assertThat(outcome(host, 0, WRITE, "00".repeat(512))).isNotEqualTo("GOOD");
       host.close();
@@ -121,7 +125,10 @@ class CardKeeperTest extends OneNode {
     }
   }
 
-  /** As an older state directory was put back, or another release has changed the files alone. */
+  /**
+   * This happens when an older state directory is restored, or when another release has changed
+   * only the files.
+   */
   @Test
   void ofFilesAndDisksTheLaterOnesCount() throws Exception {
     Path state = directory.resolve("targets");
@@ -174,7 +181,9 @@ class CardKeeperTest extends OneNode {
     }
   }
 
-  /** Else a host that means the array by its old number writes to the new one. */
+  /**
+   * Otherwise, a host that addresses the array by its old LUN number would write to the new array.
+   */
   @Test
   void anArrayKeepsTheNumberOnItsDisksBesideNewOnes() throws Exception {
     try (NodeTargets targets = open()) {

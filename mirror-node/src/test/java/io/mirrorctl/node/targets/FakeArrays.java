@@ -16,7 +16,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 
-/** Any array is there; the best known is named vol. */
+/** A fake in which every array exists. Most tests use the one named vol. */
 final class FakeArrays implements LunArrays {
 
   final Set<UUID> claimed = new HashSet<>();

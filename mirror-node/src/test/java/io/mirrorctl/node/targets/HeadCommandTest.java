@@ -33,7 +33,8 @@ class HeadCommandTest {
   private static final long WAIT = 9;
 
   /**
-   * Notes for how long initiators count on what it is asked to do, and for how long it may wait.
+   * A fake master that records how long initiators rely on each command that it receives, and how
+   * long the command may wait.
    */
   private static final class Master implements MasterPath {
     private final List<Long> counts = new ArrayList<>();
@@ -109,7 +110,8 @@ class HeadCommandTest {
   void theMasterHearsForHowLongTheInitiatorCountsOnAWrite() throws IOException {
     var master = new Master();
     Nexus session = connectBehind(master);
-    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator()); // a new session
+    // The first command of a new session
+    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator());
     ByteBuffer data = ByteBuffer.allocate(512);
     String write = "2a000000000500000100";
 
@@ -123,7 +125,8 @@ class HeadCommandTest {
   void anAnswerOfTheMasterNeedsTheLeaseOfThisHead() throws IOException {
     var master = new Master();
     Nexus session = connectBehind(master);
-    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator()); // a new session
+    // The first command of a new session
+    ScsiResult _ = take(session, "000000000000").execute(null, new Initiator());
     var hasLease = new AtomicBoolean(true);
     var isOver = new AtomicBoolean();
     var initiator = new Initiator();

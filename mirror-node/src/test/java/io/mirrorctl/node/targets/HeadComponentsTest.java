@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Test;
 class HeadComponentsTest {
   private final List<String> done = new ArrayList<>();
 
-  /** What fails, as in "begin b". */
+  /** The step that fails, such as "begin b". */
   private String bad = "";
 
   private final HeadComponents components =

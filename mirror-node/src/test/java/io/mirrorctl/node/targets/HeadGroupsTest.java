@@ -24,8 +24,8 @@ class HeadGroupsTest {
   private static final UUID ARRAY = new UUID(1, 2);
 
   /**
-   * Linux's multipath takes a preferred group before an optimized one, and so would go back to a
-   * head that an operator has just relieved, or that is not the master again yet.
+   * Linux multipath chooses a preferred group over an optimized one. It would therefore return to a
+   * head that an operator has just relieved, or that has not become the master again yet.
    */
   @ParameterizedTest
   @EnumSource(TargetMode.class)
@@ -43,7 +43,7 @@ class HeadGroupsTest {
         .containsExactly(1);
   }
 
-  /** Linux's initiator does so at login: the operator's choice has to outlive that. */
+  /** The Linux initiator does this at login, and the operator's choice must survive it. */
   @Test
   void anInitiatorThatChoosesTheMasterLeavesThePreferredHead() {
     Heads heads = Heads.of(List.of(head(1), head(2)));
@@ -62,7 +62,7 @@ class HeadGroupsTest {
     assertThat(roles.preferred()).contains(1);
   }
 
-  /** In the order of the port groups. */
+  /** Returns the access states in the order of the port groups. */
   private static List<AccessState> states(HeadGroups groups, LunRecord record) {
     return groups.by(record).stream().map(PortGroup::state).toList();
   }
@@ -131,7 +131,7 @@ class HeadGroupsTest {
             mode == TargetMode.PROXY ? AccessState.UNAVAILABLE : mode.others());
   }
 
-  /** Initiators hear of all paths by each head, and take the last word. */
+  /** Each head reports all paths to initiators, and initiators use the latest report. */
   @Test
   void onlyTheTwoHeadsOfTheInterlinkReachTheMasterAndAllSaySo() {
     Heads three = Heads.of(List.of(head(1), head(2), head(3)));

@@ -17,14 +17,14 @@ import java.util.UUID;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What two heads have to agree on before they are connected. */
+/** Tests the settings on which two heads must agree before they connect. */
 class HeadLinkTest {
   private static final UUID ARRAY = new UUID(1, 2);
   private static final String TARGET = "iqn.2026-01.com.example:disks";
 
   @TempDir private Path directory;
 
-  /** Whose arrays have this size. */
+  /** Returns served targets whose arrays have the given size. */
   private ServedTargets served(long size) {
     var arrays = new FakeArrays();
     arrays.size = size;
@@ -34,7 +34,10 @@ class HeadLinkTest {
     return new ServedTargets(source, null);
   }
 
-  /** Of a head that has an array of this size in use; of 0 bytes if it does not have it. */
+  /**
+   * Returns the terms of a head that uses an array of the given size. A size of 0 means that the
+   * head does not have the array.
+   */
   private LinkTerms terms(long size, Heads heads) throws IOException {
     var lun =
         new TargetRecord.Lun(

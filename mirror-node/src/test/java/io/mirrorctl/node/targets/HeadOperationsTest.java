@@ -15,7 +15,7 @@ import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** How operators move LUNs between heads. */
+/** Tests how operators move LUNs between heads. */
 class HeadOperationsTest extends SeveralNodes {
 
   @Test
@@ -33,7 +33,7 @@ class HeadOperationsTest extends SeveralNodes {
     }
   }
 
-  /** Nothing that others tell comes by itself here. */
+  /** In this test, updates from other heads are not delivered automatically. */
   @Test
   void aCommandGoesByWhatOtherHeadsHaveToldBefore() throws Exception {
     try (var here = new JointNode(server, 1);
@@ -109,7 +109,7 @@ class HeadOperationsTest extends SeveralNodes {
         here.follow();
         assertThat(preferred(here)).containsExactly(Optional.of("n1"));
         assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
-            .isEqualTo("vol prefers n2, which is its master whenever it can be");
+            .isEqualTo("vol prefers n2, which is its master whenever that node is available");
         assertThat(preferred(here)).containsExactly(Optional.of("n2"));
         assertThatThrownBy(() -> here.targets.operations().ofHeads().prefer("vol", "n3"))
             .hasMessageContaining("n3");
@@ -118,7 +118,7 @@ class HeadOperationsTest extends SeveralNodes {
 
         assertThat(there.targets.operations().ofHeads().prefer("vol", "1")).contains("n1");
         assertThatThrownBy(() -> there.targets.operations().forget("n1"))
-            .hasMessage("n1 is not forgotten, as it is in the cluster; stop it first");
+            .hasMessage("cannot forget n1 because it is in the cluster; stop it first");
       }
       until(() -> {
         there.follow();
@@ -145,7 +145,7 @@ class HeadOperationsTest extends SeveralNodes {
       here.follow();
       assertThat(here.joint.heads().isUp(2)).isFalse();
       assertThatThrownBy(() -> here.targets.operations().forget("n2"))
-          .hasMessage("n2 is not forgotten, as it is in the cluster; stop it first");
+          .hasMessage("cannot forget n2 because it is in the cluster; stop it first");
     }
   }
 
@@ -161,20 +161,20 @@ class HeadOperationsTest extends SeveralNodes {
           .isEqualTo("n1 is not the master of vol any more");
 
       assertThat(here.targets.operations().ofHeads().prefer("vol", "n1"))
-          .isEqualTo("vol prefers n1, which is its master whenever it can be");
+          .isEqualTo("vol prefers n1, which is its master whenever that node is available");
 
       assertThat(here.joint.status(Map.of()).luns().getFirst().master()).contains("n1");
       assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
-          .contains("whenever it can be");
+          .contains("whenever that node is available");
       there.targets.leave();
       here.targets.follow(here.store);
       assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
           .isEqualTo(
-              "vol prefers n2, which is not its master now: n2 does not have the array in use");
+              "vol prefers n2, which is not its master now: n2 does not have the array assembled");
     }
   }
 
-  @Tag("nightly") // it takes as long as initiators wait
+  @Tag("nightly") // The test lasts as long as the initiators' timeout.
   @Test
   void whoRelievesAHeadHearsWhatKeepsItsLuns() throws Exception {
     try (var here = new JointNode(server, 1);
@@ -184,10 +184,10 @@ class HeadOperationsTest extends SeveralNodes {
       there.joint.look();
       here.targets.follow(here.store);
       LunState busy = there.joint.served().units().values().iterator().next().state();
-      LunRecord _ = busy.enter(); // a disk does not answer there
+      LunRecord _ = busy.enter(); // A disk does not respond on that head.
       assertThatThrownBy(() -> here.targets.operations().ofHeads().failOver())
           .hasMessage(
-              "n1 is still the master of vol: another node does not let go of it, as a disk does not answer there, or its death is not sure");
+              "n1 is still the master of vol: another node does not release it, because a disk does not answer there or the node's death is not confirmed");
       busy.leave();
 
       assertThat(here.targets.operations().ofHeads().failOver())
@@ -195,7 +195,7 @@ class HeadOperationsTest extends SeveralNodes {
     }
   }
 
-  /** Whether a head that changes the record waits for the commands that are inside. */
+  /** Returns whether a head that is changing the record is waiting for the commands in progress. */
   private static boolean isWanted(LunState state) {
     boolean entered = state.tryEnter() != null;
     if (entered) {

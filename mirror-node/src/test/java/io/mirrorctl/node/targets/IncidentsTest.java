@@ -26,7 +26,7 @@ class IncidentsTest {
         }
       };
 
-  /** Has no thread: {@link #aMinutePasses} runs its tasks. */
+  /** A timer without a thread, whose tasks {@link #aMinutePasses} runs. */
   private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, _ -> null);
 
   private final Incidents incidents =
@@ -70,7 +70,7 @@ class IncidentsTest {
 
       assertThat(reported)
           .containsExactly(
-              rest + " more logins were refused in the last minute, too many to name each");
+              rest + " more logins were refused in the last minute, too many to list individually");
       reported.clear();
     }
   }

@@ -22,7 +22,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 
-/** A node that serves targets together with others. */
+/** A test node that serves targets together with other nodes. */
 final class JointNode implements AutoCloseable {
 
   final RealMember member;
@@ -33,7 +33,7 @@ final class JointNode implements AutoCloseable {
   final NodeTargets targets;
   final JointTargets joint;
 
-  /** What happens as soon as initiators can come. */
+  /** A hook that runs as soon as initiators can connect. */
   Runnable opened = () -> {};
 
   JointNode(EmbeddedZooKeeper server, int number) throws IOException {
@@ -98,14 +98,14 @@ final class JointNode implements AutoCloseable {
     member.close();
   }
 
-  /** Any array is there. */
+  /** A fake in which every array exists. */
   static final class Arrays implements LunArrays {
-    /** The names of those that LUNs have in use. */
+    /** The names of the arrays that LUNs are using. */
     final List<String> used = new CopyOnWriteArrayList<>();
 
     private final KeptCards cards = new KeptCards("cluster c");
 
-    /** So often one that is looked at is not there yet. */
+    /** The number of further lookups that find an array not yet running. */
     final AtomicInteger away = new AtomicInteger();
 
     @Override

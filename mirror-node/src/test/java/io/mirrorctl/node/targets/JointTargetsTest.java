@@ -19,7 +19,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** How heads change their targets, and follow the changes of others. */
+/** Tests how heads change their targets and apply the changes of other heads. */
 class JointTargetsTest extends SeveralNodes {
 
   private static final int LONGEST_NAME = 223;
@@ -32,7 +32,7 @@ class JointTargetsTest extends SeveralNodes {
       node.map(B, "vol");
       TargetRecord.Lun lun = node.record(B).luns().getFirst();
 
-      // what another head has done, of which this one hears at the end
+      // Simulate a change by another head, of which this head learns only at the end.
       node.store.put(node.record(B).without(lun));
       node.store.put(node.record(A).with(lun));
       node.targets.follow(node.store);
@@ -85,7 +85,7 @@ class JointTargetsTest extends SeveralNodes {
     }
   }
 
-  /** ZooKeeper takes no texts of any length. */
+  /** ZooKeeper limits the size of a record. */
   @Test
   void whoRegistersWhenTheRecordIsFullIsToldSoAndTheOthersGoOn() throws Exception {
     try (var node = new JointNode(server, 1)) {
@@ -138,7 +138,8 @@ class JointTargetsTest extends SeveralNodes {
 
   @Test
   void whoMapsAnArrayLeadsItHoweverSoonOthersHearOfIt() throws Exception {
-    try (var there = new JointNode(server, 1); // would be the first to take what has no master
+    // This node would be the first to take a LUN that has no master.
+    try (var there = new JointNode(server, 1);
         var here = new JointNode(server, 2)) {
       here.create(A);
       var done = new AtomicBoolean();
@@ -159,7 +160,7 @@ class JointTargetsTest extends SeveralNodes {
     }
   }
 
-  /** Another head may have it sooner. */
+  /** Another head may get the array sooner. */
   @Test
   void whoMapsAnArrayLeadsItAlsoWhileItIsTakenOverFromADeadNode() throws Exception {
     try (var node = new JointNode(server, 1)) {

@@ -9,10 +9,10 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Cards of arrays, which stay when a node ends.
+ * Fake LUN labels that persist when a node stops.
  *
- * @param notes as they are on the disks; a sealed note counts as stale
- * @param away arrays that are not in use
+ * @param notes the notes as stored on the disks; a sealed note counts as stale
+ * @param away the arrays that are not running
  */
 record KeptCards(String owner, Map<UUID, Note> notes, Set<UUID> away) implements LunCards {
 
@@ -24,7 +24,7 @@ record KeptCards(String owner, Map<UUID, Note> notes, Set<UUID> away) implements
     this(owner, notes, ConcurrentHashMap.newKeySet());
   }
 
-  /** The card of an array that has one. */
+  /** Returns the LUN label of an array that has one. */
   LunCard card(UUID array) throws IOException {
     return place(array).read().card().orElseThrow();
   }

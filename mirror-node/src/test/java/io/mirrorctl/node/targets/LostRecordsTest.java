@@ -20,7 +20,7 @@ import java.util.UUID;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Heads that serve a LUN together, when its record is removed from ZooKeeper. */
+/** Tests heads that serve a LUN together when its record is removed from ZooKeeper. */
 class LostRecordsTest extends SeveralNodes {
 
   private static String state(JointNode node) {
@@ -83,7 +83,7 @@ class LostRecordsTest extends SeveralNodes {
     }
     try (var one = new JointNode(server, 2);
         var two = new JointNode(server, 3)) {
-      until(one.joint::isReady); // which waits for no operator
+      until(one.joint::isReady); // Readiness does not wait for an operator.
       assertThat(state(one)).isEqualTo("good served, vol lost");
       assertThat(state(two)).isEqualTo("good served, vol lost");
       Nexus session = one.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
@@ -123,7 +123,8 @@ class LostRecordsTest extends SeveralNodes {
       Nexus session = other.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
       until(() -> outcome(session, 0, WRITE).equals("GOOD"));
 
-      unit(node, "vol").listen((_, _) -> node.member.close()); // the record is written by then
+      // The record has been written by then.
+      unit(node, "vol").listen((_, _) -> node.member.close());
       assertThatThrownBy(() -> reset(unit(node, "vol"))).isInstanceOf(Refusal.class);
       other.store.removeLun(node.arrays.find("vol").uuid());
       until(() -> unit(other, "vol").isLost());

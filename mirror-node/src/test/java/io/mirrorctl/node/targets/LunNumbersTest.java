@@ -31,7 +31,7 @@ class LunNumbersTest {
     assertThat(numbers.users(0, array(1), List.of(HOST))).isEmpty();
   }
 
-  /** Every night a new array is mapped and taken away again, while one host stays connected. */
+  /** Every night, a new array is mapped and unmapped while one host stays connected. */
   @Test
   void numbersLastForYearsOfNights() {
     LunNumbers numbers = LunNumbers.NONE;
@@ -54,7 +54,7 @@ class LunNumbersTest {
     assertThat(numbers.choose(array(1000), Set.of(), List.of("other"))).hasValue(0);
   }
 
-  /** Hosts keep disks open that they have seen, until they log out. */
+  /** Hosts keep the disks that they have seen open until they log out. */
   @Test
   void noHostEverReachesAnotherArrayThanItMeans() {
     for (int seed = 0; seed < Seeds.count(50); seed++) {
@@ -121,6 +121,6 @@ class LunNumbersTest {
     assertThat(LunNumbers.decode(numbers.encode())).isEqualTo(numbers);
     assertThatThrownBy(() -> LunNumbers.decode("x"))
         .isInstanceOf(IllegalArgumentException.class)
-        .hasMessageContaining("\"x\" is no number");
+        .hasMessageContaining("\"x\" is not a LUN number");
   }
 }

@@ -24,14 +24,14 @@ import java.util.function.Supplier;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** Two heads, 1 and 2, of which the first one is to be the master. */
+/** These tests use two heads, 1 and 2, of which head 1 is the preferred master. */
 class MastersTest {
   private static final UUID ARRAY = new UUID(1, 1);
 
   private long now;
   private final AtomicBoolean lacksThread = new AtomicBoolean();
 
-  /** Happens before the next task. */
+  /** An action that runs before the next task. */
   private final AtomicReference<Runnable> meanwhile = new AtomicReference<>(() -> {});
 
   private final Env env = env();
@@ -42,7 +42,7 @@ class MastersTest {
   private LunState state;
   private Map<UUID, UnitSource.Unit> units;
 
-  /** The test's own time, and tasks that end at once. */
+  /** Returns an environment with the test's own clock, in which tasks complete immediately. */
   private Env env() {
     Env system = Env.system();
     Ticker ticker =
@@ -118,7 +118,7 @@ class MastersTest {
   void aHeadLeavesTheLunToANewMasterOfWhichItHasNotHeardYet() throws Exception {
     Heads old = heads().without(incarnation -> incarnation == 1);
     var late = new Masters(2, () -> old, env);
-    var back = new HeadRoles.Master(1, 3); // its next incarnation
+    var back = new HeadRoles.Master(1, 3); // The next incarnation of the head
     assertThat(first.change(units.get(ARRAY), roles -> roles.ledBy(Optional.of(back)))).isEmpty();
     late.look(units);
     assertThat(master()).contains(1);
@@ -151,7 +151,7 @@ class MastersTest {
     assertThat(master()).contains(2);
 
     firstIsUp = true;
-    pass(Duration.ofSeconds(60)); // not yet with the array
+    pass(Duration.ofSeconds(60)); // The head is back but does not have the array yet.
     firstHasArray = true;
     look();
     pass(Masters.BACK.minusNanos(1));
@@ -208,7 +208,7 @@ class MastersTest {
         true);
   }
 
-  /** The LUN in proxy mode, as a head serves it. */
+  /** Returns the LUN in proxy mode, as served by the given head. */
   private UnitSource.Unit proxied(int head, Supplier<Heads> heads) {
     var link = new CommandProxy(_ -> Optional.empty(), env);
     var groups = new HeadGroups(ARRAY, TargetMode.PROXY, head, heads, link);

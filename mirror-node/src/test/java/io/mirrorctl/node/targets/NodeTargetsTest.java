@@ -14,7 +14,7 @@ import java.util.Optional;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
 
-/** How a node begins with the targets that are kept. */
+/** Tests how a node starts with its stored targets. */
 class NodeTargetsTest extends OneNode {
 
   @Test
@@ -46,7 +46,7 @@ class NodeTargetsTest extends OneNode {
     }
   }
 
-  /** In a cluster; files stand for its records. */
+  /** This applies in a cluster. Files stand in for the cluster's records here. */
   @Test
   void whoCannotTakeTargetsOverKeepsOthersFromWritingToThem() throws IOException {
     try (NodeTargets targets = open()) {
@@ -72,7 +72,7 @@ class NodeTargetsTest extends OneNode {
     }
   }
 
-  /** Reads targets by their names. */
+  /** A store that returns targets sorted by name. */
   private record InOrder(TargetStore files) implements TargetStore {
     @Override
     public List<TargetRecord> read() throws IOException {

@@ -13,7 +13,10 @@ import java.util.List;
 import java.util.UUID;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What tests of a node alone need: its arrays, its directory, and what it reports. */
+/**
+ * The base class for tests of a standalone node. It provides the node's arrays and directory, and
+ * collects its reports.
+ */
 abstract class OneNode {
 
   static final String DISKS = "iqn.2026-01.com.example:disks";

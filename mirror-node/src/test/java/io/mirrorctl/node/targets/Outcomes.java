@@ -7,7 +7,7 @@ import java.nio.ByteBuffer;
 import java.util.HexFormat;
 import org.jspecify.annotations.Nullable;
 
-/** Sends SCSI commands by a session. */
+/** Sends SCSI commands through a session. */
 final class Outcomes {
 
   static final String READY = "00 00000000 00";
@@ -46,7 +46,10 @@ final class Outcomes {
     return outcome(session, 0, cdb, data);
   }
 
-  /** How a command with data ends, once the initiator has heard all that there is to hear. */
+  /**
+   * Returns the outcome of a command with data, after all pending unit attentions have been
+   * delivered to the initiator.
+   */
   static String outcome(Nexus session, int lun, String cdb, String data) {
     ByteBuffer list = ByteBuffer.wrap(HexFormat.of().parseHex(data));
     while (true) {

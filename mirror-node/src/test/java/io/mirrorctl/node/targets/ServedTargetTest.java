@@ -24,7 +24,9 @@ import org.junit.jupiter.api.Test;
 class ServedTargetTest {
   private static final String NAME = "iqn.2026-01.test:disks";
 
-  /** Else the target can never be deleted, and its node waits for ever when it stops. */
+  /**
+   * Otherwise, the target could never be deleted, and its node would wait forever when it stops.
+   */
   @Test
   void nobodyIsThereAnyMoreHoweverTheEndOfTheSessionWent() throws IOException {
     var heads =

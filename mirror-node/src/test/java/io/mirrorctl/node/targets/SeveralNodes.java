@@ -13,7 +13,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What tests of nodes in a cluster need; each test has a ZooKeeper server of its own. */
+/** The base class for tests of nodes in a cluster. Each test has its own ZooKeeper server. */
 abstract class SeveralNodes {
 
   static final String A = "iqn.2026-01.com.example:a";

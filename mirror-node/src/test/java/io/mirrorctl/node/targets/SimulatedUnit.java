@@ -15,11 +15,11 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A LUN as a simulated head serves it together with others, by the product's own classes: who is
- * the master, what the others do, and what initiators are told.
+ * A LUN that a simulated head serves together with other heads. The production classes decide which
+ * head is the master, what the other heads do, and what is reported to initiators.
  */
 public final class SimulatedUnit {
-  /** Bytes. */
+  /** The block size in bytes. */
   public static final int BLOCK = 4096;
 
   private static final String TARGET = "iqn.2026-01.org.example:disks";
@@ -35,7 +35,9 @@ public final class SimulatedUnit {
   private final HeadRoster roster;
 
   /**
-   * @param group tag of this head's group
+   * Creates the unit.
+   *
+   * @param group the tag of this head's port group
    */
   public SimulatedUnit(
       TargetMode mode, UUID array, int group, Lockspace.Node node, LunState state, BlockDevice disk)
@@ -59,14 +61,17 @@ public final class SimulatedUnit {
     meet();
   }
 
-  /** Whether only the master writes to the array. */
+  /** Returns whether only the master writes to the array. */
   public static boolean hasOneWriter(TargetMode mode) {
     return !mode.needsOrder();
   }
 
-  /** By how many of several heads hosts can write, whoever is the master. */
+  /**
+   * Returns the number of heads through which hosts can write, regardless of which head is the
+   * master.
+   */
   public static int writers(TargetMode mode, int heads) {
-    int most = mode == TargetMode.PROXY ? 2 : heads; // the interlink has two ends
+    int most = mode == TargetMode.PROXY ? 2 : heads; // The interlink connects only two heads.
     return mode.others().isActive() ? Math.min(most, heads) : 1;
   }
 
@@ -74,21 +79,22 @@ public final class SimulatedUnit {
     return target;
   }
 
-  /** By which the master carries out commands, if the mode wants that. */
+  /** Returns the proxy through which the master executes commands, if the mode requires that. */
   public CommandProxy link() {
     return link;
   }
 
   /**
-   * All that this head knows of the others, as what it tells of them depends on that: who is there,
-   * and whether the link between two of them is up, which a third one cannot know.
+   * Returns everything that this head knows about the other heads, which determines what it reports
+   * about them. This includes which heads are up, and whether the link between two of them is up,
+   * which a third head cannot know.
    */
   public Object view() {
     Heads now = roster.heads();
     return List.of(now, link.isReachable() || !now.isLinked(group));
   }
 
-  /** What {@link JointTargets} does again and again. */
+  /** Performs the check that {@link JointTargets} runs periodically. */
   public void look() throws IOException {
     var entry =
         new HeadEntry(
@@ -107,7 +113,8 @@ public final class SimulatedUnit {
     try {
       roster.meet(store.heads());
     } catch (IOException e) {
-      // told again when the servers are back, or this node is out
+      // The state is published again when the servers are back, unless this node is out of the
+      // cluster.
     }
   }
 }

@@ -14,7 +14,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Targets that one node of a cluster at a time serves. */
+/** Tests targets that one node of a cluster serves at a time. */
 class SingleTargetsTest extends SeveralNodes {
   private static final String DISKS = "iqn.2026-01.com.example:disks";
   private static final String KEY = "00".repeat(7) + "07";
@@ -23,7 +23,8 @@ class SingleTargetsTest extends SeveralNodes {
   private UUID array;
 
   /**
-   * The first node has mapped two arrays, and a host has reserved the second; then it has ended.
+   * Sets up a state in which the first node has mapped two arrays, a host has reserved the second,
+   * and the node has then stopped.
    */
   @BeforeEach
   void reserve() throws Exception {

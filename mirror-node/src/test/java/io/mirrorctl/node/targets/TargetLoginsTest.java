@@ -15,7 +15,7 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** What initiators find, and what is reported of them. */
+/** Tests what initiators discover, and what is reported about them. */
 class TargetLoginsTest extends OneNode {
 
   @Test
@@ -95,7 +95,7 @@ class TargetLoginsTest extends OneNode {
       assertThat(told.all)
           .singleElement()
           .asString()
-          .endsWith("; to let it in: mirrorctl target allow %s %s".formatted(DISKS, HOST));
+          .endsWith("; to allow it, run: mirrorctl target allow %s %s".formatted(DISKS, HOST));
     }
   }
 

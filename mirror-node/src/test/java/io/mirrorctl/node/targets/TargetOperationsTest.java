@@ -16,7 +16,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 
-/** Commands of an operator, with initiators connected and disks that fail. */
+/** Tests operator commands while initiators are connected and disks fail. */
 class TargetOperationsTest extends OneNode {
 
   private static TargetChange.Map atomic() {
@@ -64,7 +64,8 @@ class TargetOperationsTest extends OneNode {
 
       targets.operations().change(map());
       assertThat(Files.readString(file))
-          .doesNotContain("atomic"); // as it was before there were any
+          .doesNotContain(
+              "atomic"); // The record has the same form as before atomic writes existed.
     }
     try (NodeTargets targets = open()) {
       assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isFalse();
@@ -158,13 +159,14 @@ class TargetOperationsTest extends OneNode {
       assertThatThrownBy(() -> targets.operations().change(map("other").at(0)))
           .isInstanceOf(CommandException.class)
           .hasMessageContaining(HOST)
-          .hasMessageContaining("leave --lun out");
+          .hasMessageContaining("omit --lun");
       host.close();
       assertThat(targets.operations().change(map("other").at(0))).contains("other is LUN 0");
     }
     try (NodeTargets targets = open()) {
       assertThat(targets.operations().change(map()))
-          .contains("vol is LUN 2"); // 0 is taken, and 1 was other
+          .contains(
+              "vol is LUN 2"); // LUN 0 is in use, and LUN 1 belonged to the array named other.
     }
   }
 }

@@ -27,10 +27,10 @@ import org.junit.jupiter.api.io.TempDir;
 class TargetTurnTest {
   private static final int CHANGES = 3;
 
-  /** What has been changed so far. */
+  /** The number of changes made so far. */
   private final AtomicInteger changed = new AtomicInteger();
 
-  /** A node that knows the changes which it has followed. */
+  /** A node that records the changes that it has applied. */
   private final class Follower implements AutoCloseable {
     private final RealMember member;
     private final TargetTurn turn;
@@ -50,7 +50,7 @@ class TargetTurnTest {
     }
   }
 
-  /** A lock whose grant comes when its owner has just given up. */
+  /** A lock whose grant arrives just after its owner has stopped waiting. */
   private static final class LateLock implements Lock {
     private final CompletableFuture<LockOutcome> asked = new CompletableFuture<>();
 
@@ -99,9 +99,10 @@ class TargetTurnTest {
   @Test
   void whatIsGrantedWhileItIsTakenBackIsNotForgotten() throws IOException {
     var lock = new LateLock();
-    Thread.currentThread().interrupt(); // it is given up at once
+    Thread.currentThread().interrupt(); // The wait is abandoned immediately.
     try {
-      TargetTurn.take(lock, LockMode.EX, LockMode.NL, "waiting"); // so the caller gives it back
+      // The call succeeds, so the caller releases the lock.
+      TargetTurn.take(lock, LockMode.EX, LockMode.NL, "waiting");
     } finally {
       assertThat(Thread.interrupted()).isTrue();
     }

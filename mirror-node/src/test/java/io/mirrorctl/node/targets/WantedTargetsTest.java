@@ -15,7 +15,7 @@ import java.util.Map;
 import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
-/** Targets that the configuration names. */
+/** Tests targets that are defined in the configuration. */
 class WantedTargetsTest extends OneNode {
 
   @Test
@@ -101,7 +101,8 @@ class WantedTargetsTest extends OneNode {
       assertThatThrownBy(wanted::apply).hasMessageContaining("belongs to no cluster");
       targets.operations().change(new TargetChange.Create(DISKS));
       assertThatThrownBy(wanted::apply)
-          .hasMessageContaining("was made without a mode, and the configuration wants it with mode")
+          .hasMessageContaining(
+              "was created without a mode, but the configuration defines it with mode")
           .hasMessageContaining("proxy");
       assertThat(targets.known().list().getFirst().luns()).isEmpty();
     }

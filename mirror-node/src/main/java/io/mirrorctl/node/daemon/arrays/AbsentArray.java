@@ -3,18 +3,18 @@ package io.mirrorctl.node.daemon.arrays;
 import java.util.OptionalLong;
 
 /**
- * An array that this node is to have in use and has not.
+ * An array that should be running on this node but is not.
  *
- * @param millis for so long, if it was in use before
+ * @param millis how long it has been offline, if it was running before
  */
 public record AbsentArray(String array, String reason, Cause cause, OptionalLong millis) {
-  /** What it needs. */
+  /** The reason why the array is not running. */
   public enum Cause {
-    /** The node to be back in its cluster. */
+    /** The node must rejoin its cluster. */
     HALTED("halted"),
-    /** Its disks to answer here. */
+    /** The array's disks must become reachable from this node. */
     PATH_LOST("path-lost"),
-    /** To be assembled: its disks were not there when the node started. */
+    /** The array has yet to be assembled, because its disks were missing when the node started. */
     NEVER_IN_USE("waiting");
 
     private final String state;
@@ -23,7 +23,7 @@ public record AbsentArray(String array, String reason, Cause cause, OptionalLong
       this.state = state;
     }
 
-    /** The state that {@code status} shows. */
+    /** Returns the state that {@code status} shows. */
     public String state() {
       return state;
     }

@@ -26,15 +26,18 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * Incoming disks that other nodes have announced to this one, and that it is to find: where the
- * operator says they are, under the name that the adding node uses, or among the paths that this
- * node looks at. Their device UUID decides. The adding node asks again and again, so a disk that it
- * does not ask about any more is forgotten.
+ * Locates the incoming disks that other nodes have announced to this node. It tries the location
+ * that the operator specified, the name that the adding node uses, and the paths that this node
+ * scans. A disk is identified by its device UUID. The adding node repeats its request, so a disk
+ * that is no longer requested is forgotten.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class AnnouncedDisks {
-  /** Several times as long as an adder waits before it asks again. */
+  /**
+   * The time after which an announcement expires; several times the retry interval of the adding
+   * node.
+   */
   private static final long STALE_MILLIS = Duration.ofSeconds(10).toMillis();
 
   private final Disks disks;
@@ -46,7 +49,7 @@ public final class AnnouncedDisks {
   /** Guarded by this. */
   private final List<Announced> waiting = new ArrayList<>();
 
-  /** What is known of a disk; guarded by the outer class. */
+  /** The state of an announced disk; guarded by the enclosing instance. */
   private static final class Announced {
     private final String array;
     private final UUID device;
@@ -69,9 +72,9 @@ public final class AnnouncedDisks {
   }
 
   /**
-   * A disk that this node is to find.
+   * A disk that this node is searching for.
    *
-   * @param name on the node that adds it
+   * @param name the disk's name on the node that adds it
    */
   public record Searched(String name, String deviceUuid, long millis) {}
 
@@ -92,7 +95,9 @@ public final class AnnouncedDisks {
     this.env = env;
   }
 
-  /** Disks that other nodes are adding to an array, and that were not found here yet. */
+  /**
+   * Returns the disks that other nodes are adding to an array and that this node has not found yet.
+   */
   public synchronized List<Searched> searched(String array) {
     dropStale();
     return waiting.stream()
@@ -102,7 +107,7 @@ public final class AnnouncedDisks {
         .toList();
   }
 
-  /** Looks for a disk on behalf of an array. */
+  /** Searches for a disk on behalf of an array. */
   DiskFinder.Result find(DiskFinder.Announcement announcement, OpenDisks.Opener opener)
       throws IOException {
     Optional<String> said;
@@ -128,7 +133,10 @@ public final class AnnouncedDisks {
     return new DiskFinder.Found(found);
   }
 
-  /** Lock held. Reports an announcement as an event the first time. */
+  /**
+   * Returns the state of an announcement, and publishes an event if it is new. The caller must hold
+   * the lock.
+   */
   private Announced known(DiskFinder.Announcement announcement) {
     dropStale();
     Announced known =
@@ -182,9 +190,9 @@ public final class AnnouncedDisks {
   }
 
   /**
-   * The operator says where the disk is that is being added to an array.
+   * Records the location that the operator specifies for the disk that is being added to an array.
    *
-   * @throws ArrayException if none is, or that is another disk
+   * @throws ArrayException if no disk is being added, or the specified disk is a different one
    */
   public void confirm(String array, String disk) throws ArrayException {
     UUID found =
@@ -215,27 +223,27 @@ public final class AnnouncedDisks {
   }
 
   /**
-   * The operator says that the disk is not here, and will not be.
+   * Records the operator's statement that the disk is not and will not be available on this node.
    *
-   * @throws ArrayException if none is being added to the array
+   * @throws ArrayException if no disk is being added to the array
    */
   public synchronized void missing(String array) throws ArrayException {
     of(array).forEach(one -> one.missing = true);
   }
 
-  /** Lock held. */
+  /** Returns the pending announcements of an array. The caller must hold the lock. */
   private ImmutableList<Announced> of(String array) throws ArrayException {
     dropStale();
     ImmutableList<Announced> found =
         waiting.stream().filter(one -> Objects.equals(one.array, array)).collect(toImmutableList());
     if (found.isEmpty()) {
       throw ArrayException.failed(
-          "no node is adding a disk to %s that this one has not found".formatted(array));
+          "no node is adding a disk to %s that this node has not found".formatted(array));
     }
     return found;
   }
 
-  /** Lock held. */
+  /** Removes expired announcements. The caller must hold the lock. */
   private void dropStale() {
     long now = env.millis();
     waiting.removeIf(one -> now - one.askedMillis > STALE_MILLIS);

@@ -17,17 +17,19 @@ import java.util.Locale;
 import java.util.Optional;
 import java.util.stream.Stream;
 
-/** Describes an array that is in use, for {@code detail}, {@code status} and the status page. */
+/** Describes a running array for {@code detail}, {@code status} and the status page. */
 public final class ArrayReports {
-  /** The action that makes checksums. Nothing waits for it, and nothing is wrong meanwhile. */
+  /**
+   * The action that computes checksums. Nothing waits for it, and it does not indicate a problem.
+   */
   private static final String CHECKSUMS = "checksums";
 
   private ArrayReports() {}
 
   /**
-   * An array as it is now.
+   * Returns the current details of an array.
    *
-   * @param gap what its node's configuration lacks to find it so again
+   * @param gap what the node's configuration lacks in order to find the array again in this state
    */
   public static ArrayDetail detail(NodeArray array, SlotNames slots, Optional<String> gap) {
     return detail(array, slots, slots.sync(array), gap);
@@ -89,9 +91,9 @@ public final class ArrayReports {
   }
 
   /**
-   * One word for the array: the worst that is true.
+   * Returns the state of the array as one word, choosing the worst state that applies.
    *
-   * @param sync what this node or another one copies
+   * @param sync the copy operation of this or another node
    */
   public static String state(ArrayStatus status, Optional<SyncState> sync) {
     List<MemberState> states =
@@ -111,7 +113,7 @@ public final class ArrayReports {
     return status.dirtyChunks() > 0 ? "active" : "clean";
   }
 
-  /** An array in one line. */
+  /** Returns a one-line summary of an array. */
   public static ArraySummary summary(
       NodeArray array, List<ArrayDetail.Slot> slots, Optional<SyncState> sync) {
     ArrayStatus status = array.status();
@@ -135,7 +137,7 @@ public final class ArrayReports {
         array.namesake());
   }
 
-  /** What another node copies or compares. */
+  /** Returns the sync state for a copy or check that another node performs. */
   static SyncState syncElsewhere(ArrayStatus status, Copier.Work work, String node) {
     String action =
         switch (work) {
@@ -146,7 +148,10 @@ public final class ArrayReports {
     return new SyncState(action + " by " + node, 0, 0, -1, false, 0);
   }
 
-  /** Checksums do not hide other work that waits for the end of a pause. */
+  /**
+   * Returns the sync state of this node. Paused checksum computation does not hide other work that
+   * is waiting for the pause to end.
+   */
   public static Optional<SyncState> sync(ArrayStatus status, SyncThread sync) {
     boolean settled = sync.isSettled();
     return sync.progress()

@@ -40,10 +40,10 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.function.Supplier;
 
 /**
- * Assembles arrays: on a node of a cluster those with a clustered bitmap together with other nodes,
- * all others for this node alone.
+ * Assembles arrays. On a cluster node, arrays with a clustered bitmap are shared with other nodes;
+ * all other arrays are used by this node alone.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class ArrayStarter {
   private final String node;
@@ -54,15 +54,20 @@ public final class ArrayStarter {
   private final DegradedStarts degraded;
   private final Env env;
 
-  /** Disks that somebody forced into a shared array: an array comes back with them by itself. */
+  /**
+   * The disks that an operator forced into a clustered array. They are accepted again when the
+   * array restarts automatically.
+   */
   private final Set<String> forced = ConcurrentHashMap.newKeySet();
 
-  /** Members that are open, by name. */
+  /** The open members, by name. */
   private final ConcurrentMap<String, MeteredDisk> open = new ConcurrentHashMap<>();
 
   /**
-   * @param node what people call this node
-   * @param diskTimeout as in {@link ArrayOptions}
+   * Creates the starter.
+   *
+   * @param node the name of this node
+   * @param diskTimeout the disk timeout, as in {@link ArrayOptions}
    */
   public ArrayStarter(
       String node,
@@ -84,7 +89,7 @@ public final class ArrayStarter {
   /**
    * Assembles an array.
    *
-   * @param notices gets what people should know about disks that could not be opened
+   * @param notices receives notices for the operator about disks that could not be opened
    */
   Mirror start(NodeRequest.Assemble request, StartMode mode, List<String> notices)
       throws IOException {
@@ -117,7 +122,7 @@ public final class ArrayStarter {
     }
   }
 
-  /** The disks without which an array is started, each with the reason. */
+  /** Returns the disks that are excluded from the start of an array, each with the reason. */
   private static List<String> leftOut(List<String> notices) {
     return notices.stream()
         .filter(notice -> notice.startsWith(ArrayDecision.LEFT_OUT))
@@ -131,7 +136,10 @@ public final class ArrayStarter {
     }
   }
 
-  /** All disks, or, if the array is to start whatever is missing, those that can be opened. */
+  /**
+   * Opens all disks or, if the array is to start even with missing members, the disks that can be
+   * opened.
+   */
   private List<BlockDevice> open(
       NodeRequest.Assemble request, OpenDisks.Opener opener, List<String> notices)
       throws IOException {
@@ -195,12 +203,12 @@ public final class ArrayStarter {
         request.coherent() ? Coherence.RANGE_LOCKS : Coherence.CLIENTS,
         announced ->
             announcements.find(
-                announced, // the adding node has checked the server that it names
+                announced, // The adding node has already checked the server that it names.
                 disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
         new ClusterNode.Start(degraded.witness(), mode == StartMode.PROVEN_DEGRADED));
   }
 
-  /** Opens only what all nodes see in the same way. */
+  /** Returns an opener that accepts only disks on which all nodes see the same data. */
   private OpenDisks.Opener checked(OpenDisks.Opener opener, boolean force) {
     return name -> {
       BlockDevice disk = opener.open(name);
@@ -220,9 +228,9 @@ public final class ArrayStarter {
   }
 
   /**
-   * Refuses to let other nodes have the array too, if they might not see the same data.
+   * Refuses to share the array with other nodes if they might not see the same data.
    *
-   * @param force somebody knows that they do
+   * @param force whether the operator confirms that they do
    */
   void checkShareable(NodeArray array, boolean force) throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {
@@ -250,12 +258,15 @@ public final class ArrayStarter {
     return disk;
   }
 
-  /** A member that is in use, by the name that its array knows. */
+  /** Returns an open member by the name under which its array knows it. */
   Optional<MeteredDisk> disk(String name) {
     return Optional.ofNullable(open.get(name));
   }
 
-  /** The search for other arrays of the same names in the node's cluster, if it has one. */
+  /**
+   * Returns the detector of conflicting array names in the node's cluster, if the node is in a
+   * cluster.
+   */
   Optional<Namesakes> namesakes(Supplier<Collection<NodeArray>> arrays) {
     return membership.map(in -> new Namesakes(in, arrays, env));
   }
@@ -264,12 +275,12 @@ public final class ArrayStarter {
     return degraded;
   }
 
-  /** All members that are in use. */
+  /** Returns all open members. */
   Collection<MeteredDisk> openDisks() {
     return open.values();
   }
 
-  /** What people call a node of the cluster. May block. */
+  /** Returns the name of a node of the cluster. This method may block. */
   public String nameOf(int node) {
     return membership.map(s -> s.nameOf(node)).orElse(Integer.toString(node));
   }
@@ -283,9 +294,9 @@ public final class ArrayStarter {
   }
 
   /**
-   * Opens a disk that an array is to get.
+   * Opens a disk that is to be added to an array.
    *
-   * @param force whether to take it although other nodes might not see the same data there
+   * @param force whether to accept the disk even if other nodes might not see the same data on it
    */
   BlockDevice openFor(NodeArray array, String disk, boolean force) throws IOException {
     if (array.shared().isPresent() && membership.isPresent()) {

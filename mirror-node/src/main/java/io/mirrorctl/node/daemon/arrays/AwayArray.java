@@ -7,13 +7,14 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * An array that was in use and comes back: when the node is in its cluster again, or when its disks
- * answer again.
+ * An array that went offline and restarts when the node rejoins its cluster or its disks respond
+ * again.
  *
- * @param last as it was
- * @param shared with other nodes
- * @param pathLost given up for its disks, not by the end of the node's incarnation
- * @param sinceMillis by the environment
+ * @param last its last summary
+ * @param shared whether it is shared with other nodes
+ * @param pathLost whether it went offline because its disks were unreachable, rather than because
+ *     the node's incarnation ended
+ * @param sinceMillis the time at which it went offline, on the environment's clock
  */
 public record AwayArray(
     Reassembly reassembly,
@@ -22,7 +23,10 @@ public record AwayArray(
     boolean shared,
     boolean pathLost,
     long sinceMillis) {
-  /** For so long it waits for its spares: a disk may come up after its node does. */
+  /**
+   * How long the restart waits for the array's spares, because a disk may come up later than its
+   * node.
+   */
   private static final long SPARES_MILLIS = 120_000;
 
   static AwayArray of(NodeArray array, String reason, boolean pathLost, long nowMillis) {
@@ -39,7 +43,7 @@ public record AwayArray(
     return reassembly.request().array();
   }
 
-  /** As {@code status} shows it. */
+  /** Returns the summary that {@code status} shows. */
   public ArraySummary summary() {
     return last.gone(cause().state());
   }
@@ -60,12 +64,15 @@ public record AwayArray(
             .formatted(name(), reason);
   }
 
-  /** The node is back, and this array is not. */
+  /**
+   * Returns a copy for the case that the node has rejoined but the array's disks are still
+   * unavailable.
+   */
   AwayArray forItsDisks(String why) {
     return new AwayArray(reassembly, last, why, shared, true, sinceMillis);
   }
 
-  /** How it comes back at this time. */
+  /** Returns the reassembly to attempt at the given time. */
   Reassembly reassembly(long nowMillis) {
     return nowMillis - sinceMillis < SPARES_MILLIS ? reassembly : reassembly.withoutSpares();
   }

@@ -16,27 +16,26 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * An array of this node, for users that do not stop when the array does: this device outlives the
- * times in which the array is out of use.
+ * A block device for an array of this node that remains valid while the array is offline. It serves
+ * users that keep running when the array stops.
  *
- * <p>Failure: while the array is away requests fail. When it is back, and something had been
- * written before that was flushed neither then nor when the array was stopped, the next {@link
- * #flush} fails with {@link IoFailure#VOLATILE_LOSS}, as nobody has seen to it that it is on stable
- * storage.
+ * <p>Failure: requests fail while the array is offline. If earlier writes were flushed neither
+ * before nor when the array stopped, the next {@link #flush} after the restart fails with {@link
+ * IoFailure#VOLATILE_LOSS}, because those writes are not known to be on stable storage.
  */
 public abstract class LastingDevice implements BlockDevice {
   private final Unflushed<NodeArray> unflushed =
       new Unflushed<>(NodeArray::hasKeptAll, NodeArray::losses);
 
-  /** The array of this name, for programs in this process. */
+  /** Returns the device of the named array, for programs in this process. */
   public static BlockDevice named(String name, NodeArrays arrays) throws ArrayException {
     return new ProgramDevice(arrays, arrays.find(name));
   }
 
   /**
-   * The array as it is in use now.
+   * Returns the currently running array.
    *
-   * @throws IOException if it is not
+   * @throws IOException if the array is not running
    */
   protected abstract NodeArray array() throws IOException;
 
@@ -91,7 +90,7 @@ public abstract class LastingDevice implements BlockDevice {
     try {
       array = array();
     } catch (IOException e) {
-      return false; // the request reports the failure again
+      return false; // The request reports the failure when it is executed.
     }
     Transfer told = transfer.isWrite() && !transfer.isDurable() ? noted(array, transfer) : transfer;
     return array.clients().start(batch, offset, buffer, told);
@@ -106,7 +105,7 @@ public abstract class LastingDevice implements BlockDevice {
     }
   }
 
-  /** Those of one assembly of the array. */
+  /** The shared ranges of one assembly of the array. */
   private final class Ranges implements SharedRanges {
     private final NodeArray array;
     private final SharedRanges ranges;
@@ -133,7 +132,7 @@ public abstract class LastingDevice implements BlockDevice {
 
     @Override
     public boolean adoptWrite() {
-      if (array.isOver()) { // its last flush may have come before the write
+      if (array.isOver()) { // The array's last flush may have preceded the write.
         return false;
       }
       unflushed.wrote(array);
@@ -145,7 +144,7 @@ public abstract class LastingDevice implements BlockDevice {
     return new Transfer.Passed(write) {
       @Override
       public void ended(Outcome outcome) {
-        unflushed.wrote(array); // also if that is not sure
+        unflushed.wrote(array); // Record the write even if its outcome is uncertain.
         passed.ended(outcome);
       }
     };
@@ -192,15 +191,15 @@ public abstract class LastingDevice implements BlockDevice {
     return array().clients().extents(offset, length);
   }
 
-  /** Does nothing: the array is its node's. */
+  /** Does nothing, because the array belongs to its node. */
   @Override
   public void close() {}
 
-  /** An array of this node as programs in this process use it, by its name. */
+  /** The device through which programs in this process access an array by its name. */
   private static final class ProgramDevice extends LastingDevice {
     private final NodeArrays arrays;
 
-    /** In use now, or the last time. */
+    /** The current assembly of the array, or the most recent one. */
     private volatile NodeArray last;
 
     ProgramDevice(NodeArrays arrays, NodeArray array) {

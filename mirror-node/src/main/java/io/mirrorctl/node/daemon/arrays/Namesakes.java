@@ -24,12 +24,12 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * Finds shared arrays of other nodes that have the name of one of this node's and are not the same:
- * clients that change nodes would get other data there. For that each node of a cluster writes down
- * which arrays it has in use (docs/reference/formats.md, Records); nodes of the first release do
- * not.
+ * Detects clustered arrays on other nodes that have the same name as a different array on this
+ * node. A client that fails over between those nodes would see different data. For this purpose
+ * each cluster node records the arrays that it runs (docs/reference/formats.md, Records); nodes of
+ * the first release do not.
  *
- * <p>Threading: any thread; {@link #changed} one after the other.
+ * <p>Threading: thread-safe, but calls to {@link #changed} must not overlap.
  */
 final class Namesakes {
   private static final System.Logger LOG = System.getLogger(Namesakes.class.getName());
@@ -39,11 +39,15 @@ final class Namesakes {
   private final Executor sequence;
   private final AtomicBoolean due = new AtomicBoolean();
 
-  /** The incarnation whose session reports changes; touched in the sequence. */
+  /**
+   * The incarnation whose session watches for changes; accessed only on the sequential executor.
+   */
   private Optional<Incarnation> told = Optional.empty();
 
   /**
-   * @param arrays all that this node has in use at the moment
+   * Creates the detector.
+   *
+   * @param arrays returns all arrays that this node is currently running
    */
   Namesakes(ClusterMembership membership, Supplier<Collection<NodeArray>> arrays, Env env) {
     this.membership = membership;
@@ -51,7 +55,10 @@ final class Namesakes {
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
-  /** An array has come or gone. Returns when that is written down, or cannot be. */
+  /**
+   * Called when an array has started or stopped. Returns when the change has been recorded or the
+   * attempt has failed.
+   */
   void changed() {
     try {
       ClusterNode node = membership.node();
@@ -77,7 +84,9 @@ final class Namesakes {
         due.set(false);
         try {
           look(membership.node());
-        } catch (IOException e) { // out of the cluster: it looks when an array is back
+        } catch (
+            IOException
+                e) { // The node is out of the cluster. The check runs again when an array restarts.
           LOG.log(
               Level.DEBUG, "cannot read the array lists of the other nodes: {0}", e.getMessage());
         }
@@ -96,7 +105,7 @@ final class Namesakes {
     List<NodeArray> own = shared();
     Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
     for (Incarnation other :
-        Await.answer(node.membership().clusterInfo(), "who is there").active()) {
+        Await.answer(node.membership().clusterInfo(), "the cluster membership").active()) {
       if (!own.isEmpty() && !other.equals(self)) {
         others.put(other, read(records, other));
       }
@@ -122,7 +131,7 @@ final class Namesakes {
     }
   }
 
-  /** What it has in use in this life. */
+  /** Reads the arrays that the given incarnation of a node is running. */
   private static Map<String, UUID> read(SharedRecords records, Incarnation of) throws IOException {
     Map<String, UUID> arrays = new HashMap<>();
     String text =

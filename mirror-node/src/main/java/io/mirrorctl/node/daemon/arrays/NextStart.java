@@ -21,16 +21,16 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Ensures that the next start of the node finds the disks that its arrays have now: records their
- * names, and reports when the configuration does not cover them. Also records which hosts have the
- * arrays attached.
+ * Ensures that the next start of the node finds the disks that its arrays have now. It records
+ * their names, and reports when the configuration does not cover them. It also records which hosts
+ * have the arrays attached.
  *
- * <p>Threading: any thread. Files are looked at and written on threads of the environment.
+ * <p>Threading: thread-safe. Files are read and written on threads of the environment.
  */
 public final class NextStart {
   private static final System.Logger LOG = System.getLogger(NextStart.class.getName());
 
-  /** So long the end of the node waits for a file system at most. */
+  /** The maximum time that the node's shutdown waits for the file system. */
   private static final long SECONDS = 10;
 
   private final StartupArrays startup;
@@ -38,10 +38,10 @@ public final class NextStart {
   private final EventFeed events;
   private final Env env;
 
-  /** What was reported about each array. */
+  /** The configuration gap that was last reported for each array. */
   private final Map<String, String> told = new ConcurrentHashMap<>();
 
-  /** This object, and all that is yet to be written. */
+  /** Counts one party for this object and one for each pending write. */
   private final Phaser underWay = new Phaser(1);
 
   public NextStart(StartupArrays startup, LastDisks last, EventFeed events, Env env) {
@@ -62,7 +62,7 @@ public final class NextStart {
     });
   }
 
-  /** Returns when all is written that was to be: the node ends after this. */
+  /** Waits until all pending records have been written. The node exits afterwards. */
   void awaitWritten() {
     try {
       var _ = underWay.awaitAdvanceInterruptibly(underWay.arrive(), SECONDS, TimeUnit.SECONDS);
@@ -75,7 +75,7 @@ public final class NextStart {
     }
   }
 
-  /** An array is in use, or something happened to it. */
+  /** Handles an event of a running array. */
   void happened(NodeArray array, ArrayEvent event) {
     boolean isAboutMembers =
         event instanceof ArrayEvent.MemberAdded
@@ -87,14 +87,15 @@ public final class NextStart {
     }
   }
 
-  /** The array has other disks than before. */
+  /** Called when the array's set of disks has changed. */
   void changed(NodeArray array) {
     later(() -> look(array));
   }
 
   /**
-   * The lock knows the last host from before this start. But nodes that share the array record that
-   * together, and this node's own record is then no longer valid.
+   * Returns the attach lock of an array, which knows the host that last attached it before this
+   * start. Nodes that share an array record the host jointly, which invalidates this node's own
+   * record.
    */
   public AttachLock attachLock(NodeArray array) {
     if (array.shared().isPresent()) {
@@ -113,8 +114,9 @@ public final class NextStart {
             later(last::save);
             return true;
           }
-          keep(array); // or the file has no place for the claim yet
-          return last.claimed(array.uuid(), claim); // before anything is written
+          keep(array); // Otherwise the file has no entry for the claim yet.
+          // The claim is recorded before anything is written.
+          return last.claimed(array.uuid(), claim);
         });
   }
 
@@ -122,14 +124,15 @@ public final class NextStart {
     if (!ArrayDecision.isLookedInto(array.request())) {
       last.keep(array.name(), new LastDisks.Last(array.uuid(), names(array), array.holders()));
     } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
-      // a look at some disks does not say that the others were given up
+      // Inspecting some of the disks does not imply that the others were removed.
       last.keep(array.name(), new LastDisks.Last(array.uuid(), names(array), ImmutableList.of()));
     }
   }
 
   /**
-   * The names of its disks now, those that they keep, and those by which the array was asked for:
-   * if other disks have these after a boot, nobody has chosen them.
+   * Returns the current names of the array's disks, their persistent names, and the names in the
+   * assemble request. If other disks have these names after a reboot, they were not chosen by the
+   * operator.
    */
   private static ImmutableList<String> names(NodeArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
@@ -148,7 +151,7 @@ public final class NextStart {
     }
   }
 
-  /** What the configuration lacks to find the array as it is. */
+  /** Returns what the configuration lacks in order to find the array in its current state. */
   Optional<String> gap(NodeArray array) {
     return startup.gap(array.name(), array.uuid(), array.usedDisks());
   }

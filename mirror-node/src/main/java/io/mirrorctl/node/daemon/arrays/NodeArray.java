@@ -31,9 +31,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Stream;
 
 /**
- * An array this node runs. Changes of its disks and its end come one after the other.
+ * An array that this node runs. Changes to its disks and its shutdown are serialized.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class NodeArray {
   private final NodeRequest.Assemble request;
@@ -46,21 +46,25 @@ public final class NodeArray {
   private final boolean wasDegraded;
   private final MemberRisks risks;
 
-  /** Held while {@link #stopped} changes, and disks are opened for the array and given to it. */
+  /**
+   * Held while {@link #stopped} changes, and while disks are opened for the array and added to it.
+   */
   private final ReentrantLock changes = new ReentrantLock();
 
   private volatile boolean stopped;
 
-  /** Whether this node has given it up; it is stopped after that. */
+  /** Whether this node has abandoned the array. The array is stopped afterwards. */
   private volatile boolean lost;
 
   private final AtomicReference<Optional<String>> namesake =
       new AtomicReference<>(Optional.empty());
 
   /**
-   * @param request that it was assembled by
+   * Wraps an array that has just been started.
+   *
+   * @param request the request with which the array was assembled
    * @param foundByUuid see {@link #wasFoundByUuid}
-   * @param notices what people should know about the disks that it was assembled from
+   * @param notices information for operators about the disks from which the array was assembled
    */
   NodeArray(
       NodeRequest.Assemble request,
@@ -83,20 +87,20 @@ public final class NodeArray {
         });
   }
 
-  /** What is done to the array's disks. */
+  /** A change to the array's disks. */
   @FunctionalInterface
   public interface Change {
     void apply() throws IOException, InterruptedException;
   }
 
-  /** Whether it has ended with all that its clients had written on stable storage. */
+  /** Returns whether the array has stopped with all writes of its clients on stable storage. */
   boolean hasKeptAll() {
     return shared().map(ClusterArray::hasKeptAll).orElseGet(() -> mirror.array().hasKeptAll());
   }
 
   /**
-   * How often unflushed writes of its clients may have been lost. None were by an array that this
-   * node has given up: others go on with its disks.
+   * Returns how often unflushed writes of the array's clients may have been lost. The result is 0
+   * for an array that this node has abandoned, because other nodes continue with its disks.
    */
   long losses() {
     return lost ? 0 : clients.losses();
@@ -115,13 +119,16 @@ public final class NodeArray {
     return foundByUuid;
   }
 
-  /** Whether its superblocks know it by the name that it has here. */
+  /**
+   * Returns whether the name in the array's superblocks is the name that the array has on this
+   * node.
+   */
   boolean isCalledSoOnDisk() {
     String full = status().setName();
     return full.substring(full.indexOf(':') + 1).equals(name());
   }
 
-  /** The disks that it has, without those that are not used any more. */
+  /** Returns the array's disks, excluding the faulty ones. */
   public ImmutableList<String> usedDisks() {
     return status().members().stream()
         .filter(member -> !(member.state() instanceof MemberState.Faulty))
@@ -129,7 +136,7 @@ public final class NodeArray {
         .collect(toImmutableList());
   }
 
-  /** Device UUIDs of the disks that hold all data. */
+  /** Returns the device UUIDs of the disks that hold all data. */
   ImmutableList<UUID> holders() {
     return status().members().stream()
         .filter(member -> member.state() instanceof MemberState.InSync)
@@ -138,9 +145,9 @@ public final class NodeArray {
   }
 
   /**
-   * Another array has the name of this one in the cluster, in a sentence for people, or none has.
+   * Sets or clears the human-readable notice that another array in the cluster has the same name.
    *
-   * @return whether that is new
+   * @return whether the notice has changed
    */
   boolean namesake(Optional<String> now) {
     return !namesake.getAndSet(now).equals(now);
@@ -150,7 +157,7 @@ public final class NodeArray {
     return namesake.get();
   }
 
-  /** What was found worth saying when it was assembled, as far as it still is. */
+  /** Returns the notices from the assembly of the array that still apply. */
   List<String> notices() {
     boolean isMended = wasDegraded && !status().degraded();
     return Stream.concat(
@@ -169,37 +176,40 @@ public final class NodeArray {
     return request;
   }
 
-  /** How the array is now. */
+  /** Returns the current status of the array. */
   public ArrayStatus status() {
     return mirror.array().status();
   }
 
-  /** Changes its disks, and its number and size. */
+  /** Returns the interface for changing the array's disks, their number and the array's size. */
   public Members members() {
     return mirror.array().members();
   }
 
-  /** Copies and compares its disks. */
+  /** Returns the thread that copies and compares the array's disks. */
   public SyncThread sync() {
     return mirror.sync();
   }
 
-  /** The engine. */
+  /** Returns the underlying mirror. */
   public MirrorArray mirror() {
     return mirror.array();
   }
 
-  /** The array as NBD clients of this node use it; closing it does nothing. */
+  /**
+   * Returns the device through which this node's NBD clients use the array. Closing it has no
+   * effect.
+   */
   public MeteredDevice clients() {
     return clients;
   }
 
-  /** The array as one that this node has together with others, if it is. */
+  /** Returns the array as a clustered array, if this node shares it with other nodes. */
   public Optional<ClusterArray> shared() {
     return mirror instanceof ClusterArray array ? Optional.of(array) : Optional.empty();
   }
 
-  /** Makes a change; never on an array that was stopped. */
+  /** Applies a change, or fails if the array has been stopped. */
   public void change(Change change) throws IOException, InterruptedException {
     changes.lockInterruptibly();
     try {
@@ -212,7 +222,7 @@ public final class NodeArray {
     }
   }
 
-  /** Whether a disk of this name belongs to the array, in whatever state. */
+  /** Returns whether a disk with this name belongs to the array, in any state. */
   public boolean has(String disk) {
     return disks().contains(disk);
   }
@@ -223,10 +233,10 @@ public final class NodeArray {
         .collect(toImmutableSet());
   }
 
-  /** How it comes back with the disks that it has now. */
+  /** Returns the parameters for reassembling the array with its current disks. */
   Reassembly reassembly() {
     ArrayStatus status = status();
-    Set<String> disks = new LinkedHashSet<>(); // by the names they have now, if there are several
+    Set<String> disks = new LinkedHashSet<>(); // If a disk has several names, use its current one.
     status.members().forEach(member -> disks.add(member.disk()));
     request.disks().stream().filter(disk -> !firstDisks.contains(disk)).forEach(disks::add);
     return new Reassembly(
@@ -238,17 +248,20 @@ public final class NodeArray {
             .collect(toImmutableSet()));
   }
 
-  /** Whether it is of no use any more, though it may not have stopped completely. */
+  /** Returns whether the array is no longer usable, even if it has not stopped completely. */
   public boolean isOver() {
     return stopped || lost;
   }
 
-  /** Call this before waiting for its clients' requests, which a disk may hold up. */
+  /**
+   * Announces that the array is about to stop. Call this before waiting for client requests, which
+   * a disk may stall.
+   */
   void aboutToStop() {
     mirror.array().aboutToClose();
   }
 
-  /** Stops the array and closes its disks, also if that fails in parts. */
+  /** Stops the array and closes its disks, even if parts of the shutdown fail. */
   void stop() throws IOException {
     changes.lock();
     try {

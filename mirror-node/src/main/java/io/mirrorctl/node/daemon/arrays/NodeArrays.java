@@ -40,10 +40,10 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * The arrays this node runs, by name. Each is offered to every {@link FrontEnd}.
+ * The arrays that this node runs, by name. Each array is offered to every {@link FrontEnd}.
  *
- * <p>Threading: any thread. Arrays are assembled and stopped one at a time, and can be looked at
- * meanwhile.
+ * <p>Threading: safe to call from any thread. Arrays are assembled and stopped one at a time, and
+ * can be queried in the meantime.
  */
 public final class NodeArrays implements ClusterMembership.Tenant {
   private static final System.Logger LOG = System.getLogger(NodeArrays.class.getName());
@@ -60,10 +60,13 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   private final ReassemblyBackoff backoff;
   private final Optional<Namesakes> namesakes;
 
-  /** Called for each array before it can be found. */
+  /** The listeners that are called for each array before it becomes visible. */
   private final List<Consumer<NodeArray>> before = new CopyOnWriteArrayList<>();
 
-  /** Guards adding to and removing from {@link #running} and {@link #away}, and {@link #ended}. */
+  /**
+   * Guards additions to and removals from {@link #running} and {@link #away}, as well as {@link
+   * #ended}.
+   */
   private final ReentrantLock lock = new ReentrantLock();
 
   private boolean ended;
@@ -80,17 +83,23 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     this.namesakes = starter.namesakes(running::values);
   }
 
-  /** Has this called with each array from now on before anybody uses it; it may wait for disks. */
+  /**
+   * Registers a listener that is called with each future array before the array is used. The
+   * listener may wait for disks.
+   */
   public void beforeUse(Consumer<NodeArray> listener) {
     before.add(listener);
   }
 
-  /** All arrays, by name. */
+  /** Returns all running arrays, sorted by name. */
   public Collection<NodeArray> all() {
     return running.values();
   }
 
-  /** The array with this UUID under each name by which it can be used, first if for writing too. */
+  /**
+   * Returns the array with the given UUID under each name by which it is usable, with writable
+   * instances first.
+   */
   public Stream<NodeArray> find(UUID uuid) {
     return running.values().stream()
         .filter(array -> array.uuid().equals(uuid) && !array.isOver())
@@ -107,7 +116,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     return List.copyOf(frontEnds);
   }
 
-  /** The host that has an array of this node attached. */
+  /** Returns the host that has an array of this node attached, if any. */
   public Optional<String> attachedBy(String name) throws IOException {
     for (FrontEnd frontEnd : frontEnds) {
       Optional<String> host = frontEnd.attachedBy(name);
@@ -118,12 +127,12 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     return Optional.empty();
   }
 
-  /** Whether an array of this name is in use. */
+  /** Returns whether an array with this name is in use. */
   public boolean runs(String name) {
     return running.containsKey(name);
   }
 
-  /** Whether no more arrays are assembled. */
+  /** Returns whether the node has stopped assembling arrays. */
   boolean hasEnded() {
     lock.lock();
     try {
@@ -133,22 +142,31 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** Those that come back when the node or their disks do, by name. */
+  /**
+   * Returns the arrays that will be reassembled when the node rejoins or their disks return, sorted
+   * by name.
+   */
   public Collection<AwayArray> away() {
     return away.values();
   }
 
-  /** What the node's configuration lacks to find the array as it is. */
+  /**
+   * Returns what is missing from the node's configuration for it to find the array in its current
+   * form.
+   */
   public Optional<String> gap(NodeArray array) {
     return next.gap(array);
   }
 
-  /** A member that is in use, by the name that its array knows. */
+  /** Returns a member that is in use, by the name under which its array knows it. */
   public Optional<MeteredDisk> disk(String name) {
     return starter.disk(name);
   }
 
-  /** Requests that began long ago are known as such from now on. */
+  /**
+   * Advances the age tracking of the requests in flight, so that long-running requests are
+   * recognized.
+   */
   public void turn() {
     running.values().forEach(array -> array.clients().underWay().turn());
     starter.openDisks().forEach(disk -> disk.underWay().turn());
@@ -171,9 +189,9 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Takes an array into use.
+   * Assembles an array.
    *
-   * @param wanted the array, if more is known of it than its name and disks
+   * @param wanted the UUID of the array, if it is known in addition to the name and the disks
    */
   public NodeArray assemble(NodeRequest.Assemble request, Optional<UUID> wanted)
       throws IOException, InterruptedException {
@@ -193,7 +211,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Starts a shared array without its missing members, if {@link DegradedStarts} allows that now.
+   * Starts a clustered array without its missing members, if {@link DegradedStarts} allows that
+   * now.
    *
    * @param unwanted checked when no other start or stop can intervene
    * @return whether the array has started
@@ -225,7 +244,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     starter.degradedStarts().stoppedByOperator(uuid, false);
   }
 
-  /** Refuses a name that an array of this node has. */
+  /** Refuses a name that an array of this node already has. */
   public void checkFree(String name) throws ArrayException {
     if (running.containsKey(name) || away.containsKey(name)) {
       throw ArrayException.failed("%s is assembled already; stop it first".formatted(name));
@@ -233,11 +252,11 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Lock held.
+   * Starts an array. The caller must hold the lock.
    *
-   * @param asked what people want
-   * @param now what can be done of it
-   * @param wanted the array, if it is known
+   * @param asked the request as the operator made it
+   * @param now the part of the request that can be fulfilled now
+   * @param wanted the UUID of the array, if it is known
    */
   private NodeArray start(
       NodeRequest.Assemble asked, NodeRequest.Assemble now, Optional<UUID> wanted)
@@ -276,7 +295,10 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     return array;
   }
 
-  /** Lets people and NBD clients use an array that has started. It is stopped if that fails. */
+  /**
+   * Makes a started array available to operators and NBD clients. The array is stopped if that
+   * fails.
+   */
   private NodeArray offer(
       NodeRequest.Assemble asked, boolean foundByUuid, Mirror mirror, List<String> notices) {
     try {
@@ -284,7 +306,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       follow(array);
       before.forEach(one -> one.accept(array));
       frontEnds.forEach(frontEnd -> frontEnd.offer(array));
-      running.put(array.name(), array); // after its export: a client that sees it connects
+      // Publish the array after its export, because a client that sees the array connects to it.
+      running.put(array.name(), array);
       return array;
     } catch (RuntimeException | Error e) {
       mirror.array().aboutToClose();
@@ -308,17 +331,21 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** The node has given up the array: its export goes away until its disks answer again. */
+  /**
+   * Handles an array that this node has abandoned. Its export is removed until its disks respond
+   * again.
+   */
   private void lost(NodeArray array, PathLost why) {
     Optional<String> node =
         why.reachedBy().isPresent()
-            ? Optional.of(starter.nameOf(why.reachedBy().getAsInt())) // may wait for ZooKeeper
+            ? Optional.of(
+                starter.nameOf(why.reachedBy().getAsInt())) // This may wait for ZooKeeper.
             : Optional.empty();
     String reason = why.text(_ -> node.orElseThrow());
     lock.lock();
     try {
       if (running.get(array.name()) != array) {
-        return; // stopped meanwhile
+        return; // The array was stopped in the meantime.
       }
       LOG.log(Level.WARNING, "path-lost: {0}: {1}", array.name(), reason);
       events.tell(Events.pathLost(events.now(), array.name(), why.disk(), node, reason));
@@ -333,12 +360,12 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     backoff.lost(name, () -> tryReturn(name));
   }
 
-  /** True if there is nothing left to do. */
+  /** Tries to reassemble an array. Returns true if no further attempt is needed. */
   private boolean tryReturn(String name) {
     AwayArray gone = away.get(name);
     try {
       if (gone != null && gone.pathLost() && bringBack(gone, () -> false)) {
-        LOG.log(Level.INFO, "{0}: its disks answer again, it is back in use", name);
+        LOG.log(Level.INFO, "{0}: its disks respond again, so the array is back in use", name);
       }
       return true;
     } catch (IOException | RuntimeException e) {
@@ -348,15 +375,16 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Returns whether the array is in use again: not if this very absence is over.
+   * Reassembles an array and returns whether it did so. It does nothing if the given absence has
+   * already ended.
    *
-   * @param unwanted asked when nothing else can come in between
+   * @param unwanted checked when no other start or stop can intervene
    */
   private boolean bringBack(AwayArray gone, BooleanSupplier unwanted) throws IOException {
     Reassembly back = gone.reassembly(env.millis());
     NodeRequest.Assemble now;
     try {
-      now = back.now(catalog.search()); // may take long
+      now = back.now(catalog.search()); // The search may take a long time.
     } catch (IOException incomplete) {
       bringBackDegraded(gone, unwanted, incomplete);
       return true;
@@ -387,7 +415,10 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     throw incomplete;
   }
 
-  /** A clearer refusal than that the disk is in use by somebody. */
+  /**
+   * Refuses a disk that belongs to a running array, with a clearer message than a generic "in use"
+   * error.
+   */
   private void checkNotRunning(String disk) throws ArrayException {
     for (NodeArray array : running.values()) {
       if (array.has(disk)) {
@@ -398,7 +429,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** Reports the array's events from now on. */
+  /** Starts reporting the array's events. */
   private void follow(NodeArray array) {
     String name = array.name();
     MirrorArray mirror = array.mirror();
@@ -412,23 +443,29 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     });
   }
 
-  /** See {@link ArrayStarter#checkShareable}. */
+  /** Checks whether an array can be shared; see {@link ArrayStarter#checkShareable}. */
   public void checkShareable(NodeArray array, boolean force) throws IOException {
     starter.checkShareable(array, force);
   }
 
-  /** Opens a disk that the array is to get; see {@link ArrayStarter#openFor}. */
+  /** Opens a disk that is to be added to the array; see {@link ArrayStarter#openFor}. */
   public BlockDevice openFor(NodeArray array, String disk, boolean force) throws IOException {
     checkNotRunning(disk);
     return starter.openFor(array, disk, force);
   }
 
-  /** All arrays are about to be stopped: disks that do not answer hold nobody up for long. */
+  /**
+   * Announces that all arrays are about to be stopped, so that unresponsive disks do not cause long
+   * delays.
+   */
   public void aboutToStop() {
     running.values().forEach(NodeArray::aboutToStop);
   }
 
-  /** Stops an array: its NBD clients' requests are finished, then they are disconnected. */
+  /**
+   * Stops an array. The requests of its NBD clients are completed, and the clients are then
+   * disconnected.
+   */
   public void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
@@ -459,10 +496,10 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Stops an array, which gets a change by that, and takes it into use again. Its NBD clients are
-   * disconnected.
+   * Stops an array, applies a change during the stop, and reassembles the array. Its NBD clients
+   * are disconnected.
    *
-   * @param reason that clients are given
+   * @param reason the reason that is reported to clients
    */
   public NodeArray changeAtStop(String name, String reason, StopChange change)
       throws IOException, InterruptedException {
@@ -482,13 +519,13 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** Has an array make a change when it is stopped. */
+  /** An action that schedules a change for an array to apply when it stops. */
   @FunctionalInterface
   public interface StopChange {
     void plan(MirrorArray array) throws IOException;
   }
 
-  /** Stops the arrays that this node has together with others. */
+  /** Stops the clustered arrays. */
   public void stopShared() throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
@@ -510,7 +547,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** Stops it; returns the first failure of several stops. */
+  /** Stops an array, and returns the first failure in a series of stops. */
   private static IOException stopped(NodeArray array, IOException first) {
     try {
       array.stop();
@@ -522,8 +559,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * The shared arrays are of no use any more: their exports go away, and come back with {@link
-   * #rejoined}. When this returns, all I/O of theirs has ended.
+   * Withdraws the clustered arrays, which are no longer usable. Their exports are removed, and are
+   * restored by {@link #rejoined}. When this method returns, all their I/O has ended.
    */
   @Override
   public void halted(String reason) {
@@ -539,7 +576,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** Puts an array out of use; returns how it comes back. */
+  /** Takes an array out of use, and returns the parameters for reassembling it. */
   private Reassembly withdraw(NodeArray array, String reason, boolean pathLost) {
     AwayArray gone = AwayArray.of(array, reason, pathLost, env.millis());
     array.aboutToStop();
@@ -553,13 +590,13 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
     away.put(gone.name(), gone);
     running.remove(array.name());
-    if (pathLost) { // else the node is out of its cluster
+    if (pathLost) { // Otherwise the node is out of its cluster.
       namesakes.ifPresent(Namesakes::changed);
     }
     return gone.reassembly();
   }
 
-  /** Brings back what the node had in use in its cluster. */
+  /** Reassembles the clustered arrays that the node had in use. */
   @Override
   public void rejoined(ClusterNode node) {
     BooleanSupplier over = () -> node.ended().isPresent();
@@ -579,7 +616,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** Stops all arrays, and takes no new ones. Nobody may use the exports any more. */
+  /** Stops all arrays and accepts no new ones. The exports must no longer be in use. */
   public void end() throws IOException {
     lock.lock();
     try {

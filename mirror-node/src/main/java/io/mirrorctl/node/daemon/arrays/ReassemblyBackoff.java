@@ -10,21 +10,22 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.function.BooleanSupplier;
 
 /**
- * When arrays that were given up for their disks are tried again: after 1 s, then after pauses that
- * grow to 30 s. One that is lost again soon after its return goes on where it was.
+ * The retry schedule for arrays that were abandoned because of their disks. The first attempt
+ * follows after 1 s, and the delay then grows to 30 s. If an array is lost again soon after it has
+ * returned, its backoff continues where it left off.
  *
- * <p>Threading: any thread; attempts are made on threads of the environment.
+ * <p>Threading: safe to call from any thread. The attempts run on threads of the environment.
  */
 final class ReassemblyBackoff {
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(30));
 
-  /** An array that has been back for so long starts again with the first pause. */
+  /** The time after which a reassembled array starts again with the initial delay. */
   private static final long STEADY_MILLIS = 60_000;
 
   private final Env env;
   private final Map<String, Last> last = new ConcurrentHashMap<>();
 
-  /** The last attempt to return. */
+  /** The last attempt to reassemble an array. */
   private record Last(Duration pause, long atMillis) {}
 
   ReassemblyBackoff(Env env) {
@@ -32,9 +33,9 @@ final class ReassemblyBackoff {
   }
 
   /**
-   * The array was given up.
+   * Schedules attempts for an array that was abandoned.
    *
-   * @param attempt makes one, and says whether no other is needed
+   * @param attempt makes one attempt, and returns whether no further attempt is needed
    */
   void lost(String array, BooleanSupplier attempt) {
     Last before = last.get(array);

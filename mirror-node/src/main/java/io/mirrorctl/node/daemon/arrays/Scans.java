@@ -36,20 +36,20 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * Takes the configured arrays into use: when the node starts, when it is asked to, and, for those
- * whose disks were not there when it started, as soon as they are: tried after 1 s, then after
- * pauses that grow to 4 s, and later to 10 s.
+ * The scanner that assembles the configured arrays. It runs when the node starts and on request. An
+ * array whose disks were missing at startup is assembled as soon as they appear: the first retry
+ * follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
  *
- * <p>Disks can come up after the node does. So an array that may start without some of its disks
- * does so only when the node has waited 30 s for them. See also {@link DegradedStarts}.
+ * <p>Disks can come up later than the node. An array that may start without some of its disks
+ * therefore does so only after the node has waited 30 s for them. See also {@link DegradedStarts}.
  *
- * <p>Threading: any thread; one scan at a time.
+ * <p>Threading: safe to call from any thread; only one scan runs at a time.
  */
 public final class Scans {
   private static final System.Logger LOG = System.getLogger(Scans.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
-  /** For so long after its start the node expects disks to come up. */
+  /** How long after its start the node expects disks to appear. */
   private static final long DISKS_MILLIS = DegradedStarts.GRACE_PERIOD.toMillis();
 
   private static final Backoff STARTUP_BACKOFF =
@@ -64,7 +64,7 @@ public final class Scans {
   private final long sinceMillis;
   private final ReentrantLock scanning = new ReentrantLock();
 
-  /** Configured arrays that were not in use yet since the node started. */
+  /** The configured arrays that have not been in use since the node started. */
   private final ConcurrentSkipListMap<String, Missing> missing = new ConcurrentSkipListMap<>();
 
   /** Remembered arrays, which are started like configured ones. */
@@ -76,11 +76,11 @@ public final class Scans {
    */
   private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 
-  /** An array that is waited for. */
+  /** An array for which the node is waiting. */
   private static final class Missing {
     private volatile String reason;
 
-    /** Set by the thread that stops the array, also while it is being assembled. */
+    /** Set by the thread that stops the array, even while the array is being assembled. */
     private volatile boolean unwanted;
 
     private Missing(String reason) {
@@ -105,10 +105,10 @@ public final class Scans {
   }
 
   /**
-   * Assembles the configured arrays. One that cannot be is tried again later; the node serves
-   * without it.
+   * Assembles the configured arrays. An array that cannot be assembled is retried later, and the
+   * node serves without it.
    *
-   * @param unwanted asked before each array
+   * @param unwanted checked before each array
    */
   public void begin(BooleanSupplier unwanted) throws InterruptedException {
     begin(config.arrays(), unwanted);
@@ -148,14 +148,20 @@ public final class Scans {
     return env.millis() - sinceMillis < DISKS_MILLIS;
   }
 
-  /** What is tried by itself now, of arrays as they are configured. */
+  /**
+   * Returns the configured arrays in the form in which they may be started automatically now. While
+   * disks are still expected, a writable array requires all its disks.
+   */
   private List<WantedArray> asOfNow(List<WantedArray> wanted) {
     return expectsDisks()
         ? wanted.stream().map(array -> mayLeaveDisksBehind(array) ? whole(array) : array).toList()
         : wanted;
   }
 
-  /** Whether it may start without members that would be written to if they were there. */
+  /**
+   * Returns whether the array may start without members that would receive writes if they were
+   * present.
+   */
   private static boolean mayLeaveDisksBehind(WantedArray array) {
     return array.run() && !array.readOnly();
   }
@@ -165,7 +171,7 @@ public final class Scans {
         array.name(), array.disks(), array.uuid(), false, array.readOnly(), array.coherent());
   }
 
-  /** Why an array was not started by itself. */
+  /** Returns why an array was not started automatically. */
   private Optional<String> reason(ScanResult.Entry array) {
     boolean waits =
         expectsDisks()
@@ -175,7 +181,7 @@ public final class Scans {
         .reason()
         .map(reason ->
             waits && !needOperator.contains(array.name())
-                ? "%s; as run: true says, it starts %d s after the node with the disks that are there"
+                ? "%s; because run: true is set, the array starts with the available disks %d s after the node starts"
                     .formatted(reason, DISKS_MILLIS / 1000)
                 : reason);
   }
@@ -231,11 +237,14 @@ public final class Scans {
     }
   }
 
-  /** Looks at the disks and assembles what is configured, or what is there. */
+  /**
+   * Scans the disks and assembles the configured arrays or, if none is configured, the arrays that
+   * are found.
+   */
   public ScanResult scan() throws IOException, InterruptedException {
     if (!catalog.search().hasPatterns() && config.arrays().isEmpty()) {
       throw ArrayException.failed(
-          "node %s is not told where to look; start it with --config FILE in which disks: or arrays: says so"
+          "node %s is not told where to look for disks; start it with --config FILE, where the file has a disks: or arrays: entry"
               .formatted(node));
     }
     ScanResult result = scan(config.arrays(), () -> false);
@@ -245,7 +254,7 @@ public final class Scans {
     return result;
   }
 
-  /** Those that are wanted; or if there are none, all that are there. */
+  /** Assembles the wanted arrays or, if there are none, all arrays that are found. */
   private ScanResult scan(Collection<WantedArray> wanted, BooleanSupplier unwanted)
       throws InterruptedException {
     scanning.lockInterruptibly();
@@ -304,7 +313,9 @@ public final class Scans {
     };
   }
 
-  /** Retries an awaited array that has just failed to start for this reason. */
+  /**
+   * Tries a degraded start of an awaited array that has just failed to start for the given reason.
+   */
   private ScanResult.Entry startDegraded(
       ScanDecision choice, NodeRequest.Assemble request, String reason) {
     String name = choice.name();
@@ -341,7 +352,7 @@ public final class Scans {
         name, uuid.map(MdUuid::format), outcome, Optional.ofNullable(reason));
   }
 
-  /** Configured arrays that are not in use yet. */
+  /** Returns the configured arrays that are not in use yet. */
   public List<AbsentArray> missing() {
     return missing.keySet().stream()
         .flatMap(name ->
@@ -353,21 +364,27 @@ public final class Scans {
         .toList();
   }
 
-  /** The same after the arrays that were in use and come back. */
+  /**
+   * Returns the arrays that were in use and will be reassembled, followed by the configured arrays
+   * that are not in use yet.
+   */
   public List<AbsentArray> absent() {
     return Stream.concat(
             arrays.away().stream().map(gone -> gone.absent(env.millis())), missing().stream())
         .toList();
   }
 
-  /** Why a configured array is not in use yet. */
+  /** Returns why a configured array is not in use yet. */
   public Optional<String> reason(String array) {
     return Optional.ofNullable(missing.get(array))
-        .filter(_ -> !arrays.runs(array)) // somebody may have assembled it by hand
+        .filter(_ -> !arrays.runs(array)) // An operator may have assembled the array manually.
         .map(waited -> waited.reason);
   }
 
-  /** Tries this array no more; false if it was not waited for, or is in use all the same. */
+  /**
+   * Stops retrying an array. Returns false if the node was not waiting for it, or if it is in use
+   * anyway.
+   */
   public boolean forget(String array) {
     Missing waited = missing.remove(array);
     if (waited != null) {

@@ -27,11 +27,12 @@ import java.util.concurrent.TimeoutException;
 import java.util.function.Function;
 
 /**
- * The lock {@code attached} of an array's lockspace. The node whose client has the array attached
- * holds it in PW; it gets there by EX, and so waits until the node that had the client before has
- * given it up, or can do no harm any more. The value block records the last client: 16 bytes of id,
- * the name, and 8 bytes with the number of the claim. If a node dies that holds PW, the block is no
- * longer valid by the lockspace; it is as that node has left it all the same, and is used.
+ * The attachment lock of a clustered array, which is the lock {@code attached} in the array's
+ * lockspace. The node whose client has the array attached holds the lock in PW mode. It first
+ * acquires EX, and so waits until the node of the previous client has released the lock or can no
+ * longer do harm. The value block records the last client: 16 bytes of ID, the name, and 8 bytes
+ * for the number of the claim. If a node dies while holding PW, the lockspace marks the block as
+ * invalid. The block is used nevertheless, because it still holds what that node wrote.
  */
 final class SharedAttachLock implements AttachLock {
   private static final int NAME_BYTES = ValueBlock.BYTES - 3 * Long.BYTES;
@@ -47,7 +48,7 @@ final class SharedAttachLock implements AttachLock {
   @GuardedBy("this")
   private Claim own = Claim.NONE;
 
-  /** The lock's last request; it takes one at a time. */
+  /** The most recent request on the lock, which accepts only one request at a time. */
   @GuardedBy("this")
   private CompletableFuture<LockOutcome> last =
       CompletableFuture.completedFuture(new LockOutcome.Released());
@@ -70,7 +71,7 @@ final class SharedAttachLock implements AttachLock {
       taken = obstacle.isEmpty();
       return obstacle;
     } catch (ExecutionException e) {
-      return Optional.of("the cluster cannot be asked: " + e.getCause().getMessage());
+      return Optional.of("cannot query the cluster: " + e.getCause().getMessage());
     } catch (TimeoutException e) {
       return Optional.of("ZooKeeper does not answer");
     } finally {
@@ -92,7 +93,7 @@ final class SharedAttachLock implements AttachLock {
     if (!(outcome instanceof LockOutcome.Granted(Grant grant))) {
       return Optional.of(
           outcome instanceof LockOutcome.Cancelled
-              ? holder() + " has it attached, by another node"
+              ? holder() + " has it attached through another node"
               : LEAVING);
     }
     Claim before = claim(grant.value().content());
@@ -123,8 +124,8 @@ final class SharedAttachLock implements AttachLock {
   }
 
   /**
-   * An idle lock is notified of the first request that it blocks, and of later ones only after
-   * another grant.
+   * Notifies the holder that another node is waiting. An idle lock is notified of the first request
+   * that it blocks, and of later requests only after another grant.
    */
   private void othersWait() {
     Optional<Runnable> holder;
@@ -139,7 +140,7 @@ final class SharedAttachLock implements AttachLock {
     }
   }
 
-  /** Gives it up as soon as that is possible; the next request waits for it. */
+  /** Releases the lock as soon as possible. The next request waits for the release. */
   @Override
   public synchronized void release(boolean detached) {
     wanted = Optional.empty();
@@ -159,7 +160,9 @@ final class SharedAttachLock implements AttachLock {
       written = last;
     }
     return claim(
-        Await.answer(written.thenCompose(_ -> lock.read()), "asking who has the array attached")
+        Await.answer(
+                written.thenCompose(_ -> lock.read()),
+                "determining which host has the array attached")
             .content());
   }
 

@@ -25,21 +25,24 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Which node has which slot of an array.
+ * A lookup of which node occupies each slot of an array, and of the copying that other nodes are
+ * doing.
  *
  * @param self the name of this node
  */
 public record SlotNames(String self, Optional<ClusterMembership> membership) {
   private static final System.Logger LOG = System.getLogger(SlotNames.class.getName());
 
-  /** A status without what other nodes do is better than none. */
+  /**
+   * The timeout for a query. A status without the activity of other nodes is better than no status.
+   */
   private static final Duration PATIENCE = Duration.ofSeconds(1);
 
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
   /**
-   * What is copied or checked here, or else by another node, if ZooKeeper says so soon. The making
-   * of checksums comes last.
+   * Returns the copy or check that is running on this node or, if ZooKeeper responds in time, on
+   * another node. The computation of checksums has the lowest priority.
    */
   public Optional<SyncState> sync(NodeArray array) {
     return sync(array, () -> syncElsewhere(array));
@@ -94,7 +97,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
 
   private Optional<SyncState> syncElsewhere(NodeArray array, Future<Optional<Copier>> query)
       throws IOException {
-    return Await.answer(query, PATIENCE, "asking which node copies")
+    return Await.answer(query, PATIENCE, "determining which node is copying")
         .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
         .map(copier ->
             ArrayReports.syncElsewhere(
@@ -102,8 +105,8 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
   }
 
   /**
-   * Whether no other node copies or checks, and no dead one has left anything to copy; false if
-   * ZooKeeper does not say. The making of checksums does not count.
+   * Returns whether no other node is copying or checking, and no dead node has left anything to
+   * copy. Returns false if ZooKeeper does not respond. The computation of checksums does not count.
    */
   public boolean areOthersIdle(NodeArray array) {
     try {
@@ -128,7 +131,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
         new ArrayDetail.Slot(status.slot(), self, "active", OptionalLong.of(status.dirtyChunks())));
   }
 
-  /** The slots of other nodes, as they are now. Blocks. */
+  /** Returns the current slots of the other nodes. This method blocks. */
   public List<ArrayDetail.Slot> ofOthers(NodeArray array) throws IOException {
     if (array.shared().isPresent()) {
       array.shared().get().catchUp();
@@ -136,7 +139,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
     return of(array).stream().filter(slot -> !slot.node().equals(self)).toList();
   }
 
-  /** Whose node has a slot of an array. */
+  /** Returns the name of the node that occupies a slot of an array. */
   public String nameOf(NodeArray array, int slot) {
     return of(array).stream()
         .filter(one -> one.slot() == slot)
@@ -145,7 +148,10 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
         .orElse("of slot " + slot);
   }
 
-  /** See {@link ClusterMembership#away}; none without a cluster. */
+  /**
+   * Returns the nodes that are offline, or none without a cluster; see {@link
+   * ClusterMembership#away}.
+   */
   public List<AwayNode> awayNodes() throws IOException {
     return membership.isPresent() ? membership.get().away() : List.of();
   }

@@ -4,31 +4,36 @@ import java.util.function.Predicate;
 import java.util.function.ToLongFunction;
 
 /**
- * What has taken writes since the last flush, and whether some of them may be lost: they are when
- * something else is there at the next write or flush. Every flush has to say so that began before
- * one had.
+ * A tracker for the device that has received writes since the last flush, and for the possible loss
+ * of those writes. They may be lost if a different device is in its place at the next write or
+ * flush. Every flush that began before a loss was first reported must report that loss.
  */
 final class Unflushed<T> {
   private final Predicate<T> flushedAtItsEnd;
   private final ToLongFunction<T> ownLosses;
 
-  /** Null if nothing has. */
+  /** The device that has unflushed writes, or null if there is none. */
   private T written;
 
   private long losses;
   private long told;
 
-  /** Whose own losses were counted last, and how many it had; null if none were. */
+  /**
+   * The device whose own losses were counted last, or null if there is none. The next field holds
+   * its count.
+   */
   private T counted;
 
   private long ofCounted;
 
-  /** Of all that were there, one after the other. */
+  /** The total of the own losses of all successive devices. */
   private long sum;
 
   /**
-   * @param flushedAtItsEnd whether something that is not there any more has lost nothing
-   * @param ownLosses how often something has lost writes while it was there; it reports these
+   * Creates a tracker.
+   *
+   * @param flushedAtItsEnd whether a device that has been replaced lost no writes
+   * @param ownLosses how often a device lost writes while it was in use; the device reports these
    *     losses itself
    */
   Unflushed(Predicate<T> flushedAtItsEnd, ToLongFunction<T> ownLosses) {
@@ -50,12 +55,15 @@ final class Unflushed<T> {
     }
   }
 
-  /** A flush begins; to be given to {@link #tellsLoss}. */
+  /** Starts a flush, and returns the value to pass to {@link #tellsLoss}. */
   synchronized long begin() {
     return told;
   }
 
-  /** Whether there is something to flush here; if the flush fails, it is to be given back. */
+  /**
+   * Returns whether the given device has writes to flush, and clears that state. If the flush
+   * fails, the caller must record the writes again.
+   */
   synchronized boolean take(T now) {
     lookForLoss(now);
     T before = written;
@@ -63,18 +71,23 @@ final class Unflushed<T> {
     return now.equals(before);
   }
 
-  /** Whether the flush that began then has to fail, as writes before it may be lost. */
+  /**
+   * Returns whether the flush that began with the given value must fail, because earlier writes may
+   * be lost.
+   */
   synchronized boolean tellsLoss(long begun) {
     told = losses;
     return losses > begun;
   }
 
-  /** How many losses there were in all, of whatever kind. */
+  /** Returns the total number of losses of all kinds. */
   synchronized long losses(T now) {
     lookForLoss(now);
     if (!now.equals(counted)) {
       if (counted != null && flushedAtItsEnd.test(counted)) {
-        count(); // else what fails at its end may be among them, and only unflushed writes matter
+        // Otherwise the count could include failures at the device's shutdown, and only unflushed
+        // writes matter.
+        count();
       }
       counted = now;
       ofCounted = 0;
@@ -89,7 +102,7 @@ final class Unflushed<T> {
     ofCounted = Math.max(ofCounted, own);
   }
 
-  /** As they were counted last. */
+  /** Returns the total number of losses as last counted. */
   synchronized long losses() {
     return losses + sum;
   }

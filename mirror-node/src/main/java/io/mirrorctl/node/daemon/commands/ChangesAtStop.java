@@ -18,13 +18,14 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * Changes that an array can get only when it is stopped: of its kind of bitmap, which decides which
- * nodes may use the array, and of its logical blocks, on which clients rely. Nobody else has it in
- * use meanwhile, and it is taken into use anew. Threading: any thread.
+ * The changes that can be applied to an array only while it is stopped. They concern its kind of
+ * bitmap, which determines which nodes may use the array, and its logical block size, on which
+ * clients rely. No other node has the array in use during the change, and the array is reassembled
+ * afterwards. Threading: safe to call from any thread.
  */
 record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
 
-  /** Returns the array as it is in use then. */
+  /** Changes the bitmap, and returns the array as it is in use afterwards. */
   NodeArray change(NodeArray array, NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
     NextBitmap next = checked(array, request);
@@ -37,13 +38,14 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
       checkAlone(now, "bitmap");
       if (kind(now) != BitmapKind.NONE) {
         throw ArrayException.refused(
-            "another node has taken it into use meanwhile; its bitmap is as it was");
+            "another node has started using the array in the meantime; its bitmap is"
+                + " unchanged");
       }
     }
     return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
   }
 
-  /** Returns the array as it is in use then. */
+  /** Changes the logical block size, and returns the array as it is in use afterwards. */
   NodeArray change(NodeArray array, NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
     int bytes = checked(array, request);
@@ -74,7 +76,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
         .formatted(array.name(), checked(array, request), array.mirror().sectorBytes());
   }
 
-  /** What {@link #change} would do; fails as it would. */
+  /** Describes what {@link #change} would do, and fails if that would fail. */
   String wouldChange(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
     int bytes = checked(array, request);
     int now = array.status().logicalBlockBytes();
@@ -109,13 +111,15 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
   private void checkBlocksCanChange(NodeArray array) throws IOException {
     checkAlone(array, "logical blocks");
     if (kind(array) == BitmapKind.CLUSTERED && array.shared().isEmpty()) {
-      throw ArrayException.failed( // it would not come back by itself
-          "node %s took this clustered array by --force; only a node of a cluster changes its logical blocks: start it with --cluster and --zookeeper"
+      throw ArrayException.failed( // The array would not be reassembled automatically.
+          ("node %s assembled this clustered array with --force; only a node of a"
+                  + " cluster can change its logical block size: start the node with --cluster"
+                  + " and --zookeeper")
               .formatted(slots.self()));
     }
   }
 
-  /** What {@link #change} would do; fails as it would. */
+  /** Describes what {@link #change} would do, and fails if that would fail. */
   String wouldChange(NodeArray array, NodeRequest.ChangeBitmap request) throws IOException {
     NextBitmap next = checked(array, request);
     return isSo(array, next)
@@ -134,7 +138,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
       }
       array.mirror().checkBitmap(next);
       if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
-        checkNotAttached(array); // its last host is recorded elsewhere after the change
+        checkNotAttached(array); // The array's last host is recorded elsewhere after the change.
       }
     }
     return next;
@@ -166,7 +170,7 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
         arrays.find(array.uuid()).filter(one -> !one.equals(array)).findFirst();
     if (look.isPresent()) {
       throw ArrayException.refused(
-          "its %s can change only while it is in use under one name, and it is as %s too; stop that first"
+          "its %s can change only while it is in use under one name, and it is also in use as %s; stop that first"
               .formatted(what, look.get().name()));
     }
     String others =
@@ -176,32 +180,33 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
             .collect(joining(", "));
     if (!others.isEmpty()) {
       throw ArrayException.refused(
-          "its %s can change only while no other node has it in use, and these have: %s; stop it there first"
+          "its %s can change only while no other node has it in use, but it is in use on %s; stop it there first"
               .formatted(what, others));
     }
     if (array.request().coherent()) {
       throw ArrayException.failed(
-          "it was assembled with --coherent; stop it and assemble it without to change its "
+          "it was assembled with --coherent; stop it and assemble it without that"
+              + " option to change its "
               + what);
     }
   }
 
-  /** Initiators take a disk that is away for a broken one. */
+  /** Refuses if initiators are connected, because they treat a disk that is offline as broken. */
   private void checkNoInitiators(NodeArray array) throws IOException {
     Optional<KnownTargets.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent() && !lun.get().initiators().isEmpty()) {
       throw ArrayException.refused(
-          "it has to be stopped for that, and is %s, which %s may be using; log out there first"
+          "the array must be stopped for this change, but it is %s, which %s may be using; log out there first"
               .formatted(lun.get(), String.join(", ", lun.get().initiators())));
     }
   }
 
-  /** Its blocks are those of the array as it was mapped. */
+  /** Refuses if the array is a LUN, whose block size is fixed when the array is mapped. */
   private void checkNoLun(NodeArray array) throws IOException {
     Optional<KnownTargets.Use> lun = iscsi.use(array.uuid());
     if (lun.isPresent()) {
       throw ArrayException.refused(
-          "it is %s, whose blocks stay as they are; run mirrorctl target unmap %s %d first, and map it again afterwards"
+          "the array is %s, whose block size cannot change; run mirrorctl target unmap %s %d first, and map it again afterwards"
               .formatted(lun.get(), lun.get().target(), lun.get().lun().number()));
     }
   }
@@ -210,7 +215,9 @@ record ChangesAtStop(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
     Optional<String> host = arrays.attachedBy(array.name());
     if (host.isPresent()) {
       throw ArrayException.refused(
-          "host %s has it attached, and could not go on with it then; run mirrorctl detach %s there first, or, if that host is gone for good, attach and detach it on another one"
+          ("host %s has it attached, and could not continue to use it after the change;"
+                  + " run mirrorctl detach %s there first, or, if that host is permanently gone,"
+                  + " attach and detach it on another one")
               .formatted(host.get(), array.name()));
     }
   }

@@ -9,9 +9,10 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * Turns the checksums of an array on and off, and changes which reads are verified.
+ * The commands that turn the checksums of an array on and off, and that change which reads are
+ * verified.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class ChecksumChanges {
 
@@ -24,7 +25,7 @@ final class ChecksumChanges {
     }
   }
 
-  /** What {@link #change} would do; fails as it would. */
+  /** Describes what {@link #change} would do, and fails if that would fail. */
   String wouldChange(NodeArray array, NodeRequest.ChangeChecksums request) throws IOException {
     Optional<Checksums.Verify> next = checked(array, request);
     if (next.equals(now(array))) {
@@ -46,7 +47,7 @@ final class ChecksumChanges {
         && DiskCommands.sectors(array, request) < array.status().sizeSectors();
   }
 
-  /** Which reads are verified; empty without checksums. */
+  /** Returns which reads are verified, or an empty result if the array has no checksums. */
   private static Optional<Checksums.Verify> now(NodeArray array) {
     return array.mirror().checksums().status().map(Checksums.Status::verify);
   }

@@ -23,10 +23,10 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * Changes the disks of arrays, their number and size, their bitmap, logical blocks and checksums. A
- * refused change leaves the array as it was.
+ * The commands that change an array's disks, their number, the array's size, its bitmap, its
+ * logical block size and its checksums. A refused change leaves the array unchanged.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class DiskCommands {
   private final SlotNames slots;
@@ -64,7 +64,8 @@ final class DiskCommands {
   }
 
   /**
-   * Also succeeds if the disk is already back, because the automatic re-add may have been first.
+   * Re-adds a disk. This also succeeds if the disk is already back, because the automatic re-add
+   * may have been first.
    */
   NodeArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
@@ -108,7 +109,10 @@ final class DiskCommands {
             shared.replace(request.disk(), disk, request.force(), patience(array, disk, listener)));
   }
 
-  /** Beside other changes: one of them may wait for this very disk. */
+  /**
+   * Fails a disk. This runs concurrently with other changes, because one of them may be waiting for
+   * this very disk.
+   */
   NodeArray fail(NodeRequest.Fail request) throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
     apply(array, () -> array.members().fail(request.disk()));
@@ -125,7 +129,9 @@ final class DiskCommands {
     return change(
         array,
         () -> {
-          String _ = wouldGrow(array, request); // else half of it could be refused
+          // Validate first; otherwise half of the request could be refused after the other half was
+          // applied.
+          String _ = wouldGrow(array, request);
           if (request.members().isPresent()) {
             array.members().growMembers(request.members().getAsInt());
           }
@@ -143,7 +149,7 @@ final class DiskCommands {
       checkContentsFit(array, sectors(array, request));
     }
     return new DryRuns(arrays).grow(array, request)
-        + (recomputesChecksums ? ", and its checksums would be made anew" : "");
+        + (recomputesChecksums ? ", and its checksums would be computed again" : "");
   }
 
   /** Refuses to truncate a recognized file system or partition, even with {@code --force}. */
@@ -165,7 +171,7 @@ final class DiskCommands {
     }
   }
 
-  /** The size that was asked for. */
+  /** Returns the requested size in sectors. */
   static long sectors(NodeArray array, NodeRequest.Grow request) throws IOException {
     long bytes = request.sizeBytes().orElseThrow();
     int step = array.mirror().device().blockSizes().preferred();
@@ -201,7 +207,7 @@ final class DiskCommands {
     return change(array, () -> checksums.change(array, request));
   }
 
-  /** Specifies where a disk is that another node adds. */
+  /** Specifies the location of a disk that another node is adding. */
   NodeArray confirm(NodeRequest.Confirm request) throws IOException {
     NodeArray array = changeable(request.array());
     if (request.disk().isPresent()) {
@@ -212,7 +218,7 @@ final class DiskCommands {
     return array;
   }
 
-  /** What a change would do. */
+  /** Describes what a change would do. */
   String dryRun(NodeRequest<?> change) throws IOException, InterruptedException {
     var run = new DryRuns(arrays);
     return switch (change) {
@@ -242,7 +248,7 @@ final class DiskCommands {
     T on(NodeArray array) throws IOException, InterruptedException;
   }
 
-  /** Works on a changeable array; refusals begin with its name. */
+  /** Runs an action on a writable array. Refusals are prefixed with the array's name. */
   private <T> T about(String name, Work<T> work) throws IOException, InterruptedException {
     NodeArray array = changeable(name);
     try {
@@ -261,7 +267,10 @@ final class DiskCommands {
     return array;
   }
 
-  /** Checks a disk at the address of a faulty member, before that member is removed for it. */
+  /**
+   * Checks a disk at the address of a faulty member, before that member is removed to make room for
+   * it.
+   */
   private DryRun.Entry checkInPlace(NodeArray array, NodeRequest.Add request) throws IOException {
     if (array.usedDisks().contains(request.disk())) {
       throw ArrayException.failed(
@@ -275,7 +284,7 @@ final class DiskCommands {
     }
   }
 
-  /** Makes a change when those before it are done. */
+  /** Applies a change once all earlier changes have completed. */
   private NodeArray change(NodeArray array, NodeArray.Change change)
       throws IOException, InterruptedException {
     array.change(() -> apply(array, change));
@@ -288,7 +297,7 @@ final class DiskCommands {
       change.apply();
     } catch (RefusedElsewhere e) {
       throw ArrayException.failed(
-          "%s: node %s refused: %s; the array is as it was"
+          "%s: node %s refused: %s; the array is unchanged"
               .formatted(array.name(), slots.nameOf(array, e.slot()), e.reason()),
           e);
     } catch (ArrayException e) {
@@ -296,19 +305,19 @@ final class DiskCommands {
     }
   }
 
-  /** Takes a disk over, or throws. */
+  /** An action that takes ownership of a disk, or throws. */
   private interface Taker {
     void take(BlockDevice disk) throws IOException;
   }
 
-  /** The same for an array that other nodes have too. */
+  /** An action that takes ownership of a disk for a clustered array, or throws. */
   private interface SharedTaker {
     void take(ClusterArray array, BlockDevice disk) throws IOException;
   }
 
   /**
-   * Opens a disk and gives it to the array. With other nodes that may take long, and other commands
-   * go on meanwhile: the array itself refuses what does not fit together.
+   * Opens a disk and hands it to the array. For a clustered array this may take a long time, so
+   * other commands continue in the meantime, and the array itself refuses conflicting changes.
    */
   private NodeArray give(
       NodeArray array, String disk, boolean force, Taker alone, SharedTaker together)
@@ -321,7 +330,7 @@ final class DiskCommands {
       give(array, disk, force, device -> together.take(shared.get(), device));
     } catch (RefusedElsewhere e) {
       throw ArrayException.failed(
-          "%s: node %s refused %s: %s; the array is as it was"
+          "%s: node %s refused %s: %s; the array is unchanged"
               .formatted(array.name(), slots.nameOf(array, e.slot()), disk, e.reason()),
           e);
     } catch (ArrayException e) {
@@ -330,7 +339,9 @@ final class DiskCommands {
     return array;
   }
 
-  /** The disk is closed if the array does not take it. */
+  /**
+   * Opens a disk and hands it to the action. The disk is closed if the array does not accept it.
+   */
   private void give(NodeArray array, String disk, boolean force, Taker taker) throws IOException {
     BlockDevice device = arrays.openFor(array, disk, force);
     try {
@@ -341,7 +352,10 @@ final class DiskCommands {
     }
   }
 
-  /** As long as the client is there, but not for ever. */
+  /**
+   * Returns the policy for how long other nodes may search for a disk: as long as the client is
+   * connected, up to a limit.
+   */
   private SearchTime patience(NodeArray array, BlockDevice disk, ControlServer.Listener listener) {
     SearchTime limited = SearchTime.limited(env);
     return unseen -> {
@@ -351,7 +365,10 @@ final class DiskCommands {
       } catch (RefusedElsewhere e) {
         String node = slots.nameOf(array, e.slot());
         throw ArrayException.failed(
-            "node %s does not find %s, and after %d s the array is as it was; on that node, make the disk visible, put its path among those it looks at, or say where it is by mirrorctl confirm %s PATH while it is being added"
+            ("node %s did not find %s within %d s, so the array is unchanged; on that"
+                    + " node, make the disk visible, add its path to the disks that the node"
+                    + " scans, or specify its location with mirrorctl confirm %s PATH while it is"
+                    + " being added")
                 .formatted(node, disk.name(), SearchTime.LIMIT.toSeconds(), array.name()),
             e);
       }

@@ -19,9 +19,10 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * What changes would do, in words. They throw what the change would be refused with.
+ * Human-readable descriptions of what changes would do. Each method throws the exception with which
+ * the change would be refused.
  *
- * <p>Threading: any thread; disks are opened and read.
+ * <p>Threading: may be called from any thread; the methods open and read disks.
  */
 record DryRuns(NodeArrays arrays) {
 
@@ -52,13 +53,13 @@ record DryRuns(NodeArrays arrays) {
                   .formatted(
                       disk,
                       status.degraded()
-                          ? "a member in place of one that is missing, filled with " + size
+                          ? "a member in place of a missing one, with a rebuild of " + size
                           : "a spare");
           case KNOWN_TO_BITMAP ->
-              "%s would come back as the member it was; only what changed since would be copied"
+              "%s would be re-added in its former role; only what changed since would be copied"
                   .formatted(disk);
           case FILLED_ANEW ->
-              "%s would come back as the member it was; all %s would be copied"
+              "%s would be re-added in its former role; all %s would be copied"
                   .formatted(disk, size);
         }
         + others(array);
@@ -78,7 +79,7 @@ record DryRuns(NodeArrays arrays) {
         dryRun(array).replace(request.disk(), disk, request.force());
       }
     }
-    return "%s would be overwritten and filled while %s stays in use, which would become faulty then%s"
+    return "%s would be overwritten and rebuilt while %s stays in use, and the old member would then be marked faulty%s"
         .formatted(request.with(), request.disk(), others(array));
   }
 
@@ -107,13 +108,13 @@ record DryRuns(NodeArrays arrays) {
     return "%s would have %s".formatted(array.name(), String.join(" and ", changes));
   }
 
-  /** What an ejection would do. */
+  /** Describes what an ejection would do. */
   static String eject(ClusterMembers members, List<AwayNode> away, NodeRequest.Eject request)
       throws ArrayException {
     Optional<AwayNode> down =
         away.stream().filter(node -> isMeant(request, node.name(), node.number())).findFirst();
     if (down.isPresent()) {
-      return "%s, which %s, would not be expected back any more"
+      return "%s, which %s, would no longer be expected to rejoin"
           .formatted(down.get().name(), down.get().lost() ? "died" : "is down");
     }
     ClusterMembers.Member victim =

@@ -138,7 +138,9 @@ final class Monitoring {
   }
 
   /**
-   * @param reported the nodes whose blocked takeover the listener knows about
+   * Reports the takeovers that have been blocked for too long.
+   *
+   * @param reported the nodes whose blocked takeover the listener already knows about
    */
   private void reportTakeovers(Set<String> reported, ControlServer.Listener listener)
       throws IOException {

@@ -44,9 +44,9 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Does what clients ask of this node.
+ * The dispatcher that executes the requests that clients send to this node.
  *
- * <p>Threading: any thread; requests that take long hold nothing that others need.
+ * <p>Threading: any thread. Long-running requests hold no lock that other requests need.
  */
 public final class NodeService {
   private final SlotNames slots;
@@ -66,7 +66,9 @@ public final class NodeService {
   private final NodeDirectory directory;
 
   /**
-   * @param nbd where the node offers its arrays, with the ports that the system chose
+   * Creates the service.
+   *
+   * @param nbd the NBD endpoints of the node, with the ports that the operating system assigned
    */
   public NodeService(
       NodeConfig config,
@@ -99,9 +101,9 @@ public final class NodeService {
     this.config = new PresentConfig(config, arrays, scans, iscsi, nbd);
   }
 
-  /** Carries a request out and returns the answer. */
+  /** Executes a request and returns the response. */
   @SuppressWarnings("unchecked")
-  public // answer() gives each request what it names
+  public // The cast is safe, because answer() returns the response type that each request declares.
   <A> A serve(NodeRequest<A> request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     try (var _ = insight.begin(request)) {
@@ -198,7 +200,7 @@ public final class NodeService {
     Optional<String> missing = scans.reason(array);
     if (missing.isPresent()) {
       throw ArrayException.failed(
-          "%s is not in use yet, which is tried again until stop %s: %s"
+          "%s is not in use yet, and assembly is retried until you run stop %s: %s"
               .formatted(array, array, missing.get()));
     }
     return detail(arrays.find(array));
@@ -208,7 +210,7 @@ public final class NodeService {
     return ArrayReports.detail(array, slots, arrays.gap(array));
   }
 
-  /** After a change that brings no disk in. */
+  /** Returns the details of an array after a change that adds no disk. */
   private ArrayDetail changed(NodeArray array) {
     return ArrayReports.detail(array, slots, Optional.empty());
   }
@@ -236,7 +238,10 @@ public final class NodeService {
         .toList();
   }
 
-  /** Hosts may hold data that they have not written yet. */
+  /**
+   * Refuses to stop an array that clients are using, because their hosts may have data that is not
+   * written yet.
+   */
   private void checkUnused(String name) throws IOException {
     if (!arrays.runs(name)) {
       return;
@@ -256,7 +261,10 @@ public final class NodeService {
                     .formatted(slots.self())));
   }
 
-  /** The incarnations whose death is not sure yet, and what it waits for. */
+  /**
+   * Returns the incarnations that have not been declared dead yet, each with the condition that is
+   * being waited for.
+   */
   private Map<Long, String> dying() throws IOException {
     Map<Long, String> dying = new HashMap<>();
     if (slots.membership().isPresent()) {
@@ -275,7 +283,7 @@ public final class NodeService {
   private Outcome leave(boolean shutdown) throws IOException, InterruptedException {
     ClusterMembership membership = membership();
     membership.prepareToLeave();
-    // The arrays are still running, so no client finds its disk broken.
+    // The arrays are still running at this point, so no client gets I/O errors.
     arrays.frontEnds().forEach(FrontEnd::handOver);
     try {
       arrays.stopShared();
@@ -288,8 +296,10 @@ public final class NodeService {
     }
     String done =
         shutdown
-            ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits for it; its machine can go down"
-            : "node %s has left cluster %s, and runs on for its other arrays; start it again to have it back";
+            ? "node %s has stopped its shared arrays, and no regroup of cluster %s waits"
+                + " for it; its host can be shut down"
+            : "node %s has left cluster %s, and keeps running for its other arrays;"
+                + " restart it to rejoin the cluster";
     return new Outcome(done.formatted(slots.self(), membership.cluster()));
   }
 

@@ -24,12 +24,12 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * What runs on a node now, in the form of its configuration file: a node that starts from that does
- * the same.
+ * The current state of a node, expressed as a configuration file. A node that starts with this
+ * configuration runs the same arrays and targets.
  *
  * <p>Threading: any thread.
  *
- * @param nbd where the node offers its arrays, with the ports that the system chose
+ * @param nbd the NBD endpoints of the node, with the ports that the operating system assigned
  */
 record PresentConfig(
     NodeConfig config,
@@ -39,7 +39,7 @@ record PresentConfig(
     Supplier<List<Endpoint>> nbd) {
   private static final String NBD = "nbd";
 
-  /** The keys of the file, in order, with their values. */
+  /** Returns the keys of the configuration file, in order, with their values. */
   Map<String, Object> keys() {
     Map<String, Object> keys = new LinkedHashMap<>();
     keys.put("name", config.name());
@@ -71,14 +71,17 @@ record PresentConfig(
   }
 
   /**
-   * The arrays that are in use, those that were and come back, and those that are waited for.
+   * Returns the arrays that are running, that were running and will be reassembled, or that the
+   * node is waiting for.
    *
-   * @param places where the node looks for disks; gets what is missing there
+   * @param places the patterns with which the node scans for disks; missing patterns are added to
+   *     this set
    */
   private List<WantedArray> wanted(Set<String> places) {
     List<WantedArray> all = new ArrayList<>();
     for (NodeArray array : arrays.all()) {
-      if (arrays.find(array.uuid()).count() > 1) { // a UUID names one array in a file
+      if (arrays.find(array.uuid()).count()
+          > 1) { // In a configuration file, a UUID identifies only one array.
         List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
         all.add(wanted(array.request(), disks, Optional.empty()));
       } else {
@@ -95,7 +98,10 @@ record PresentConfig(
     return all;
   }
 
-  /** That an array was started without a disk once is no reason to do so again. */
+  /**
+   * Returns the entry for an array. The run setting comes from the configuration, because starting
+   * an array without a disk once is no reason to do so again.
+   */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();
     boolean all = configured(array.array()).filter(WantedArray::requiresAllDisks).isPresent();
@@ -107,7 +113,10 @@ record PresentConfig(
     return config.scan().arrays().stream().filter(array -> array.name().equals(name)).findFirst();
   }
 
-  /** Adds where these disks will be after the next boot, as far as that is missing. */
+  /**
+   * Adds patterns that will match these disks after the next boot, unless the existing patterns
+   * already cover them.
+   */
   private static void cover(List<String> disks, Set<String> places) {
     List<String> covered = DiskPatterns.expand(List.copyOf(places));
     disks.stream()

@@ -25,15 +25,16 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Requests that last as long as something is copied or compared, and report its progress.
+ * The handler for requests that last until a resync, rebuild or check has finished, and that report
+ * its progress.
  *
  * <p>Threading: any thread.
  */
 record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
-  /** How often a client hears how far it has come, and the node looks whether it is over. */
+  /** The interval at which the node reports progress to the client and checks for completion. */
   private static final long TICK_MILLIS = 200;
 
-  /** Compares all members; cancelled if that ends early. */
+  /** Compares all members. The check is cancelled if the request ends early. */
   ScrubResult scrub(NodeRequest.Scrub request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());
@@ -89,7 +90,7 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     }
   }
 
-  /** Returns the array when it has got there. */
+  /** Waits until the array has reached the requested state, and returns the array. */
   NodeArray await(NodeRequest.Wait request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());
@@ -119,7 +120,10 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     return array;
   }
 
-  /** A node that takes over from a dead one begins to copy a moment later. */
+  /**
+   * Returns whether the array has reached the state and remains in it. A node that takes over from
+   * a dead node starts copying only a moment later.
+   */
   private boolean isThereToStay(NodeArray array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {
     if (!isThere(array, until)) {
@@ -155,7 +159,7 @@ record Waits(NodeArrays arrays, SlotNames slots, EventFeed events, Env env) {
     Checksums checksums = array.mirror().checksums();
     if (!checksums.isEnabled()) {
       throw ArrayException.failed(
-          "%1$s has no checksums; mirrorctl grow %1$s --checksums on adds them"
+          "%1$s has no checksums; to add them, run mirrorctl grow %1$s --checksums on"
               .formatted(array.name()));
     }
     boolean covered = checksums.work().isComplete();

@@ -17,14 +17,19 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 import tools.jackson.core.JacksonException;
 
-/** One client of the control socket: one request, and what is said to it. */
+/**
+ * A connection from one client of the control socket, which carries one request and its replies.
+ */
 final class ControlConnection implements Runnable, ControlServer.Listener {
-  /** How the answer to a request begins that only later releases know; so it does in the first. */
+  /**
+   * The prefix of the reply to a request that only later releases support. The first release uses
+   * the same prefix.
+   */
   static final String UNKNOWN = "this is no request that a node of this release knows";
 
   private static final System.Logger LOG = System.getLogger(ControlConnection.class.getName());
 
-  /** The time for a request to arrive, and for a line of the answer to be taken. */
+  /** The timeout for receiving a request, and for the client to accept a line of the reply. */
   private static final long STALL_SECONDS = 30;
 
   private static final byte[] HEARTBEAT = {'\n'};
@@ -39,7 +44,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
     this.env = env;
   }
 
-  /** The client is not there any more, or does not listen. */
+  /** Thrown when the client has disconnected or has stopped reading. */
   private static final class ClientGone extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -154,7 +159,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
     }
   }
 
-  /** Closes the connection when the client takes too long. */
+  /** Starts a timer that closes the connection if the client takes too long. */
   private ScheduledFuture<?> guard() {
     return env.timer().schedule(this::close, STALL_SECONDS, TimeUnit.SECONDS);
   }

@@ -11,14 +11,17 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Answers the requests that come over the control socket, each connection by a thread of its own.
- * What one client sends or leaves undone has no effect on another.
+ * The server for the control socket, which handles each connection on its own thread. A client that
+ * misbehaves or stalls does not affect other clients.
  */
 public final class ControlServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(ControlServer.class.getName());
   private static final int MOST_CLIENTS = 128;
 
-  /** How many excess clients at a time get a refusal; others are just disconnected. */
+  /**
+   * The maximum number of excess clients that receive an error reply at one time. Further clients
+   * are simply disconnected.
+   */
   private static final int MOST_TURNED_AWAY = 16;
 
   private final ControlSocket socket;
@@ -27,13 +30,16 @@ public final class ControlServer implements Closeable {
   private final Set<ControlConnection> connections = ConcurrentHashMap.newKeySet();
   private volatile boolean closed;
 
-  /** Does what is asked. */
+  /** The handler that executes requests. */
   public interface Service {
     Object serve(NodeRequest<?> request, Listener listener)
         throws IOException, InterruptedException;
   }
 
-  /** Where progress goes. It throws if nobody is there any more, and the request ends then. */
+  /**
+   * The receiver of a request's progress reports. Its methods throw an exception if the client has
+   * disconnected, which ends the request.
+   */
   public interface Listener {
     Listener NOBODY =
         new Listener() {
@@ -46,7 +52,9 @@ public final class ControlServer implements Closeable {
 
     void progress(Object value) throws IOException;
 
-    /** Only shows that the node lives, and finds out whether the client does. */
+    /**
+     * Shows the client that the node is alive, and detects whether the client is still connected.
+     */
     void heartbeat() throws IOException;
   }
 
@@ -106,7 +114,7 @@ public final class ControlServer implements Closeable {
             .formatted(MOST_CLIENTS));
   }
 
-  /** Takes no more requests, and breaks those off that only wait or watch. */
+  /** Stops accepting requests, and aborts the requests that only wait or monitor. */
   @Override
   public void close() throws IOException {
     closed = true;

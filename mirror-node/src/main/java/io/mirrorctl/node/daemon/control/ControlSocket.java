@@ -29,9 +29,9 @@ import java.util.Optional;
 import jdk.net.ExtendedSocketOptions;
 
 /**
- * The Unix socket by which commands find their node; only for the user that runs the node, and
- * root. A node has it locked ({@link LockFile}) as long as it lives, so that of two nodes one is
- * refused.
+ * The Unix domain socket through which commands reach their node. Only root and the user that runs
+ * the node may connect. A node holds a {@link LockFile} on the socket while it runs, so that a
+ * second node cannot use the same path.
  */
 public final class ControlSocket implements Closeable {
   private static final int BACKLOG = 64;
@@ -39,7 +39,7 @@ public final class ControlSocket implements Closeable {
   /** The socket of the node that systemd runs. */
   public static final Path OF_SERVICE = Path.of("/run/mirrorctl/node.sock");
 
-  /** What the kernel takes as the path of a Unix socket. */
+  /** The maximum length in bytes that the kernel accepts for the path of a Unix domain socket. */
   private static final int LONGEST_PATH = 107;
 
   private final Path path;
@@ -53,12 +53,12 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * The socket of a node that has none configured.
+   * Returns the socket path of a node that has none configured.
    *
-   * @param environment of the process
-   * @param root whether the process may do anything
-   * @throws UncheckedIOException with a {@link CommandException}, if it would be in the home of a
-   *     user that has none
+   * @param environment the environment of the process
+   * @param root whether the process runs as root
+   * @throws UncheckedIOException wrapping a {@link CommandException}, if the path would be in the
+   *     home directory and the user has none
    */
   public static Path defaultPath(Map<String, String> environment, boolean root, Path home) {
     String named = environment.get("MIRRORCTL_SOCKET");
@@ -72,7 +72,7 @@ public final class ControlSocket implements Closeable {
     if (root) {
       return OF_SERVICE;
     }
-    if (!home.isAbsolute()) { // Java says "?" if it knows none
+    if (!home.isAbsolute()) { // Java reports "?" if it finds no home directory.
       throw new UncheckedIOException(
           new CommandException(
               ExitCode.USAGE,
@@ -82,17 +82,20 @@ public final class ControlSocket implements Closeable {
     return home.resolve(".mirrorctl").resolve("node.sock");
   }
 
-  /** The socket of this process, as a node that has none configured. */
+  /** Returns the socket path that this process uses as a node if none is configured. */
   public static Path defaultPath() {
     return defaultPath(System.getenv(), isRoot(), Path.of(System.getProperty("user.home")));
   }
 
-  /** Where commands look for their node by default. */
+  /** Returns the socket path at which commands look for their node by default. */
   public static Path ofNode() {
     return ofNode(defaultPath(), System.getenv(), isRoot());
   }
 
-  /** Root's login session has a directory of its own, and the service has none. */
+  /**
+   * Returns the default socket path for a command. Root falls back to the path of the systemd
+   * service, because root's login session has its own runtime directory and the service does not.
+   */
   static Path ofNode(Path own, Map<String, String> environment, boolean root) {
     boolean named = !isNullOrEmpty(environment.get("MIRRORCTL_SOCKET"));
     return !root || named || isAnswered(own) ? own : OF_SERVICE;
@@ -102,7 +105,9 @@ public final class ControlSocket implements Closeable {
     return "root".equals(System.getProperty("user.name"));
   }
 
-  /** Takes the path for this process; refused while another node has it. */
+  /**
+   * Locks the path and binds the socket for this process. Fails while another node uses the path.
+   */
   public static ControlSocket open(Path path) throws IOException {
     checkLength(path);
     Optional<LockFile> taken;
@@ -120,7 +125,7 @@ public final class ControlSocket implements Closeable {
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,
-          "control socket %s: it cannot be made: %s; name a path in a directory you may write with --socket"
+          "control socket %s: it cannot be created: %s; specify a path in a writable directory with --socket"
               .formatted(path, Failure.of(e).text()),
           e);
     }
@@ -147,11 +152,11 @@ public final class ControlSocket implements Closeable {
   private static CommandException inUse(Path path) {
     return new CommandException(
         ExitCode.FAILED,
-        "control socket %s: another node uses it; give this one its own with --socket"
+        "control socket %s: another node uses it; specify a different path with --socket"
             .formatted(path));
   }
 
-  /** Whether somebody listens at the socket. */
+  /** Returns whether a process is listening on the socket. */
   private static boolean isAnswered(Path path) {
     try (var _ = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
       return true;
@@ -196,15 +201,15 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * Whether the client runs as the user whose socket this is, or as root. The mode of the file says
-   * the same, but for a moment after it was made.
+   * Returns whether the client runs as the owner of the socket or as root. The file mode enforces
+   * the same rule, except for a moment after the socket is created.
    */
   boolean isForUs(SocketChannel client) throws IOException {
     UserPrincipal user = client.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
     return user.equals(Files.getOwner(path)) || user.getName().equals("root");
   }
 
-  /** Ends {@link #acceptAll}; the path stays taken until {@link #close}. */
+  /** Makes {@link #acceptAll} return. The path stays locked until {@link #close}. */
   void stopListening() throws IOException {
     listener.close();
   }

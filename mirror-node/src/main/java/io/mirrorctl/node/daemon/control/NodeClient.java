@@ -24,23 +24,25 @@ import tools.jackson.core.JacksonException;
 import tools.jackson.databind.JavaType;
 import tools.jackson.databind.JsonNode;
 
-/** The end of the control socket that asks. */
+/** The client side of the control socket, which sends requests to a node. */
 public final class NodeClient {
   private final Path socket;
 
   /**
+   * Creates a client.
+   *
    * @param socket the node's control socket
    */
   public NodeClient(Path socket) {
     this.socket = socket;
   }
 
-  /** The node's control socket. */
+  /** Returns the path of the node's control socket. */
   public Path socket() {
     return socket;
   }
 
-  /** The node ended, or dropped this client, in the middle of a request. */
+  /** Thrown when the node exits or closes the connection in the middle of a request. */
   public static final class NodeEnded extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -52,27 +54,28 @@ public final class NodeClient {
     }
   }
 
-  /** Hears how a request comes along. */
+  /** A receiver of a request's progress reports. */
   @FunctionalInterface
   public interface Progress<P> {
     void heard(P progress) throws IOException, InterruptedException;
   }
 
   /**
-   * Asks the node for something.
+   * Sends a request to the node and returns the response.
    *
-   * @throws CommandException if no node answers, or with what the node says
-   * @throws NodeEnded if it does not come to an answer
+   * @throws CommandException if no node responds, or if the node reports an error
+   * @throws NodeEnded if the connection ends before the response arrives
    */
   public <A> A ask(NodeRequest<A> request) throws IOException, InterruptedException {
     return ask(request, JsonNode.class, _ -> {});
   }
 
-  /** As {@link #ask(NodeRequest)}; reports progress. */
+  /** Sends a request like {@link #ask(NodeRequest)}, and reports its progress. */
   public <P, A> A ask(NodeRequest<A> asked, Class<P> progressType, Progress<P> progress)
       throws IOException, InterruptedException {
     checkExists();
-    byte[] request = line(asked); // the node does not wait long for it
+    // Encode the request before connecting, because the node does not wait long for it.
+    byte[] request = line(asked);
     try (SocketChannel channel = connect()) {
       send(channel, request);
       var lines =
@@ -95,13 +98,13 @@ public final class NodeClient {
           "the node at %s sent a reply that this release does not understand: %s"
               .formatted(socket, e.getOriginalMessage()),
           e);
-    } catch (SocketException e) { // something of the request lay unread
+    } catch (SocketException e) { // The node closed the connection with part of the request unread.
       throw ended(e);
     }
     throw new NodeEnded(socket);
   }
 
-  /** The arrays of the node. */
+  /** Returns the status of the node's arrays. */
   public List<ArraySummary> status() throws IOException, InterruptedException {
     try {
       return ask(new NodeRequest.Status(true));
@@ -109,7 +112,7 @@ public final class NodeClient {
       if (e.code() != ExitCode.USAGE) {
         throw e;
       }
-      return ask(new NodeRequest.Status()); // the node is of the first release
+      return ask(new NodeRequest.Status()); // The node runs the first release.
     }
   }
 
@@ -119,7 +122,8 @@ public final class NodeClient {
   }
 
   /**
-   * Without a socket there is no need to make a request, which takes a third of a command's time.
+   * Fails early if the socket does not exist. This avoids encoding the request, which takes a third
+   * of a command's run time.
    */
   private void checkExists() throws CommandException {
     ControlSocket.checkLength(socket);
@@ -139,7 +143,8 @@ public final class NodeClient {
   private CommandException noNode(IOException cause, String why) {
     return new CommandException(
         ExitCode.NO_NODE,
-        "no node answers at %s: %s; start one with systemctl start mirrorctl@NAME or mirrorctl node, or name its socket with --socket"
+        ("no node answers at %s: %s; start one with systemctl start mirrorctl@NAME or"
+                + " mirrorctl node, or specify its socket with --socket")
             .formatted(socket, why),
         cause);
   }

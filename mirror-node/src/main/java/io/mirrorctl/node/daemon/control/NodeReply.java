@@ -5,24 +5,24 @@ import com.fasterxml.jackson.annotation.JsonTypeName;
 import tools.jackson.databind.JsonNode;
 
 /**
- * What a node says to a request: any number of lines of progress, then one answer, each a line of
- * JSON. Empty lines in between only show that the node lives.
+ * A line of JSON that a node sends in reply to a request. The node sends any number of progress
+ * lines and then one final response. Empty lines in between only show that the node is alive.
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "reply")
 sealed interface NodeReply {
 
-  /** How far it came, or an event. */
+  /** A progress report or an event. */
   @JsonTypeName("progress")
   record Progress(JsonNode value) implements NodeReply {}
 
-  /** It was done. */
+  /** The response to a request that succeeded. */
   @JsonTypeName("done")
   record Done(JsonNode value) implements NodeReply {}
 
   /**
-   * It was not done.
+   * The response to a request that failed.
    *
-   * @param exit the exit code for the command
+   * @param exit the exit status for the command
    */
   @JsonTypeName("failed")
   record Failed(String message, int exit) implements NodeReply {}

@@ -1,6 +1,6 @@
 /**
- * The control socket: {@link ControlServer} is the end of the node, {@link NodeClient} that of a
- * command.
+ * The control socket. {@link ControlServer} is the node's side, and {@link NodeClient} is the
+ * command's side.
  *
  * <p>Not API: may change in any release.
  */

@@ -19,28 +19,29 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * Decides which disks an array is started from, and makes every refusal about that. Names only say
- * where to look: they change places from boot to boot, and the configuration may not know of disks
- * that were replaced. Superblocks and the node's notes decide. The decision opens and changes
- * nothing; all that it knows comes from one {@link DiskCatalog.Look}.
+ * The selection of the disks from which an array is started, including all reasons to refuse a
+ * start from those disks. Disk names only indicate where to search, because they can change from
+ * boot to boot, and the configuration may not list replacement disks. The superblocks and the
+ * node's own records determine the result. The selection opens and changes nothing, and gets all
+ * its information from one {@link DiskCatalog.Look}.
  *
- * <p>The role and state of each chosen disk are left to the assembly, which reads them when no
- * other node can change them.
+ * <p>The assembly determines the role and state of each selected disk, and reads them when no other
+ * node can change them.
  */
 public final class ArrayDecision {
-  /** With what a notice begins that names a disk without which the array starts. */
+  /** The prefix of a notice about a disk that is excluded when the array starts. */
   public static final String LEFT_OUT = "left out: ";
 
   private final NodeRequest.Assemble request;
   private final String name;
   private final DiskCatalog.Look look;
 
-  /** Members of any array on the disks of the request. */
+  /** The members of any array that were found on the disks of the request. */
   private final FoundDisks named;
 
   private final List<String> notices = new ArrayList<>();
 
-  /** Named disks that are not the array's, or cannot be read. */
+  /** The named disks that do not belong to the array or cannot be read. */
   private final List<Sight> others = new ArrayList<>();
 
   private FoundDisks members = FoundDisks.NONE;
@@ -55,10 +56,12 @@ public final class ArrayDecision {
   }
 
   /**
-   * Decides. What is wrong with a disk that stays is reported by the code that opens and reads it.
+   * Selects the disks. Problems with a selected disk are reported by the code that opens and reads
+   * it.
    *
-   * @param wanted the array, if that is known
-   * @throws ArrayException if the disks are another array's, or what is missing needs people
+   * @param wanted the UUID of the array, if it is known
+   * @throws ArrayException if the disks belong to another array, or if missing disks require an
+   *     operator's decision
    */
   static ArrayDecision of(
       NodeRequest.Assemble request, Optional<UUID> wanted, DiskCatalog.Look look)
@@ -73,34 +76,37 @@ public final class ArrayDecision {
     return decision;
   }
 
-  /** The disks to open. */
+  /** Returns the disks to open. */
   public List<String> disks() {
     return disks;
   }
 
-  /** The request with these disks. */
+  /** Returns the request with the selected disks. */
   public NodeRequest.Assemble request() {
     return new NodeRequest.Assemble(
         name, disks, request.run(), request.readOnly(), request.force(), request.coherent());
   }
 
-  /** What people should know about the choice. */
+  /** Returns notices about the selection for the operator. */
   public List<String> notices() {
     return List.copyOf(notices);
   }
 
-  /** Whether the array is only read, from the named disks alone, however old their data are. */
+  /**
+   * Returns whether the request only inspects the array: read-only and from the named disks alone,
+   * however old their data is.
+   */
   public static boolean isLookedInto(NodeRequest.Assemble request) {
     return request.run() && request.readOnly();
   }
 
-  // step 1: which array is meant
+  // Step 1: identify the array.
 
   /**
-   * The array that its superblocks call so, or that had the name when it was last in use here; or,
-   * as an array may be given any name, the one on the named disks, as long as nothing says that
-   * their names have changed places. Empty if the disks show none, or several that all have other
-   * names.
+   * Returns the array whose superblocks have the requested name, or that had the name when it last
+   * ran on this node. Because an array may be assembled under any name, the fallback is the array
+   * on the named disks, unless there is evidence that disk names have been swapped. Returns empty
+   * if the disks contain no array, or several arrays that all have other names.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> called = named.arraysCalled(name);
@@ -140,15 +146,18 @@ public final class ArrayDecision {
   }
 
   /**
-   * The array that had this name here, on these very disks by their names, which hold another one
-   * now, while it lives on elsewhere.
+   * Returns the array that had the requested name on this node and used these disk names, if the
+   * names now refer to another array and the original array is on other disks.
    */
   private Optional<UUID> moved() throws ArrayException {
     Optional<LastDisks.Last> last =
         look.last(name)
             .filter(before ->
                 request.disks().stream()
-                    .filter(disk -> DeviceNames.HOST.present(disk).equals(disk)) // may have moved
+                    .filter(disk ->
+                        DeviceNames.HOST
+                            .present(disk)
+                            .equals(disk)) // Only these names may have moved to another disk.
                     .anyMatch(before.disks()::contains));
     if (last.isEmpty()) {
       return Optional.empty();
@@ -165,12 +174,15 @@ public final class ArrayDecision {
     }
     FoundDisks strays = look.beside().filter(hasMoved);
     if (!strays.isEmpty() && !named.isEmpty()) {
-      throw otherArray("the one that was %s here is on %s".formatted(name, strays.text()));
+      throw otherArray("the array that was %s here is on %s".formatted(name, strays.text()));
     }
     return Optional.empty();
   }
 
-  /** Whether it is still at its last places, and no other array was made to have its name. */
+  /**
+   * Returns whether the array is still at its last locations, and no other array has been created
+   * with its name.
+   */
   private boolean isStillMeant(UUID array) {
     FoundDisks there = inSight(array);
     return !named.arrays().contains(array)
@@ -188,25 +200,28 @@ public final class ArrayDecision {
     return array;
   }
 
-  /** Why the array on this disk is to have another name here; empty if nothing says that. */
+  /**
+   * Returns the reason why the array on this disk must have another name on this node, or empty if
+   * there is none.
+   */
   private Optional<String> claim(Found only) {
     boolean isNewName = look.startup().of(name).isEmpty() && look.last(name).isEmpty();
     List<String> noted = look.noted(only.array());
     if (isNewName
         && (isLookedInto(request)
             || request.disks().stream().allMatch(disk -> DiskPatterns.isAmong(disk, noted)))) {
-      return Optional.empty(); // nobody expects other data under that name
+      return Optional.empty(); // No client expects other data under that name.
     }
     for (StartupArrays.Entry entry : look.startup().all()) {
       if (entry.name().equals(name)) {
         continue;
       }
       if (entry.uuid().filter(only.array()::equals).isPresent()) {
-        return Optional.of("that is to be %s on this node".formatted(entry.name()));
+        return Optional.of("that array is configured as %s on this node".formatted(entry.name()));
       }
       if (entry.name().equals(only.arrayName()) && !hasAnother(entry, only.array())) {
         return Optional.of(
-            "that is to be in use here, too, from %s: the names of disks have changed places"
+            "that array is also configured on this node, from %s: the names of disks have changed places"
                 .formatted(String.join(" and ", entry.disks())));
       }
     }
@@ -215,7 +230,9 @@ public final class ArrayDecision {
         .map("this node has another array in use as %s"::formatted);
   }
 
-  /** Whether the entry means another array than this one, which only shares its name. */
+  /**
+   * Returns whether the entry refers to a different array that only has the same name as this one.
+   */
   private boolean hasAnother(StartupArrays.Entry entry, UUID array) {
     List<UUID> own =
         look.at(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
@@ -223,16 +240,18 @@ public final class ArrayDecision {
   }
 
   /**
-   * Refuses an array that is called otherwise while one with the name that is asked for is in
-   * sight: names of disks may have changed places. If the node knows the one that is asked for, and
-   * has never had the other under its own name, somebody put that in its place.
+   * Refuses an array with a different name while an array with the requested name is visible,
+   * because disk names may have been swapped. The exception is a node that knows the requested name
+   * and has never run the other array under its own name: the operator has then substituted that
+   * array deliberately.
    */
   private void refuseBesideNamesake(Found only) throws ArrayException {
     if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
       return;
     }
     String full = only.superblock().setName();
-    String wanted = full.substring(0, full.indexOf(':') + 1) + name; // of the same host or cluster
+    // The prefix identifies the same host or cluster.
+    String wanted = full.substring(0, full.indexOf(':') + 1) + name;
     Set<String> namesakes =
         new TreeSet<>(
             look.known()
@@ -246,11 +265,11 @@ public final class ArrayDecision {
 
   private ArrayException otherArray(String why) {
     return ArrayException.refused(
-        "%s, and %s; name the disks of %s as they are called now, or the array that is meant by its uuid in the configuration file"
+        "%s, and %s; specify the disks of %s by their current names, or identify the array by its uuid in the configuration file"
             .formatted(owners(), why, name));
   }
 
-  /** What the named disks belong to. */
+  /** Describes the arrays to which the named disks belong. */
   private String owners() {
     return named.arrays().stream()
         .map(named::ofArray)
@@ -265,15 +284,18 @@ public final class ArrayDecision {
     return disks.text() + (disks.list().size() == 1 ? " belongs" : " belong");
   }
 
-  /** The notes about a name, if this array had it. */
+  /** Returns the node's record for an array name, if this array had that name. */
   private Optional<LastDisks.Last> last(String called, UUID array) {
     return look.last(called).filter(last -> last.array().equals(array));
   }
 
-  // step 2: which disks are its members
+  // Step 2: find the members of the array.
 
   /**
-   * @param isWanted a search has found the disks of the request; else people named these very disks
+   * Finds the members of the array.
+   *
+   * @param isWanted true if a scan found the disks of the request; false if the operator named
+   *     exactly these disks
    */
   private void findMembers(UUID array, boolean isWanted) throws ArrayException {
     members = named.ofArray(array);
@@ -287,7 +309,7 @@ public final class ArrayDecision {
         !others.isEmpty()
             || members.stream()
                 .anyMatch(member -> !members.wants(member) || members.isPast(member));
-    // else a request that names one disk of two means only that disk
+    // Otherwise, a request that names one of two disks means only that disk.
     boolean joins = isWanted || members.isEmpty() || (isOutdated && !isLookedInto(request));
     FoundDisks joined =
         joins && !members.isComplete() ? unnamedMembers(array, isWanted) : FoundDisks.NONE;
@@ -318,8 +340,9 @@ public final class ArrayDecision {
   }
 
   /**
-   * Twins stay if nothing says which is the member, and the assembly refuses them. Older states
-   * would be overwritten, so only naming them declares that they are not copies.
+   * Excludes disks that are copies of members. Duplicates remain if nothing shows which one is the
+   * member, and the assembly then refuses them. Older states of a member would be overwritten, so
+   * they are used only if the operator names them explicitly.
    */
   private void leaveOutCopies(List<String> noted) {
     FoundDisks all = members;
@@ -344,9 +367,9 @@ public final class ArrayDecision {
   }
 
   /**
-   * Known disks on which the members count, and those on which these count. What the kernel named
-   * may be another disk since the last boot, so that has to prove itself. If the node knows the
-   * array, it may be any disk of the host.
+   * Returns the known disks that the members' superblocks refer to, directly or transitively. A
+   * disk with a kernel-assigned name may be a different disk since the last boot, so its membership
+   * has to be proven. If the node knows the array, any disk of the host is a candidate.
    */
   private FoundDisks unnamedMembers(UUID array, boolean isWanted) {
     FoundDisks known = look.known().ofArray(array);
@@ -368,52 +391,58 @@ public final class ArrayDecision {
   private void join(FoundDisks joined) {
     for (String disk : joined.names()) {
       int place = request.disks().indexOf(disk);
-      if (place >= 0) { // it has come up since it was looked at
+      if (place >= 0) { // The disk has come online since it was probed.
         others.remove(look.named().get(place));
-      } else if (!members.isEmpty()) { // else it was said where all of it is
-        notices.add("%s is a member, too, by its superblock".formatted(disk));
+      } else if (!members
+          .isEmpty()) { // Otherwise an earlier notice has already listed all disks of the array.
+        notices.add("%s is also a member, according to its superblock".formatted(disk));
       }
     }
     members = members.plus(joined);
   }
 
-  // step 3: whether the array may start from them
+  // Step 3: check whether the array may start from these disks.
 
   /**
-   * Refuses to start from disks alone that the array had given up here. Their superblocks do not
-   * show that: nothing is written to a failed disk. If other nodes have gone on with such a disk
-   * alone, its superblock records that, and misses no other disk.
+   * Refuses to start only from disks that had been marked as failed on this node. Their superblocks
+   * do not show the failure, because nothing is written to a failed disk. If other nodes have
+   * continued with such a disk alone, its superblock records that and lists no other disk as
+   * missing.
    */
   private void refuseGivenUp(UUID array) throws ArrayException {
     Optional<LastDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
     if (last.isPresent()
         && members.stream().map(Found::device).noneMatch(last.get().holders()::contains)) {
-      refuseLeftBehind(array); // names the right disks, if they are there
+      refuseLeftBehind(array); // This refusal names the correct disks, if they are present.
       throw ArrayException.refused(
-              ("%s had been given up when the array was last in use here, on %s; start the"
-                      + " array with one of those disks. If all of them are permanently lost, use --run"
-                      + " --force; all writes that the stale disk missed are then lost")
+              ("%s had been marked as failed when the array was last in use here, on %s;"
+                      + " start the array with one of those disks. If all of them are permanently"
+                      + " lost, use --run --force; all writes that the stale disk missed are then"
+                      + " lost")
                   .formatted(members.text(), String.join(" and ", last.get().shown())))
           .withRemedy(ArrayException.Remedy.OPERATOR);
     }
   }
 
-  /** Refuses to start from disks alone without which another one in sight has gone on. */
+  /**
+   * Refuses to start only from stale disks if another visible disk shows that the array continued
+   * without them.
+   */
   private void refuseLeftBehind(UUID array) throws ArrayException {
     FoundDisks all = FoundDisks.merged(array, look.known(), look.host(), look.beside());
     FoundDisks current = all.filter(all::hasRole);
     if (!current.isEmpty() && members.stream().noneMatch(all::wants)) {
       throw ArrayException.refused(
-          "the array has gone on without %s; start it from the disks that have all data: mirrorctl assemble %s %s"
+          "the array kept running without %s; start it from the disks that have all data: mirrorctl assemble %s %s"
               .formatted(members.text(), name, current.typed()));
     }
   }
 
   /**
-   * Refuses named disks that cannot be members, with advice that leads nobody to a disk that was
-   * replaced. Members that are only missing are the affair of the assembly.
+   * Refuses named disks that cannot be members, with advice that never points to a disk that was
+   * replaced. The assembly handles members that are only missing.
    *
-   * @param isOutdated the request names disks that the array has no more
+   * @param isOutdated whether the request names disks that no longer belong to the array
    */
   private void refuseMissing(List<Sight> unfit, FoundDisks atHand, boolean isOutdated)
       throws ArrayException {
@@ -425,7 +454,7 @@ public final class ArrayDecision {
     if (!strays.isEmpty()) {
       FoundDisks all = atHand.plus(strays);
       throw ArrayException.failed(
-          "%s to the array by what the superblocks say, though not named%s; start %s"
+          "%s to the array according to the superblocks, though not named%s; start %s"
               .formatted(
                   belong(strays),
                   unfit.isEmpty() ? "" : " (" + whyNot + ")",
@@ -447,10 +476,10 @@ public final class ArrayDecision {
 
   private String advice(FoundDisks atHand) {
     if (atHand.isEmpty()) {
-      return "see whether these are the disks that are meant, and whether the node may read them";
+      return "check that these are the intended disks, and that the node may read them";
     }
     if (atHand.isComplete()) {
-      return "leave it out: the array starts without it";
+      return "omit it: the array starts without it";
     }
     Optional<LastDisks.Last> last = last(name, atHand.first().array());
     String unnamed =
@@ -460,11 +489,11 @@ public final class ArrayDecision {
                 !request.disks().contains(disk) && !DiskPatterns.isAmong(disk, atHand.names()))
             .collect(joining(" and "));
     if (!unnamed.isEmpty()) {
-      return "when it was last in use here the array had %s, which cannot be found now; name the disk as it is called now"
+      return "when it was last in use here the array had %s, which cannot be found now; specify the disk by its current name"
           .formatted(unnamed);
     }
     return (last.isEmpty() && atHand.missesLaterOnes()
-            ? "the array counts on a disk that came in later (number %s): if that is another one, name it instead; "
+            ? "the array expects a disk that was added later (number %s): if that is a different disk, specify it instead; "
                 .formatted(atHand.absent().stream().map(String::valueOf).collect(joining(", ")))
             : "")
         + "reconnect the missing disk if possible. Otherwise, --run starts the array"
@@ -472,17 +501,18 @@ public final class ArrayDecision {
   }
 
   /**
-   * Refuses to leave out a chosen disk that cannot be opened, if it is newer than the others: a
-   * process that has it in use may have started the array from it.
+   * Refuses to exclude a selected disk that cannot be opened if it is newer than the other disks,
+   * because the process that holds it may have started the array from it.
    *
-   * @param own its superblock, read after the others were opened
+   * @param own the disk's superblock, read after the other disks were opened
    */
   public static void refuseNewer(IOException why, Optional<Superblock> own, List<Superblock> opened)
       throws ArrayException {
     long events = opened.stream().mapToLong(Superblock::events).reduce(0, Math::max);
     if (own.isPresent() && own.get().events() > events) {
       throw ArrayException.refused(
-          "%s, and the array went on there without the other disks".formatted(why.getMessage()));
+          "%s, and the array kept running there without the other disks"
+              .formatted(why.getMessage()));
     }
   }
 }

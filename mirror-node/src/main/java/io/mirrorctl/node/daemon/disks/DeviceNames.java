@@ -14,33 +14,39 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Names of block devices that lead to the same disk after each boot. The kernel numbers devices in
- * the order in which it finds them, so {@code /dev/sdb} may be another disk tomorrow.
+ * A resolver for persistent block device names, which refer to the same disk after every boot. The
+ * kernel numbers devices in the order in which it detects them, so {@code /dev/sdb} may be a
+ * different disk after a reboot.
  *
- * <p>Threading: any thread. Reads directories below {@code /dev}, and no disk.
+ * <p>Threading: any thread. Reads directories below {@code /dev}, but never a disk.
  *
- * @param dev where the devices are
- * @param sys where the kernel lists them
+ * @param dev the directory of the device files
+ * @param sys the directory in which the kernel lists the block devices
  */
 public record DeviceNames(Path dev, Path sys) {
-  /** Those of this host. */
+  /** The device names of this host. */
   public static final DeviceNames HOST =
       new DeviceNames(Path.of("/dev"), Path.of("/sys/class/block"));
 
-  /** Drives that wait for a medium, and memory. */
+  /** Matches removable-media drives and RAM devices, which are not scanned. */
   private static final Pattern UNFIT = Pattern.compile("(sr|fd|zram)\\d+");
 
-  /** What udev takes from the contents of a disk: a copy has it, too. */
+  /**
+   * Matches names that udev derives from the contents of a disk, which a copy of the disk has too.
+   */
   private static final Pattern OF_CONTENTS = Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
 
-  /** Names of the disk itself, not of the way to it or of its model. */
+  /** Matches names that identify the disk itself, rather than its path or model. */
   private static final Pattern WORLD_WIDE =
       Pattern.compile("(wwn|nvme-eui|nvme-uuid|dm-uuid)[-.].*");
 
   private static final Pattern LETTERED = Pattern.compile("(xvd|[hsv]d)[a-z]+\\d*");
   private static final Pattern NUMBERED = Pattern.compile("([a-z]+)[-\\d].*");
 
-  /** Whether the kernel chose this name, so that another disk may have it after the next boot. */
+  /**
+   * Returns whether the kernel assigned this name, so that another disk may have it after the next
+   * boot.
+   */
   public boolean isKernels(String disk) {
     if (NbdUri.looksLike(disk)) {
       return false;
@@ -49,28 +55,37 @@ public record DeviceNames(Path dev, Path sys) {
     return dev.equals(path.getParent()) && !Files.isSymbolicLink(path);
   }
 
-  /** Whether this is a link by which udev names a disk. */
+  /** Returns whether this name is a link that udev created for a disk. */
   boolean isLink(String disk) {
     return !NbdUri.looksLike(disk) && Path.of(disk).startsWith(dev.resolve("disk"));
   }
 
-  /** The name that survives a boot: a link in {@code by-id} for what the kernel named. */
+  /**
+   * Returns a name that survives a reboot. For a kernel-assigned name, that is a link in {@code
+   * by-id}, if one exists.
+   */
   Optional<String> lasting(String disk) {
     return isKernels(disk) ? link(Path.of(disk)) : Optional.of(disk);
   }
 
-  /** The names that the kernel did not choose; all if there are no others. */
+  /**
+   * Returns the names that the kernel did not assign, or all names if the kernel assigned all of
+   * them.
+   */
   List<String> lasting(List<String> disks) {
     List<String> lasting = disks.stream().filter(disk -> !isKernels(disk)).toList();
     return lasting.isEmpty() ? disks : lasting;
   }
 
-  /** The lasting name, or the present one if there is none. */
+  /** Returns the persistent name, or the given name if there is none. */
   public String best(String disk) {
     return lasting(disk).orElse(disk);
   }
 
-  /** Whether another block device stands on this one, as a multipath device does on its paths. */
+  /**
+   * Returns whether another block device is stacked on this one, as a multipath device is on its
+   * paths.
+   */
   boolean isPart(String disk) {
     if (NbdUri.looksLike(disk) || !Path.of(disk).startsWith(dev)) {
       return false;
@@ -78,12 +93,15 @@ public record DeviceNames(Path dev, Path sys) {
     return !list(sys.resolve(name(Path.of(present(disk)))).resolve("holders")).isEmpty();
   }
 
-  /** The block devices of this host, without empty ones and those that others stand on. */
+  /**
+   * Returns the block devices of this host, except empty devices and devices on which others are
+   * stacked.
+   */
   public List<String> all() {
     return list(sys).stream()
         .filter(device -> !UNFIT.matcher(name(device)).matches() && !isEmpty(device))
         .map(device -> dev.resolve(name(device)))
-        .filter(Files::exists) // a container has few of them
+        .filter(Files::exists) // A container has only a few of the device files.
         .map(Path::toString)
         .filter(disk -> !isPart(disk))
         .toList();
@@ -93,7 +111,7 @@ public record DeviceNames(Path dev, Path sys) {
     try {
       return Files.readString(device.resolve("size")).strip().equals("0");
     } catch (IOException e) {
-      return true; // gone meanwhile
+      return true; // The device has disappeared in the meantime.
     }
   }
 
@@ -101,11 +119,11 @@ public record DeviceNames(Path dev, Path sys) {
     try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory)) {
       return ImmutableList.sortedCopyOf(entries);
     } catch (IOException | DirectoryIteratorException e) {
-      return List.of(); // not ours to see
+      return List.of(); // The directory is not accessible.
     }
   }
 
-  /** The kernel's present name of a disk that is named by a link below {@code /dev}. */
+  /** Returns the current kernel name of a disk that is named by a link below {@code /dev}. */
   public String present(String disk) {
     return NbdUri.looksLike(disk) || !Path.of(disk).startsWith(dev)
         ? disk
@@ -113,8 +131,8 @@ public record DeviceNames(Path dev, Path sys) {
   }
 
   /**
-   * Where to look for a disk after the next boot: the pattern of its name, or, if that does not
-   * last, of all devices of its kind.
+   * Returns a pattern that finds the disk after the next boot. The pattern matches the disk's
+   * persistent name or, if there is none, all devices of the same type.
    */
   public String pattern(String disk) {
     return lasting(disk).map(DiskPatterns::literal).orElseGet(() -> dev.resolve(kind(disk)) + "*");
@@ -145,7 +163,7 @@ public record DeviceNames(Path dev, Path sys) {
           ? link.resolveSibling(Files.readSymbolicLink(link)).normalize()
           : link;
     } catch (IOException e) {
-      return link; // gone meanwhile
+      return link; // The link has disappeared in the meantime.
     }
   }
 }

@@ -17,21 +17,23 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Where a node looks for the disks of its arrays, and what it remembers of them. It only reads.
+ * The locations in which a node searches for the disks of its arrays, together with its records of
+ * those disks. The catalog never writes.
  *
- * <p>Threading: any thread. Blocks: as {@link DiskSearch}.
+ * <p>Threading: any thread. Blocks as {@link DiskSearch} does.
  *
- * @param devices names the block devices of the host
+ * @param devices lists the block devices of the host
  */
 public record DiskCatalog(
     DiskSearch search, StartupArrays startup, LastDisks last, Supplier<List<String>> devices) {
 
   /**
-   * Looks at the disks, and decides which of them an array is started from.
+   * Probes the disks and selects those from which an array is started.
    *
-   * @param wanted the array, if that is known
-   * @param renamed arrays that the node has in use under another name than their superblocks'
-   * @throws ArrayException as {@link ArrayDecision#of}
+   * @param wanted the UUID of the array, if it is known
+   * @param renamed the arrays that the node runs under a name that differs from the one in their
+   *     superblocks
+   * @throws ArrayException as described for {@link ArrayDecision#of}
    */
   public ArrayDecision decide(
       NodeRequest.Assemble request, Optional<UUID> wanted, Set<String> renamed)
@@ -47,7 +49,10 @@ public record DiskCatalog(
     return new Look(request.disks(), renamed);
   }
 
-  /** Looks at the configured disks, and at the host's block devices for arrays that these lack. */
+  /**
+   * Scans the configured disks, and also the host's block devices for wanted arrays that are not on
+   * the configured disks.
+   */
   public DiskSearch.Result scan(List<UUID> wanted) {
     DiskSearch.Result configured = search.look();
     List<UUID> unseen = wanted.stream().filter(array -> !configured.has(array)).toList();
@@ -64,9 +69,9 @@ public record DiskCatalog(
   }
 
   /**
-   * The disks that a decision uses. The named disks are read at once. Each wider circle is read
-   * when the decision first needs it, and never again: a silent disk of another array must not
-   * delay an array that is whole.
+   * The probe results on which one disk selection is based. The named disks are read immediately.
+   * Each wider set of disks is read only once, when the selection first needs it, because an
+   * unresponsive disk of another array must not delay an array that is complete.
    */
   final class Look {
     private final List<String> names;
@@ -82,34 +87,35 @@ public record DiskCatalog(
       this.named = search.lookAtNamed(names);
     }
 
-    /** The disks of the request, in their order. */
+    /** Returns the disks of the request, in order. */
     ImmutableList<Sight> named() {
       return named;
     }
 
-    /** Members on all disks that the node was given, or had in use. */
+    /** Returns the members on all disks that the node was configured with or has used. */
     FoundDisks known() {
       return FoundDisks.among(known.get().values());
     }
 
-    /** Members on all block devices of the host. */
+    /** Returns the members on all block devices of the host. */
     FoundDisks host() {
       return host.get();
     }
 
-    /** Members on disks that were not named, in the directories of those that were. */
+    /** Returns the members on other disks in the same directories as the named disks. */
     FoundDisks beside() {
       return beside.get();
     }
 
-    /** Members on the disks that the node is to start an array from. */
+    /** Returns the members on the disks from which the node is configured to start an array. */
     FoundDisks at(StartupArrays.Entry entry) {
       return members(entry.disks());
     }
 
     /**
-     * Why disks cannot be used that may be the array's: those that it had when it was last in use
-     * here, or else those that the node is configured to look at.
+     * Returns the reasons why possible disks of the array cannot be used. These are the disks that
+     * the array had when it last ran on this node, or else the disks that the node is configured to
+     * scan.
      */
     List<String> unusable(UUID array) {
       List<String> had = unusable(DeviceNames.HOST.lasting(noted(array)));
@@ -125,12 +131,12 @@ public record DiskCatalog(
           .toList();
     }
 
-    /** The array that had this name when it was last in use here. */
+    /** Returns the array that had this name when it last ran on this node. */
     Optional<LastDisks.Last> last(String name) {
       return last.of(name);
     }
 
-    /** Names of the disks that an array had when it was last in use here. */
+    /** Returns the names of the disks that an array had when it last ran on this node. */
     List<String> noted(UUID array) {
       return last.disksOf(array);
     }
@@ -139,7 +145,10 @@ public record DiskCatalog(
       return startup;
     }
 
-    /** Whether an array is in use under this name, though its superblocks have another. */
+    /**
+     * Returns whether an array is running under this name although its superblocks have another
+     * name.
+     */
     boolean isRenamed(String name) {
       return renamed.contains(name);
     }

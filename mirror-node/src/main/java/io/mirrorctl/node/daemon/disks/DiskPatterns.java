@@ -20,18 +20,19 @@ import java.util.regex.Pattern;
 import java.util.regex.PatternSyntaxException;
 
 /**
- * The places where disks are looked for: absolute paths, in which each name may have the shell's
- * {@code *}, {@code ?} and {@code [...]}, and NBD URLs.
+ * Utilities for the patterns that specify where to search for disks. A pattern is an NBD URL, or an
+ * absolute path in which each component may contain the shell wildcards {@code *}, {@code ?} and
+ * {@code [...]}.
  *
  * <p>Threading: stateless.
  */
 public final class DiskPatterns {
   private static final Pattern WILD = Pattern.compile("[*?\\[{]");
 
-  /** What has to be escaped in a name that is wild. */
+  /** Matches the characters that must be escaped in a path component that contains wildcards. */
   private static final Pattern SPECIAL = Pattern.compile("[*?\\[{\\\\]");
 
-  /** The type in {@code st_mode}, and that of block devices. */
+  /** The mask for the file type in {@code st_mode}, followed by the type of block devices. */
   private static final int TYPE = 0xF000;
 
   private static final int BLOCK_DEVICE = 0x6000;
@@ -41,9 +42,9 @@ public final class DiskPatterns {
   private DiskPatterns() {}
 
   /**
-   * Returns the pattern.
+   * Validates and returns the pattern.
    *
-   * @throws IllegalArgumentException if it can name no disk
+   * @throws IllegalArgumentException if the pattern cannot match any disk
    */
   static String check(String pattern) {
     if (NbdUri.looksLike(pattern)) {
@@ -59,14 +60,14 @@ public final class DiskPatterns {
       }
     } catch (InvalidPathException | PatternSyntaxException e) {
       throw new IllegalArgumentException(
-          "\"%s\" is no path: %s".formatted(pattern, e.getMessage()), e);
+          "\"%s\" is not a valid path: %s".formatted(pattern, e.getMessage()), e);
     }
     return pattern;
   }
 
   /**
-   * The regular files and block devices that the patterns fit, and the URLs. A disk that several
-   * paths lead to is named by the first of them, in the order of the patterns, then by name.
+   * Returns the regular files and block devices that match the patterns, and the URLs. A disk with
+   * several paths is listed under the first one, ordered by pattern and then by name.
    */
   public static List<String> expand(List<String> patterns) {
     Map<Object, String> disks = new LinkedHashMap<>();
@@ -84,12 +85,15 @@ public final class DiskPatterns {
     return List.copyOf(disks.values());
   }
 
-  /** Whether it may fit several disks, or has what must be escaped. */
+  /**
+   * Returns whether the pattern contains a wildcard character, so that it may match several disks
+   * or needs escaping.
+   */
   public static boolean isWild(String pattern) {
     return WILD.matcher(pattern).find();
   }
 
-  /** The pattern that fits this disk alone. */
+  /** Returns the pattern that matches only this disk. */
   static String literal(String disk) {
     return NbdUri.looksLike(disk)
         ? disk
@@ -100,7 +104,10 @@ public final class DiskPatterns {
     return WILD.matcher(name).find() ? SPECIAL.matcher(name).replaceAll("\\\\$0") : name;
   }
 
-  /** Disks in the directory of this one, by name; not more than can be looked at soon. */
+  /**
+   * Returns the other disks in the directory of this disk, sorted by name. The number is limited so
+   * that they can be probed quickly.
+   */
   static List<String> beside(String disk) {
     if (NbdUri.looksLike(disk)) {
       return List.of();
@@ -116,14 +123,14 @@ public final class DiskPatterns {
             .toList();
   }
 
-  /** Without names that lead to the disk of an earlier one. */
+  /** Returns the names without those that refer to the same disk as an earlier name. */
   static List<String> distinct(List<String> disks) {
     Map<Object, String> found = new LinkedHashMap<>();
     disks.forEach(disk -> found.putIfAbsent(identity(disk), disk));
     return List.copyOf(found.values());
   }
 
-  /** Whether one of the names leads to this disk. */
+  /** Returns whether one of the names refers to this disk. */
   public static boolean isAmong(String disk, Collection<String> names) {
     return names.stream().map(DiskPatterns::identity).anyMatch(identity(disk)::equals);
   }
@@ -148,7 +155,10 @@ public final class DiskPatterns {
     return found;
   }
 
-  /** As a shell does it: hidden files only if the pattern says so. */
+  /**
+   * Returns the matching directory entries. As in a shell, hidden files match only if the pattern
+   * begins with a dot.
+   */
   private static List<Path> matching(Path directory, String glob) {
     try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory, glob)) {
       List<Path> names = new ArrayList<>();
@@ -160,11 +170,14 @@ public final class DiskPatterns {
       names.sort(null);
       return names;
     } catch (IOException | DirectoryIteratorException e) {
-      return List.of(); // no such directory, or none that we may read
+      return List.of(); // The directory does not exist or is not readable.
     }
   }
 
-  /** Anything else is never opened: a FIFO would hang, a tape would wind. */
+  /**
+   * Returns whether the path is a regular file or a block device. Other files are never opened,
+   * because a FIFO would block and a tape would rewind.
+   */
   private static boolean isDisk(Path path) {
     try {
       int mode = (Integer) Files.getAttribute(path, "unix:mode");
@@ -178,7 +191,7 @@ public final class DiskPatterns {
     try {
       return path.toRealPath();
     } catch (IOException e) {
-      return path; // gone meanwhile
+      return path; // The file has disappeared in the meantime.
     }
   }
 }

@@ -32,17 +32,19 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * Finds members of arrays among the disks that the node is configured to look at, by what their
- * superblocks say. It only reads, disturbs no user of a disk, and opens only regular files and
- * block devices.
+ * A scanner that finds array members among the node's configured disks by reading their
+ * superblocks. It only reads, does not disturb other users of a disk, and opens only regular files
+ * and block devices.
  *
- * <p>Threading: any thread. Blocks: as long as the slowest disk takes to answer, some 10 s for an
- * NBD server that is silent, and 30 s at most.
+ * <p>Threading: any thread. Blocks until the slowest disk responds, which takes about 10 s for an
+ * unresponsive NBD server and at most 30 s.
  */
 public final class DiskSearch {
   private static final System.Logger LOG = System.getLogger(DiskSearch.class.getName());
 
-  /** As long as arrays wait for their disks by default. */
+  /**
+   * The timeout for probing a disk, which equals the default time that arrays wait for their disks.
+   */
   private static final Duration LONGEST = Duration.ofSeconds(30);
 
   private final ImmutableList<String> patterns;
@@ -51,21 +53,25 @@ public final class DiskSearch {
   private final Env env;
   private volatile List<String> remembered = List.of();
 
-  /** Disks that have answered nothing for too long; each keeps a thread until it answers. */
+  /** The disks whose probe has timed out. Each occupies a thread until it responds. */
   private final Set<String> silent = ConcurrentHashMap.newKeySet();
 
   /**
-   * @param patterns absolute paths with {@code *}, {@code ?} and {@code [...]} in their names, and
-   *     NBD URLs, as {@link #checkPattern} returns them
-   * @param disks opens them
+   * Creates a scanner.
+   *
+   * @param patterns NBD URLs and absolute paths that may contain {@code *}, {@code ?} and {@code
+   *     [...]}, as {@link #checkPattern} returns them
+   * @param disks opens the disks
    */
   public DiskSearch(List<String> patterns, Disks disks, Env env) {
     this(patterns, disk -> disks.open(disk, new DeviceAccess.ReadOnly()), LONGEST, env);
   }
 
   /**
-   * @param opener opens them for reading
-   * @param longest how long a disk may take
+   * Creates a scanner with the given timeout.
+   *
+   * @param opener opens the disks for reading
+   * @param longest the timeout for probing one disk
    */
   DiskSearch(List<String> patterns, OpenDisks.Opener opener, Duration longest, Env env) {
     this.patterns = patterns.stream().map(DiskPatterns::check).collect(toImmutableList());
@@ -77,10 +83,11 @@ public final class DiskSearch {
   /**
    * A disk with a superblock that can be assembled.
    *
-   * @param disk its path or URL
-   * @param kind of the array's bitmap
-   * @param cluster that the bitmap names; empty if it is not a clustered one, or cannot be read
-   * @param traces of the bitmap's slots
+   * @param disk the path or URL of the disk
+   * @param kind the type of the array's bitmap
+   * @param cluster the cluster name in the bitmap; empty if the bitmap is not clustered or cannot
+   *     be read
+   * @param traces the traces of the bitmap's slots
    */
   record Found(
       String disk,
@@ -96,27 +103,33 @@ public final class DiskSearch {
       return superblock.deviceUuid();
     }
 
-    /** What its superblock calls the array, without the host. */
+    /** Returns the array name in the superblock, without the host. */
     String arrayName() {
       return superblock.arrayName();
     }
 
-    /** Whether another disk may have its name after the next boot. */
+    /** Returns whether another disk may have this disk's name after the next boot. */
     boolean hasKernelsName() {
       return DeviceNames.HOST.isKernels(disk);
     }
 
-    /** Whether one of these names leads to it. */
+    /** Returns whether one of the names refers to this disk. */
     boolean isAt(Collection<String> names) {
       return DiskPatterns.isAmong(disk, names);
     }
 
-    /** Whether the array has gone on since the disk was as it is, as the other one shows. */
+    /**
+     * Returns whether the other disk shows that the array has changed since this disk was last
+     * updated.
+     */
     boolean isOlderThan(Found other) {
       return superblock.events() < other.superblock.events() || lacksWritesOf(other);
     }
 
-    /** The same by the traces of writes alone: a crash may cost a disk the newest events. */
+    /**
+     * Returns whether the write traces alone show that this disk is older than the other. Event
+     * counts are ignored, because a disk may miss the latest update in a crash.
+     */
     boolean lacksWritesOf(Found other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
           .anyMatch(slot -> traces.get(slot).isOlderThan(other.traces.get(slot)));
@@ -124,18 +137,18 @@ public final class DiskSearch {
   }
 
   /**
-   * What was seen.
+   * The result of a scan.
    *
-   * @param looked how many disks were looked at
-   * @param leftOut those that could not be read, or that somebody else may have taken since they
-   *     were members, each with the reason
+   * @param looked the number of disks that were probed
+   * @param leftOut the disks that could not be read, or that may have been reused for something
+   *     else since they were members, each with the reason
    */
   public record Result(int looked, ImmutableList<Found> members, ImmutableList<String> leftOut) {
     boolean has(UUID array) {
       return members.stream().anyMatch(found -> found.array().equals(array));
     }
 
-    /** The same with members that were found elsewhere. */
+    /** Returns a copy that includes members that were found elsewhere. */
     Result with(List<Found> more) {
       return new Result(
           looked + more.size(),
@@ -144,20 +157,24 @@ public final class DiskSearch {
     }
   }
 
-  /** What was seen of one disk. */
+  /** The result of probing one disk. */
   sealed interface Sight {
-    /** What its superblock says, if it has one that can be assembled. */
+    /** Returns the disk's metadata, if it has a superblock that can be assembled. */
     default Optional<Found> member() {
       return Optional.empty();
     }
 
-    /** Why it is no member of the array that it was named for, with its name. */
+    /**
+     * Returns a message, including the disk's name, that explains why the disk is not a member of
+     * the array for which it was named.
+     */
     String whyNot();
 
     /**
-     * It belongs to an array.
+     * A disk that belongs to an array.
      *
-     * @param hasCorruptLog its bad-block log cannot be read, so an assembly refuses it
+     * @param hasCorruptLog whether the disk's bad-block log cannot be read, so that an assembly
+     *     refuses the disk
      */
     record Member(Found found, boolean hasCorruptLog) implements Sight {
       @Override
@@ -172,25 +189,29 @@ public final class DiskSearch {
       }
     }
 
-    /** It can be read, and belongs to none. */
+    /** A disk that is readable and belongs to no array. */
     record Stranger(String whyNot) implements Sight {}
 
-    /** It cannot be opened or read, or somebody else may have taken it since it was a member. */
+    /**
+     * A disk that cannot be opened or read, or that may have been reused for something else since
+     * it was a member.
+     */
     record LeftOut(String whyNot) implements Sight {}
   }
 
   /**
    * Returns the pattern in the form in which its disks will be named.
    *
-   * @throws IllegalArgumentException if it can name no disk
+   * @throws IllegalArgumentException if the pattern cannot match any disk
    */
   public static String checkPattern(String pattern) {
     return DiskPatterns.check(pattern);
   }
 
   /**
-   * The path or URL of the disk with this device UUID. Empty if there is none, or if there are
-   * several: which of two copies is meant is not for this node to guess, and the log names them.
+   * Returns the path or URL of the disk with this device UUID. Returns empty if there is no such
+   * disk, or if there are several. In the latter case the node logs their names instead of guessing
+   * which copy is intended.
    */
   public Optional<String> find(UUID device) {
     List<String> found =
@@ -210,7 +231,7 @@ public final class DiskSearch {
     return found.stream().findFirst();
   }
 
-  /** Looks at all disks. */
+  /** Probes all disks. */
   Result look() {
     List<String> names = disks();
     List<Sight> sights = look(names);
@@ -223,7 +244,7 @@ public final class DiskSearch {
             .collect(toImmutableList()));
   }
 
-  /** The names of all disks that are there to be looked at. */
+  /** Returns the names of all existing disks that match the patterns. */
   List<String> disks() {
     return DiskPatterns.expand(
         Stream.concat(patterns.stream(), remembered.stream()).distinct().toList());
@@ -242,12 +263,15 @@ public final class DiskSearch {
     return !patterns.isEmpty() || !remembered.isEmpty();
   }
 
-  /** Looks at these disks, whatever is configured. */
+  /** Probes the given disks, regardless of the configuration. */
   ImmutableList<Sight> look(List<String> names) {
     return look(names, true);
   }
 
-  /** Looks at disks of which somebody says that they are members; whether to take them is left. */
+  /**
+   * Probes disks that were explicitly named as members, and leaves the decision whether to use them
+   * to the caller.
+   */
   ImmutableList<Sight> lookAtNamed(List<String> names) {
     return look(names, false);
   }
@@ -258,7 +282,9 @@ public final class DiskSearch {
   }
 
   /**
-   * @param judged by all that is on them, not their superblocks alone
+   * Probes the given disks concurrently.
+   *
+   * @param judged whether to check for other content on the disks, in addition to their superblocks
    */
   private ImmutableList<Sight> look(List<String> names, boolean judged) {
     List<CompletableFuture<Sight>> sights =
@@ -266,7 +292,9 @@ public final class DiskSearch {
     return sights.stream().map(CompletableFuture::join).collect(toImmutableList());
   }
 
-  /** One that is silent must hold up neither the others nor the node. */
+  /**
+   * Starts probing a disk. An unresponsive disk must delay neither the other disks nor the node.
+   */
   private CompletableFuture<Sight> begin(String disk, boolean judged) {
     var silence = new Sight.LeftOut(disk + ": it does not answer");
     if (silent.contains(disk)) {
@@ -323,7 +351,10 @@ public final class DiskSearch {
     }
   }
 
-  /** What cannot be read is none: no array needs a trace to start. */
+  /**
+   * Reads the traces of all slots. An unreadable trace counts as absent, because an array does not
+   * need traces to start.
+   */
   private static ImmutableList<Trace> traces(BlockDevice device, MemberMetadata metadata) {
     var traces = ImmutableList.<Trace>builder();
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {

@@ -24,29 +24,39 @@ import java.nio.file.InvalidPathException;
 import java.nio.file.Path;
 import java.util.Optional;
 
-/** Disks as users name them: a file, a block device or an NBD URL. */
+/**
+ * Opens disks by the names that users give them: the path of a file or block device, or an NBD URL.
+ */
 public final class Disks {
   private static final String HOST = HostName.ours();
 
-  /** A superblock, and each page of a bitmap, is written by itself. */
+  /**
+   * The largest minimum request size that a disk may have. A superblock and each bitmap page are
+   * written individually.
+   */
   private static final int LARGEST_MINIMUM = 4096;
 
-  /** For servers whose certificates are signed by authorities that Java knows. */
+  /** An instance for servers whose certificates are signed by authorities that Java trusts. */
   public static final Disks DEFAULT = new Disks(NbdClientTls.DEFAULT);
 
   private final NbdClientTls tls;
   private final String user;
 
   /**
-   * @param tls for disks at {@code nbds://} URLs
+   * Creates an instance with the default user description.
+   *
+   * @param tls the TLS settings for disks at {@code nbds://} URLs
    */
   public Disks(NbdClientTls tls) {
     this(tls, "mirrorctl");
   }
 
   /**
-   * @param tls for disks at {@code nbds://} URLs
-   * @param user what opens the disks, shown to clients that a disk server refuses meanwhile
+   * Creates an instance.
+   *
+   * @param tls the TLS settings for disks at {@code nbds://} URLs
+   * @param user a description of the program that opens the disks, which is shown to clients that a
+   *     disk server refuses in the meantime
    */
   public Disks(NbdClientTls tls, String user) {
     this.tls = tls;
@@ -54,10 +64,11 @@ public final class Disks {
   }
 
   /**
-   * The name under which every command and every node knows the disk, whatever directory it was
-   * typed in: a path is made absolute, a URL gets the form in which the device names itself.
+   * Returns the canonical name under which every command and every node knows the disk, regardless
+   * of the directory in which it was typed. A path is made absolute, and a URL is converted to the
+   * form in which the device reports its name.
    *
-   * @throws IllegalArgumentException if the text names no disk
+   * @throws IllegalArgumentException if the text is not a valid disk name
    */
   public static String name(String typed) {
     if (typed.isBlank()) {
@@ -69,15 +80,15 @@ public final class Disks {
     try {
       return Path.of(typed).toAbsolutePath().normalize().toString();
     } catch (InvalidPathException e) {
-      throw new IllegalArgumentException("\"%s\" is no path".formatted(typed), e);
+      throw new IllegalArgumentException("\"%s\" is not a valid path".formatted(typed), e);
     }
   }
 
   /**
-   * Opens a disk. What the access says about other users holds for files and block devices, and for
-   * exports of disk servers; others let anybody write to an NBD export.
+   * Opens a disk. The restrictions that the access mode places on other users are enforced for
+   * files, block devices and the exports of disk servers. Other NBD servers let any client write.
    *
-   * @param disk as {@link #name} returns it
+   * @param disk the name as {@link #name} returns it
    */
   public BlockDevice open(String disk, DeviceAccess access) throws IOException {
     if (NbdUri.looksLike(disk)) {
@@ -87,9 +98,9 @@ public final class Disks {
   }
 
   /**
-   * The same for a member of a shared array.
+   * Opens a member of a clustered array.
    *
-   * @param self sent to servers, which refuse this identity once it is fenced
+   * @param self the identity that is sent to servers, which refuse it once it has been fenced
    */
   public BlockDevice open(String disk, DeviceAccess.SharedBy access, NodeIdentity self)
       throws IOException {
@@ -100,8 +111,8 @@ public final class Disks {
   }
 
   /**
-   * The same with a disk that keeps dead nodes out itself: by a persistent reservation, or as a
-   * disk server does.
+   * Opens a member of a clustered array that fences dead nodes itself, either through a persistent
+   * reservation or as a disk server does.
    */
   public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {
     if (NbdUri.looksLike(disk)) {
@@ -127,7 +138,7 @@ public final class Disks {
     }
   }
 
-  /** The superblock of a disk, if it can be opened and has one. */
+  /** Returns the superblock of a disk, if the disk can be opened and has one. */
   public Optional<Superblock> superblock(String disk) {
     try (BlockDevice device = open(disk, new DeviceAccess.ReadOnly())) {
       return superblock(device);
@@ -136,14 +147,17 @@ public final class Disks {
     }
   }
 
-  /** The superblock of an open disk, if it has one. */
+  /** Returns the superblock of an open disk, if it has one. */
   public static Optional<Superblock> superblock(BlockDevice device) throws IOException {
     return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(var own)
         ? Optional.of(own)
         : Optional.empty();
   }
 
-  /** Names of files are bytes, of which a search may have found some that make no text. */
+  /**
+   * Converts a disk name to a path. File names are bytes, and a search may have found names that
+   * are not valid text.
+   */
   private static Path path(String disk) throws IOException {
     try {
       return Path.of(disk);

@@ -22,9 +22,10 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * Disks that a look has found, and what their superblocks record about each other. Immutable.
+ * An immutable set of disks that a scan has found, with queries about what their superblocks record
+ * about each other.
  *
- * <p>Questions about members make sense for the disks of one array.
+ * <p>The queries about members are meaningful only for the disks of a single array.
  */
 record FoundDisks(ImmutableList<Found> list) {
   static final FoundDisks NONE = new FoundDisks(ImmutableList.of());
@@ -33,12 +34,15 @@ record FoundDisks(ImmutableList<Found> list) {
     return new FoundDisks(disks.collect(toImmutableList()));
   }
 
-  /** The members of any array among what was seen. */
+  /** Returns the members of any array among the scanned disks. */
   static FoundDisks among(Collection<Sight> sights) {
     return of(sights.stream().flatMap(sight -> sight.member().stream()));
   }
 
-  /** The members of one array in several places, each once, sorted by the kernel's names. */
+  /**
+   * Returns the members of one array from several sets, without duplicates and sorted by their
+   * kernel names.
+   */
   static FoundDisks merged(UUID array, FoundDisks... places) {
     Map<String, Found> disks = new TreeMap<>();
     Stream.of(places)
@@ -75,29 +79,31 @@ record FoundDisks(ImmutableList<Found> list) {
     return filter(found -> found.array().equals(array));
   }
 
-  /** Their arrays, in the order of the disks. */
+  /** Returns the arrays of these disks, in the order of the disks. */
   List<UUID> arrays() {
     return stream().map(Found::array).distinct().toList();
   }
 
-  /** The arrays that have this name in their superblocks. */
+  /** Returns the arrays that have the given name in their superblocks. */
   List<UUID> arraysCalled(String name) {
     return arrays().stream()
         .filter(array -> ofArray(array).first().arrayName().equals(name))
         .toList();
   }
 
-  /** Their paths or URLs. */
+  /** Returns the paths or URLs of the disks. */
   List<String> names() {
     return stream().map(Found::disk).toList();
   }
 
-  /** Their names in a sentence. */
+  /** Returns the names of the disks for use in a sentence. */
   String text() {
     return String.join(" and ", names());
   }
 
-  /** Their names in a command, such that they survive a boot where they can. */
+  /**
+   * Returns the names of the disks for use in a command, preferring names that survive a reboot.
+   */
   String typed() {
     return stream()
         .map(Found::disk)
@@ -106,14 +112,17 @@ record FoundDisks(ImmutableList<Found> list) {
         .collect(joining(" "));
   }
 
-  // what they record about the members of their array
+  // What the disks record about the members of their array
 
-  /** The superblock that counts; empty if none of the disks has a role. */
+  /** Returns the authoritative superblock, or an empty result if none of the disks has a role. */
   private Optional<Superblock> freshest() {
     return Superblock.freshest(stream().map(Found::superblock));
   }
 
-  /** Numbers of the disks that the freshest superblock counts on, and that are not among these. */
+  /**
+   * Returns the numbers of the disks that the freshest superblock expects and that are not in this
+   * set.
+   */
   Set<Integer> absent() {
     Set<Integer> absent = new TreeSet<>();
     freshest()
@@ -129,12 +138,12 @@ record FoundDisks(ImmutableList<Found> list) {
     return absent;
   }
 
-  /** Whether the array counts on no other disk. */
+  /** Returns whether the array expects no other disk. */
   boolean isComplete() {
     return freshest().isPresent() && absent().isEmpty();
   }
 
-  /** Whether each role has its member among them. */
+  /** Returns whether this set contains a member for every role. */
   boolean isWhole() {
     return isComplete()
         && freshest()
@@ -144,12 +153,14 @@ record FoundDisks(ImmutableList<Found> list) {
             .isPresent();
   }
 
-  /** Whether the array counts on absent disks that came in after it was made. */
+  /** Returns whether the array expects absent disks that were added after it was created. */
   boolean missesLaterOnes() {
     return absent().stream().anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
   }
 
-  /** Whether the array still has a use for a disk: not for one that was replaced. */
+  /**
+   * Returns whether the array still needs a disk. It does not need a disk that has been replaced.
+   */
   boolean wants(Found found) {
     Superblock own = found.superblock();
     return freshest()
@@ -157,13 +168,16 @@ record FoundDisks(ImmutableList<Found> list) {
         .isEmpty();
   }
 
-  /** Whether the array went on without a disk, whose number another one may have by now. */
+  /**
+   * Returns whether the array has continued without a disk, whose number may now belong to another
+   * disk.
+   */
   boolean isPast(Found found) {
     Superblock own = found.superblock();
     return freshest().filter(of -> own.isActive() && !own.keepsUpWith(of)).isPresent();
   }
 
-  /** Whether a disk has a role in the array as that is now. */
+  /** Returns whether a disk has a role in the array's current configuration. */
   boolean hasRole(Found found) {
     return freshest().isPresent()
         && found.superblock().isActive()
@@ -171,7 +185,10 @@ record FoundDisks(ImmutableList<Found> list) {
         && !isPast(found);
   }
 
-  /** The absent members among other disks of the array; of copies of one disk none. */
+  /**
+   * Returns the absent members among other disks of the array. A disk that exists in several copies
+   * is not returned.
+   */
   FoundDisks missedAmong(FoundDisks others) {
     Optional<Superblock> freshest = freshest();
     Set<Integer> absent = absent();
@@ -183,9 +200,12 @@ record FoundDisks(ImmutableList<Found> list) {
         .filter(others::isOnlyOne);
   }
 
-  // which of them are copies
+  // Detection of copies
 
-  /** The disks with the device UUID of this one: the member, copies, paths below multipath. */
+  /**
+   * Returns the disks that have the same device UUID as the given disk: the member, its copies, and
+   * the paths below a multipath device.
+   */
   FoundDisks twinsOf(Found found) {
     return filter(one -> one.device().equals(found.device()));
   }
@@ -195,10 +215,11 @@ record FoundDisks(ImmutableList<Found> list) {
   }
 
   /**
-   * Of twins, the member itself; several if nothing shows which it is. Superblocks do not: a copy
-   * that was tried out may look newer than the member.
+   * Returns the original among disks with the same device UUID, or several disks if nothing
+   * identifies it. Superblocks do not identify it, because a copy that has been tested may look
+   * newer than the member.
    *
-   * @param noted names of the array's disks when it was last in use here
+   * @param noted the names of the array's disks when it was last in use on this node
    */
   FoundDisks originals(List<String> noted) {
     FoundDisks whole = filter(twin -> !DeviceNames.HOST.isPart(twin.disk()));
@@ -207,11 +228,12 @@ record FoundDisks(ImmutableList<Found> list) {
   }
 
   /**
-   * Disks that lack what the other members have, though their superblocks agree: a member that was
-   * put back from a snapshot, or a copy of one that is gone. If a disk lags further, the assembly
-   * knows that the array has gone on without it.
+   * Returns the disks that lack writes that the other members have, although their superblocks
+   * agree. Such a disk is a member that was restored from a snapshot, or a copy of a member that is
+   * gone. If a disk lags further, the assembly itself detects that the array has continued without
+   * it.
    *
-   * @param noted as for {@link #originals}
+   * @param noted see {@link #originals}
    */
   FoundDisks olderStates(List<String> noted) {
     return filter(one -> one.hasKernelsName() && !hasLastingName(one, noted))
@@ -221,25 +243,28 @@ record FoundDisks(ImmutableList<Found> list) {
                     one.superblock().keepsUpWith(other.superblock()) && one.lacksWritesOf(other)));
   }
 
-  /** Whether it is noted under a name that leads to the same disk after each boot. */
+  /**
+   * Returns whether the disk is recorded under a name that refers to the same disk after every
+   * reboot.
+   */
   private static boolean hasLastingName(Found found, List<String> noted) {
     return found.isAt(noted.stream().filter(name -> !DeviceNames.HOST.isKernels(name)).toList());
   }
 
   /**
-   * Further members on block devices that nobody named, as after a boot that gave the devices other
-   * names. Nobody vouches for these, so each has to show that it is the disk itself: a copy would
-   * be overwritten, or served as if it were up to date. Copies of all members are not recognised
-   * while every original is gone.
+   * Returns further members on block devices that were not named, as happens after a reboot that
+   * renamed the devices. No operator has vouched for these disks, so each must prove that it is the
+   * original: a copy would be overwritten, or served as if it were up to date. Copies of all
+   * members are not recognized as copies while every original is gone.
    *
-   * @param host disks of the array on the block devices of the host
-   * @param noted as for {@link #originals}
+   * @param host the array's disks among the block devices of the host
+   * @param noted see {@link #originals}
    */
   FoundDisks provenAmong(FoundDisks host, List<String> noted) {
     FoundDisks others =
         host.filter(found -> !DeviceNames.HOST.isPart(found.disk()) && !found.isAt(names()));
     FoundDisks all = plus(others);
-    // where a disk of the array had a link in /dev/disk, the others were found by theirs
+    // If one disk of the array had a link in /dev/disk, the others were found through their links.
     List<String> links = noted.stream().filter(DeviceNames.HOST::isLink).toList();
     FoundDisks proven =
         others
@@ -250,8 +275,9 @@ record FoundDisks(ImmutableList<Found> list) {
   }
 
   /**
-   * Whether these include more local disks than the array had. The extra disk belongs to a disk
-   * server on this host that has not started yet, and opening it would lock that server out.
+   * Returns whether this set includes more local disks than the array had. The extra disk belongs
+   * to a disk server on this host that has not started yet, and opening it would lock that server
+   * out.
    */
   private boolean includesServedDisk(List<String> noted) {
     long served = noted.stream().filter(NbdUri::looksLike).count();

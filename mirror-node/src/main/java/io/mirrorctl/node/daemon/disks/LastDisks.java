@@ -21,45 +21,47 @@ import org.jspecify.annotations.Nullable;
 import tools.jackson.core.JacksonException;
 
 /**
- * The disks that the node's arrays had when they were last in use, kept in a file: what took the
- * place of a disk since the configuration was written is found again, and names that have changed
- * places are noticed. Superblocks decide whether what is said here still holds, so it may be old,
- * another node's, or not there at all. The file also records which host attached each array last.
+ * A file-backed record of the disks that the node's arrays had when they were last in use. With it,
+ * the node finds disks that have replaced others since the configuration was written, and detects
+ * device names that have been swapped. The superblocks decide whether the record is still accurate,
+ * so the file may be outdated, belong to another node, or be missing. The file also records which
+ * host last attached each array.
  *
- * <p>Threading: any thread. Failure: what cannot be saved is logged; only the help that it would
- * have given is lost.
+ * <p>Threading: safe to call from any thread. A failure to save is logged, and loses only the help
+ * that the record would have given.
  */
 public final class LastDisks {
   private static final System.Logger LOG = System.getLogger(LastDisks.class.getName());
 
-  /** Of more arrays those that were in use last are kept. */
+  /** The maximum number of arrays. Beyond this, only the most recently used arrays are kept. */
   private static final int MOST_ARRAYS = 256;
 
   private static final long LONGEST_FILE = 1 << 20;
 
   private final Optional<Path> file;
 
-  /** By name, the last one to change at the end. */
+  /** The arrays by name, with the most recently changed array last. */
   private final Map<String, Last> arrays = new LinkedHashMap<>();
 
-  /** The hosts that had the arrays attached last, by UUID. */
+  /** The hosts that last had the arrays attached, by array UUID. */
   private final Map<UUID, AttachLock.Claim> claims = new ConcurrentHashMap<>();
 
   /**
-   * An array as it was.
+   * The last known state of an array.
    *
-   * @param array its UUID
-   * @param disks members and spares, by all names that may lead to them
-   * @param holders device UUIDs of those that held all data; empty if an earlier version wrote this
+   * @param array the array's UUID
+   * @param disks the members and spares, under all names that may refer to them
+   * @param holders the device UUIDs of the disks that held all data; empty if an earlier version
+   *     wrote the entry
    */
   public record Last(UUID array, ImmutableList<String> disks, ImmutableList<UUID> holders) {
-    /** The disks for people: by names that outlive a boot, if there are any. */
+    /** Returns the disks for display, under names that survive a reboot if there are any. */
     List<String> shown() {
       return DeviceNames.HOST.lasting(disks);
     }
   }
 
-  /** In the file. */
+  /** An entry as it is stored in the file. */
   private record Entry(
       String name,
       String uuid,
@@ -70,9 +72,9 @@ public final class LastDisks {
   private record Content(List<Entry> arrays) {}
 
   /**
-   * Begins with what the file says.
+   * Loads the record from the file.
    *
-   * @param file none: nothing outlives the process
+   * @param file the file; if empty, nothing outlives the process
    */
   public LastDisks(Optional<Path> file) {
     this.file = file;
@@ -99,27 +101,28 @@ public final class LastDisks {
         }
       }
     } catch (NoSuchFileException e) {
-      // the first start
+      // This is the first start.
     } catch (IOException | JacksonException | IllegalArgumentException | NullPointerException e) {
       LOG.log(
           Level.WARNING,
-          "{0}, which says what disks the arrays had, cannot be read and begins anew: {1}",
+          "{0}, which records the disks that the arrays had, cannot be read and will be"
+              + " replaced: {1}",
           from,
           e.getMessage());
     }
   }
 
-  /** The array that had this name. */
+  /** Returns the array that had the given name. */
   public synchronized Optional<Last> of(String name) {
     return Optional.ofNullable(arrays.get(name));
   }
 
-  /** All disks that any of the arrays had. */
+  /** Returns all disks that any of the arrays had. */
   synchronized List<String> all() {
     return arrays.values().stream().flatMap(last -> last.disks().stream()).distinct().toList();
   }
 
-  /** The disks that an array had, whatever it was called. */
+  /** Returns the disks that an array had, under any array name. */
   synchronized List<String> disksOf(UUID array) {
     return arrays.values().stream()
         .filter(last -> last.array().equals(array))
@@ -128,7 +131,10 @@ public final class LastDisks {
         .toList();
   }
 
-  /** Keeps what an array has now. Blocks: writes the file if that is news. */
+  /**
+   * Records the current disks of an array. If they have changed, this method blocks while it writes
+   * the file.
+   */
   public synchronized void keep(String name, Last now) {
     if (now.equals(arrays.get(name))) {
       return;
@@ -141,17 +147,20 @@ public final class LastDisks {
     save();
   }
 
-  /** The host that had an array attached last, as far as is known. */
+  /** Returns the host that last had an array attached, as far as is known. */
   public AttachLock.Claim claim(UUID array) {
     return claims.getOrDefault(array, AttachLock.Claim.NONE);
   }
 
-  /** For a claim that must not last; to be {@linkplain #save saved}. */
+  /** Replaces a claim that must not persist. The caller must {@linkplain #save save} the change. */
   public void replace(UUID array, AttachLock.Claim now) {
     claims.put(array, now);
   }
 
-  /** Records which host has an array attached now. Blocks: false if the file cannot be written. */
+  /**
+   * Records which host has an array attached now. This method blocks, and returns false if the file
+   * cannot be written.
+   */
   public synchronized boolean claimed(UUID array, AttachLock.Claim now) {
     AttachLock.Claim before = claim(array);
     claims.put(array, now);
@@ -162,7 +171,7 @@ public final class LastDisks {
     return saved;
   }
 
-  /** Blocks: writes the file; false if that fails. */
+  /** Writes the file. This method blocks, and returns false if writing fails. */
   @CanIgnoreReturnValue
   public synchronized boolean save() {
     return file.isEmpty() || write(file.get());
@@ -187,7 +196,8 @@ public final class LastDisks {
     } catch (IOException e) {
       LOG.log(
           Level.WARNING,
-          "what disks the arrays have cannot be kept in {0}: {1}; make its directory writable, or name another with XDG_STATE_HOME",
+          "the list of the disks of the arrays cannot be saved in {0}: {1}; make its"
+              + " directory writable, or name another with XDG_STATE_HOME",
           to,
           e.getMessage());
       return false;

@@ -13,9 +13,9 @@ import java.io.IOException;
 import java.util.List;
 
 /**
- * Several disks, open at once: either all or none.
+ * A set of disks that are opened together: either all of them are open or none is.
  *
- * @param devices in the order of their names
+ * @param devices the devices, in the order of their names
  */
 public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable {
 
@@ -28,8 +28,8 @@ public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable
   /**
    * Opens the disks.
    *
-   * @param opener opens each
-   * @param disks as {@link Disks#name} returns them
+   * @param opener opens each disk
+   * @param disks the names as {@link Disks#name} returns them
    */
   public static OpenDisks open(Disks opener, List<String> disks, DeviceAccess access)
       throws IOException {
@@ -51,7 +51,7 @@ public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable
   }
 
   /**
-   * Opens disks that are to be overwritten, for nobody else. One that somebody uses is refused to
+   * Opens disks that are to be overwritten, for exclusive use. A disk that is in use is refused to
    * protect its data.
    */
   public static OpenDisks toOverwrite(Disks opener, List<String> disks) throws IOException {
@@ -65,7 +65,10 @@ public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable
     }
   }
 
-  /** Closes a disk that cannot be used, and keeps why. */
+  /**
+   * Closes a disk after a failure. A failure to close is added to the original failure as a
+   * suppressed exception.
+   */
   public static void closeAfter(Closeable device, Throwable why) {
     try {
       device.close();
@@ -74,7 +77,7 @@ public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable
     }
   }
 
-  /** The disk of that name, which must be one of them. */
+  /** Returns the disk with the given name, which must be in this set. */
   public BlockDevice named(String disk) {
     return devices.stream().filter(d -> d.name().equals(disk)).findFirst().orElseThrow();
   }

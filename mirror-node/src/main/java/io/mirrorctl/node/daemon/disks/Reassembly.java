@@ -13,26 +13,33 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * How an array that was in use comes back by itself: with all disks that it was asked for with or
- * had since, as any may have been taken back meanwhile, and without {@code --run} or {@code
- * --force}: that was somebody's word for then, and others may have written since to a disk that is
- * not at hand now.
+ * The parameters with which an array that was in use is reassembled automatically. They include all
+ * disks that were requested for the array or that it has had since, because any of them may have
+ * been re-added in the meantime. They exclude {@code --run} and {@code --force}: those options were
+ * an operator's decision for that time, and other nodes may since have written to a disk that is
+ * not available now.
  *
- * @param array its UUID
- * @param spares disks that no superblock asks for, so that they are waited for
+ * @param array the array's UUID
+ * @param spares the disks that no superblock requires, which are listed so that the reassembly
+ *     waits for them
  */
 public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
 
-  /** The same without waiting for spares: they may be gone for good, and can be added again. */
+  /**
+   * Returns a copy that does not wait for spares, which may be gone permanently and can be added
+   * again.
+   */
   public Reassembly withoutSpares() {
     return new Reassembly(request, array, ImmutableSet.of());
   }
 
   /**
-   * What brings the array back now: its disks that can be read and still belong to it. A disk that
-   * cannot be read is left out if the superblocks of the others do not count on it. Blocks.
+   * Returns the request that reassembles the array now, with those of its disks that are readable
+   * and still belong to it. An unreadable disk is omitted if the superblocks of the other disks do
+   * not expect it. This method blocks.
    *
-   * @throws IOException if they do, or it was a spare, saying why it cannot be read
+   * @throws IOException if an unreadable disk is expected or was a spare; the message says why it
+   *     cannot be read
    */
   public NodeRequest.Assemble now(DiskSearch search) throws IOException {
     Map<UUID, String> there = new LinkedHashMap<>();
@@ -46,12 +53,13 @@ public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<
         case DiskSearch.Sight.Member(var found, boolean hasCorruptLog)
             when found.array().equals(array) && !hasCorruptLog ->
             there.putIfAbsent(found.device(), disk);
-        default -> {} // no member of this array any more
+        default -> {} // The disk is no longer a member of this array.
       }
     }
     List<String> disks = List.copyOf(there.values());
     try (OpenDisks open = search.open(disks)) {
-      ArrayIdentity.checkWhole(open.devices()); // before other nodes are disturbed by a join
+      // Check this before a join disturbs the other nodes.
+      ArrayIdentity.checkWhole(open.devices());
     } catch (ArrayException e) {
       throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
     }

@@ -21,37 +21,39 @@ import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
- * What a scan is to do about an array, decided from what was seen. Pure: reads and starts nothing.
+ * The action that a scan should take for an array, based on the disks that it found. The decision
+ * is pure: it reads and starts nothing.
  *
- * @param name on this node
- * @param uuid the array, if it was seen or is configured
+ * @param name the name of the array on this node
+ * @param uuid the array's UUID, if it was found or is configured
  */
 public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
-  /** What to do. */
+  /** The action to take. */
   public sealed interface Verdict {
-    /** It is to be assembled, which may still be refused. */
+    /** The array should be assembled, which may still be refused. */
     record Start(NodeRequest.Assemble request) implements Verdict {}
 
-    /** The node has it in use. */
+    /** The node already has the array in use. */
     record Running() implements Verdict {}
 
-    /** It is wanted and cannot be assembled. */
+    /** The array is wanted but cannot be assembled. */
     record Missing(String reason) implements Verdict {}
 
-    /** This node may take the array only on request. */
+    /** This node may assemble the array only on explicit request. */
     record Foreign(String reason) implements Verdict {}
   }
 
   /**
-   * The node that looks for arrays.
+   * The node that scans for arrays.
    *
-   * @param cluster that the node belongs to
-   * @param host its name, which superblocks of this host's own arrays begin with
+   * @param cluster the cluster to which the node belongs
+   * @param host the host name, with which the names in the superblocks of this host's own arrays
+   *     begin
    */
   public record Looker(Optional<String> cluster, String host) {}
 
-  /** The configured arrays, in their order. */
+  /** Returns the decisions for the configured arrays, in their order. */
   public static List<ScanDecision> configured(
       Collection<WantedArray> wanted, DiskSearch.Result look, Map<String, UUID> running) {
     List<ScanDecision> choices = new ArrayList<>();
@@ -77,7 +79,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
                 .formatted(
                     look.looked() == 0
                         ? "no block device of this host"
-                        : "none of the %d disks that were looked at, and no block device of this host,"
+                        : "none of the %d scanned disks, and no block device of this host,"
                             .formatted(look.looked()),
                     MdUuid.format(array.uuid().get()),
                     look.leftOut().isEmpty()
@@ -94,7 +96,9 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
             .withCoherent(array.coherent()));
   }
 
-  /** All arrays of which a disk was seen, in the order of their disks. */
+  /**
+   * Returns the decisions for all arrays of which a disk was found, in the order of their disks.
+   */
   public static List<ScanDecision> found(
       DiskSearch.Result look, Map<String, UUID> running, Looker looker) {
     var all = new FoundDisks(look.members());
@@ -110,7 +114,10 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     return choices.stream().map(choice -> choice.ifOnlyOne(choices, running)).toList();
   }
 
-  /** What the freshest superblock says counts, whichever disk was seen first. */
+  /**
+   * Returns the decision for one array. The freshest superblock is authoritative, regardless of
+   * which disk was found first.
+   */
   private static ScanDecision of(FoundDisks members, Looker looker) {
     DiskSearch.Found freshest =
         Collections.max(
@@ -121,7 +128,10 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
         verdict(freshest, members.names(), looker));
   }
 
-  /** Of several arrays with one name none is taken: their order says nothing. */
+  /**
+   * Rejects this array if another array has the same name. None of them is assembled, because their
+   * order is meaningless.
+   */
   private ScanDecision ifOnlyOne(List<ScanDecision> all, Map<String, UUID> running) {
     if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
       return this;
@@ -185,7 +195,10 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
                 .formatted(cluster, looker.cluster().get()));
   }
 
-  /** Another host that sees the same disks may be using the array; they would not show it. */
+  /**
+   * Rejects an array that was created on another host. A host that sees the same disks may be using
+   * the array, and the disks would not show it.
+   */
   private static Optional<Verdict> otherHost(
       DiskSearch.Found member, List<String> disks, Looker looker) {
     String full = member.superblock().setName();
@@ -195,11 +208,12 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     }
     String name = member.arrayName();
     return foreign(
-        "%s, which may have it in use; if it is this node's, start it by %s, or name it in the configuration file, by its uuid"
+        ("%s, which may be using it; if the array belongs to this node, start it with"
+                + " %s, or list it by its uuid in the configuration file")
             .formatted(
                 host.isEmpty()
-                    ? "its superblocks do not tell on which host it was made"
-                    : "it was made on host " + host,
+                    ? "its superblocks do not record on which host it was created"
+                    : "it was created on host " + host,
                 command(ArrayNames.isOne(name) ? name : "NAME", disks)));
   }
 

@@ -8,21 +8,23 @@ import io.mirrorctl.node.answer.ExitCode;
 import java.util.List;
 
 /**
- * Whether several nodes can have a disk at once: what one has written must be what the others read.
- * An NBD server says so ({@code NBD_FLAG_CAN_MULTI_CONN}); one that does not may keep a cache for
- * each connection.
+ * The check whether several nodes can use a disk concurrently, which requires that each node reads
+ * what the others have written. An NBD server guarantees this with {@code NBD_FLAG_CAN_MULTI_CONN}.
+ * A server without that flag may keep a separate cache for each connection.
  */
 public final class SharedView {
   private SharedView() {}
 
-  /** Whether all nodes see the same data there, as far as its server or its name says. */
+  /**
+   * Returns whether all nodes see the same data on the disk, according to its server or its name.
+   */
   public static boolean isPromised(BlockDevice disk) {
     return !NbdUri.looksLike(disk.name())
         || disk.features().contains(DeviceFeature.SHARED_FLUSH)
         || NbdUri.parse(disk.name()).multiConn();
   }
 
-  /** As {@link #check(BlockDevice)}, for several. */
+  /** Applies {@link #check(BlockDevice)} to several disks. */
   public static void check(List<BlockDevice> disks) throws CommandException {
     for (BlockDevice disk : disks) {
       check(disk);
@@ -30,9 +32,9 @@ public final class SharedView {
   }
 
   /**
-   * Refuses a disk for an array that nodes are to share.
+   * Checks that a disk is suitable for an array that several nodes will share.
    *
-   * @throws CommandException if its server does not promise that
+   * @throws CommandException if the disk's server does not guarantee a consistent view
    */
   public static void check(BlockDevice disk) throws CommandException {
     if (!isPromised(disk)) {

@@ -14,19 +14,20 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The arrays that the node takes into use when it starts, by its command line and its configuration
- * file, and what that would miss of the arrays as they are now.
+ * The arrays that the node assembles at startup, according to its command line and its
+ * configuration file. This class also determines which of an array's current disks that
+ * configuration would miss.
  */
 public final class StartupArrays {
   private final ImmutableList<Entry> entries;
   private final ImmutableList<String> patterns;
 
   /**
-   * An array.
+   * An array that is assembled at startup.
    *
-   * @param disks its members by name; or else
-   * @param uuid the array
-   * @param typed by the option --assemble
+   * @param disks the members by name, unless the array is identified by its UUID
+   * @param uuid the array's UUID, unless its disks are listed
+   * @param typed whether the array was specified with the option --assemble
    */
   record Entry(String name, List<String> disks, Optional<UUID> uuid, boolean typed) {}
 
@@ -41,7 +42,7 @@ public final class StartupArrays {
     this.patterns = ImmutableList.copyOf(config.disks());
   }
 
-  /** All disks that are named. */
+  /** Returns all disks that are named explicitly. */
   List<String> disks() {
     return entries.stream().flatMap(entry -> entry.disks().stream()).distinct().toList();
   }
@@ -54,7 +55,10 @@ public final class StartupArrays {
     return entries;
   }
 
-  /** What has to be written so that the next start finds these disks of an array, too. */
+  /**
+   * Returns the configuration change that is needed for the next start to find the given disks of
+   * an array as well.
+   */
   public Optional<String> gap(String name, UUID array, Collection<String> disks) {
     Optional<Entry> entry = of(name);
     if (entry.isEmpty()) {
@@ -79,12 +83,13 @@ public final class StartupArrays {
       return "start it with " + option(entry.name(), names);
     }
     if (entry.uuid().isPresent()) {
-      return "write below disks: in its configuration file: " + patterns(missed);
+      return "add the following under disks: in its configuration file: " + patterns(missed);
     }
     return names.stream().noneMatch(DeviceNames.HOST::isKernels)
         ? "%s needs this line below arrays: in its configuration file: disks: %s"
             .formatted(entry.name(), yaml(names))
-        : "as these names may change at a boot, %s needs uuid: \"%s\" instead of its disks: in its configuration file, and %s below the file's own disks:"
+        : ("because these names may change after a reboot, %s needs uuid: \"%s\" instead"
+                + " of its disks: in the configuration file, and %s under the top-level disks:")
             .formatted(entry.name(), MdUuid.format(array), patterns(disks));
   }
 
@@ -102,7 +107,7 @@ public final class StartupArrays {
                     .collect(joining(",")));
   }
 
-  /** JSON is YAML, too. */
+  /** Formats a list as YAML, of which JSON is a subset. */
   private static String yaml(Collection<String> disks) {
     return ControlJson.MAPPER.writeValueAsString(disks).replace("\",\"", "\", \"");
   }

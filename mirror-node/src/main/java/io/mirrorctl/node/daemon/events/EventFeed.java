@@ -20,8 +20,8 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * Delivers events to all listeners. Publishing never waits: a listener that is too slow loses
- * events, and is notified of how many.
+ * The feed that delivers a node's events to all listeners. Publishing never blocks. A listener that
+ * is too slow loses events, and is notified of how many it has lost.
  */
 public final class EventFeed implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(EventFeed.class.getName());
@@ -37,7 +37,7 @@ public final class EventFeed implements AutoCloseable {
   private final InstantSource clock;
   private final List<Subscription> subscriptions = new CopyOnWriteArrayList<>();
 
-  /** The newest last; guarded by itself. */
+  /** The most recent events, with the newest last. Guarded by itself. */
   private final Deque<NodeEvent> last = new ArrayDeque<>();
 
   public EventFeed(InstantSource clock) {
@@ -54,28 +54,31 @@ public final class EventFeed implements AutoCloseable {
     subscriptions.forEach(subscription -> subscription.offer(event));
   }
 
-  /** The same, and writes it to the log of the part that reports it. */
+  /** Publishes an event, and also writes it to the log of the component that reports it. */
   public void tell(NodeEvent event, System.Logger log, Level level) {
     System.Logger target = level == Level.INFO && isMilestone(event) ? INCIDENTS : log;
     target.log(level, "{0}: {1}", event.event(), event.sentence());
     tell(event);
   }
 
-  /** Every membership change pauses I/O briefly. A long pause is logged as a problem. */
+  /**
+   * Returns whether an event belongs in the incident log. Pauses of I/O do not, because every
+   * membership change pauses I/O briefly, and a long pause is logged as a problem.
+   */
   private static boolean isMilestone(NodeEvent event) {
     return event.severity() != Severity.DEBUG
         && !EventKind.IO_HELD.matches(event)
         && !EventKind.IO_RESUMED.matches(event);
   }
 
-  /** What happened last, the newest first. */
+  /** Returns the most recent events, newest first. */
   public List<NodeEvent> last() {
     synchronized (last) {
       return List.copyOf(last.reversed());
     }
   }
 
-  /** The time for an event. */
+  /** Returns the timestamp for a new event. */
   public Instant now() {
     return clock.instant();
   }
@@ -87,10 +90,10 @@ public final class EventFeed implements AutoCloseable {
   }
 
   /**
-   * Calls a listener for each event from now on, in order, until the returned subscription or the
-   * feed is closed.
+   * Calls a listener for each future event, in order, until the returned subscription or the feed
+   * is closed.
    *
-   * @param io has a thread for it as long as that lasts
+   * @param io the executor that provides a thread for the lifetime of the subscription
    */
   public Subscription tellAll(Consumer<NodeEvent> listener, Executor io) {
     Subscription subscription = subscribe();
@@ -98,13 +101,13 @@ public final class EventFeed implements AutoCloseable {
     return subscription;
   }
 
-  /** Subscriptions end when they have delivered their queued events. */
+  /** Closes all subscriptions, which end once they have delivered their queued events. */
   @Override
   public void close() {
     subscriptions.forEach(Subscription::close);
   }
 
-  /** Events from the moment it was made to the moment it is closed. */
+  /** A subscription, which receives the events from its creation until it is closed. */
   public final class Subscription implements Closeable {
     private final BlockingQueue<NodeEvent> waiting = new ArrayBlockingQueue<>(MOST_WAITING);
     private final AtomicLong lost = new AtomicLong();
@@ -116,7 +119,7 @@ public final class EventFeed implements AutoCloseable {
       }
     }
 
-    /** The next event, waited for at most so long. */
+    /** Returns the next event, waiting for at most the given time. */
     public Optional<NodeEvent> next(long millis) throws InterruptedException {
       NodeEvent event = waiting.poll();
       if (event == null && lost.get() > 0) {
@@ -146,7 +149,7 @@ public final class EventFeed implements AutoCloseable {
       try {
         listener.accept(event);
       } catch (RuntimeException | Error e) {
-        LOG.log(Level.ERROR, "a listener failed at " + event.event(), e);
+        LOG.log(Level.ERROR, "a listener failed on event " + event.event(), e);
       }
     }
 

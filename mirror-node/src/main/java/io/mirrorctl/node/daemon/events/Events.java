@@ -13,11 +13,14 @@ import java.util.Optional;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
-/** Puts what happens on a node into words. {@link EventKind} lists the kinds. */
+/**
+ * Factory methods for a node's events and their human-readable messages. {@link EventKind} lists
+ * the kinds.
+ */
 public final class Events {
   private Events() {}
 
-  /** What all events have; the array is empty for those about the node. */
+  /** The fields that all events share. The array is empty for events about the node. */
   private record At(Instant time, String array) {
     NodeEvent plain(EventKind kind, String message) {
       return event(kind, null, null, null, message);
@@ -94,7 +97,7 @@ public final class Events {
           at.disk(
               EventKind.OTHER_DISK,
               e.disk(),
-              "is not used: another disk answers, with " + e.found());
+              "is not used: another disk responds at its address, with " + e.found());
       case ArrayEvent.WrongDataCorrected e ->
           at.disk(
               EventKind.WRONG_DATA_CORRECTED,
@@ -174,7 +177,8 @@ public final class Events {
 
   public static NodeEvent onePath(Instant time, String node) {
     String message =
-        "listens at every address, so hosts may find only one path; start it with an address of its own in --iscsi";
+        "listens on every address, so hosts may find only one path; start it with an"
+            + " address of its own in --iscsi";
     return new At(time, "").node(EventKind.ONE_PATH, node, message);
   }
 

@@ -26,7 +26,7 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import org.jspecify.annotations.Nullable;
 
-/** The arrays of this node, for its targets. */
+/** The adapter that makes this node's arrays available to its iSCSI targets as LUNs. */
 final class ArraysAsLuns implements LunArrays {
   private static final System.Logger LOG = System.getLogger(ArraysAsLuns.class.getName());
 
@@ -36,7 +36,7 @@ final class ArraysAsLuns implements LunArrays {
   private final Optional<ClusterMembership> membership;
   private final Env env;
 
-  /** Of all LUNs of this node. */
+  /** The admission checks of all LUNs of this node. */
   private final Set<Admitted> luns = ConcurrentHashMap.newKeySet();
 
   ArraysAsLuns(
@@ -54,7 +54,10 @@ final class ArraysAsLuns implements LunArrays {
     arrays.beforeUse(array -> luns.forEach(lun -> lun.ask(array)));
   }
 
-  /** An array that is not a LUN of this node may still have a label that a later map needs. */
+  /**
+   * Maintains the LUN label of an array. An array that is not a LUN of this node may still have a
+   * label that a later map command needs.
+   */
   private static void maintainLabel(NodeArray array) {
     try {
       array.mirror().note().maintain();
@@ -73,7 +76,9 @@ final class ArraysAsLuns implements LunArrays {
     NodeArray array = arrays.find(name);
     if (membership.isPresent() && array.shared().isEmpty()) {
       throw ArrayException.failed(
-          "%s is an array of this node alone, and a LUN of a cluster is for all its nodes; make one with mirrorctl create NAME DISK DISK --cluster %s"
+          ("%s is not a clustered array, but a LUN of a cluster must be available to all"
+                  + " its nodes; create a clustered array with mirrorctl create NAME DISK DISK"
+                  + " --cluster %s")
               .formatted(name, membership.get().cluster()));
     }
     BlockDevice device = array.clients();
@@ -87,7 +92,7 @@ final class ArraysAsLuns implements LunArrays {
         array.request().coherent());
   }
 
-  /** Whether nothing that a dead node began can reach the array any more. */
+  /** Returns whether it is certain that no I/O started by a dead node can still reach the array. */
   private boolean isWhole(NodeArray array) {
     if (membership.isEmpty() || array.shared().isEmpty()) {
       return true;
@@ -123,7 +128,10 @@ final class ArraysAsLuns implements LunArrays {
         env);
   }
 
-  /** What a LUN may use: asked before an array comes into use, as disks may let it wait. */
+  /**
+   * The check whether a LUN may use an array. It runs before the array comes into use, because it
+   * may block on the disks.
+   */
   private static final class Admitted {
     private final UUID uuid;
     private final Admission admission;
@@ -178,7 +186,7 @@ final class ArraysAsLuns implements LunArrays {
         giveBack(redo, array.get());
       }
     } else if (keeps) {
-      throw new IOException("the array is not in use here any more");
+      throw new IOException("the array is no longer in use on this node");
     }
   }
 
@@ -191,7 +199,7 @@ final class ArraysAsLuns implements LunArrays {
       }
       LOG.log(
           Level.WARNING,
-          "{0}: the end of the array stays taken for atomic writes: {1}",
+          "{0}: the end of the array remains reserved for atomic writes: {1}",
           array.name(),
           e.getMessage());
     }
@@ -202,7 +210,7 @@ final class ArraysAsLuns implements LunArrays {
     claims.release(array);
   }
 
-  /** Cards as notes on the disks of the arrays that this node has in use. */
+  /** LUN labels that are stored in the note area on the disks of the arrays that this node uses. */
   private record DiskCards(String node, NodeArrays arrays, Optional<ClusterMembership> membership)
       implements LunCards {
 
@@ -219,7 +227,7 @@ final class ArraysAsLuns implements LunArrays {
       return arrays.find(array).findFirst().map(Disks::new);
     }
 
-    /** The disks of an array that is in use, or about to be. */
+    /** The disks of an array that is in use or about to come into use. */
     record Disks(NodeArray array) implements Place {
 
       @Override
@@ -248,7 +256,8 @@ final class ArraysAsLuns implements LunArrays {
         if (number == 0 && card.isPresent()) {
           LOG.log(
               Level.WARNING,
-              "{0}: its disks have no room for what initiators reserve, which this node alone knows",
+              "{0}: the disks have no room to store the reservations of initiators, so"
+                  + " only this node knows them",
               array.name());
         }
         return number;

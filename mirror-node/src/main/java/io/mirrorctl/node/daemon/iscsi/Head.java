@@ -38,17 +38,21 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's part in serving the iSCSI targets of its cluster. Those with a mode it serves
- * together with the other nodes. Those without it serves while it has the lock {@code head}, and
- * stands by otherwise. Another node gets that lock when this one has given it up, or can do no harm
- * any more: it is out of the cluster, its lease is over, and it is fenced where that is required.
+ * This node's role in serving the iSCSI targets of its cluster. The node serves targets that have a
+ * mode jointly with the other nodes. It serves targets without a mode only while it holds the lock
+ * {@code head}, and stands by otherwise. Another node acquires that lock when this node has
+ * released it or can no longer do harm, which means that this node is out of the cluster, its lease
+ * has expired, and it has been fenced if fencing is required.
  *
- * <p>Threading: each incarnation of the node has a thread for each kind of target.
+ * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
 final class Head implements ClusterMembership.Tenant, Closeable {
   private static final System.Logger LOG = System.getLogger(Head.class.getName());
 
-  /** After so long LUNs whose arrays are still missing are not ready, or left to other heads. */
+  /**
+   * How long to wait for missing arrays. After this time, their LUNs are reported as not ready or
+   * are left to other heads.
+   */
   private static final Duration FOR_ARRAYS = Duration.ofSeconds(30);
 
   private static final Duration LOOK = Duration.ofMillis(100);
@@ -66,8 +70,10 @@ final class Head implements ClusterMembership.Tenant, Closeable {
   private boolean closed;
 
   /**
-   * @param wanted what the configuration of this node says
-   * @param interlink to the other head, if this node has one
+   * Creates a head that does not serve yet.
+   *
+   * @param wanted the targets in this node's configuration
+   * @param interlink the configuration of the link to the other head, if this node has one
    */
   Head(
       String name,
@@ -88,10 +94,11 @@ final class Head implements ClusterMembership.Tenant, Closeable {
   }
 
   /**
-   * Begins with the first incarnation; when this returns, the node serves or another one does.
+   * Starts the head for the node's first incarnation. When this method returns, either this node or
+   * another node is serving.
    *
-   * @param unwanted asked now and then; this fails once it says yes
-   * @throws IOException if it has to serve and cannot
+   * @param unwanted polled periodically; this method fails once it returns true
+   * @throws IOException if this node has to serve but cannot
    */
   void begin(ClusterNode node, BooleanSupplier unwanted) throws IOException {
     var shared = new SharedTargets(node.lockspaces());
@@ -130,7 +137,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
   @Override
   public void rejoined(ClusterNode node) {
     Term next = new Term(node);
-    next.decided.complete(null); // nobody waits for it, so that the log has to say what fails
+    next.decided.complete(null); // No caller waits for this future, so failures must be logged.
     begin(next);
   }
 
@@ -145,7 +152,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
     }
   }
 
-  /** Serves no more; another node can. */
+  /** Stops serving, so that another node can take over. */
   @Override
   public void close() {
     synchronized (this) {
@@ -154,29 +161,29 @@ final class Head implements ClusterMembership.Tenant, Closeable {
     end();
   }
 
-  /** What happens in one incarnation of the node. */
+  /** The activity of the head during one incarnation of the node. */
   private final class Term {
     private final ClusterNode node;
 
-    /** Complete when this has to end. */
+    /** Completes when this term must end. */
     private final CompletableFuture<Void> over = new CompletableFuture<>();
 
-    /** Complete when it is known which node serves. */
+    /** Completes when it is known which node serves. */
     private final CompletableFuture<Void> decided = new CompletableFuture<>();
 
     private final CompletableFuture<Void> ended = new CompletableFuture<>();
 
-    /** Complete when the targets with a mode are served, or cannot be now. */
+    /** Completes when the targets with a mode are being served, or cannot be served at present. */
     private final CompletableFuture<Void> jointBegun = new CompletableFuture<>();
 
-    /** The kinds of targets of which something of initiators can be under way here. */
+    /** The kinds of target for which initiator requests may be in flight on this node. */
     private final Set<Portals.Side> busy = ConcurrentHashMap.newKeySet();
 
     Term(ClusterNode node) {
       this.node = node;
     }
 
-    /** Waits for that, but not long. */
+    /** Returns whether it is known which node serves, waiting briefly for that decision. */
     boolean isDecided() throws ExecutionException, InterruptedException {
       try {
         decided.get(LOOK.toMillis(), TimeUnit.MILLISECONDS);
@@ -194,11 +201,13 @@ final class Head implements ClusterMembership.Tenant, Closeable {
           jointBegun.join();
           serveInTurn(gates);
         } catch (IOException e) {
-          failed(e); // at once: the other part goes on
+          // Report the failure immediately, because the targets with a mode continue to be served.
+          failed(e);
         } finally {
           joint.join();
           if (busy.isEmpty()) {
-            gates.close(); // else others go on when this node is out of the cluster
+            // Otherwise the other nodes continue once this node is out of the cluster.
+            gates.close();
           }
         }
       } catch (IOException e) {
@@ -215,7 +224,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
       }
     }
 
-    /** Waits so long; true if all is over. */
+    /** Waits for at most the given time, and returns whether the term must end. */
     private boolean rests(Duration time) {
       try {
         return Await.ends(over, time);
@@ -226,16 +235,17 @@ final class Head implements ClusterMembership.Tenant, Closeable {
     }
 
     /**
-     * Initiators take a disk that is not ready for a broken one, and a closed portal for neither.
+     * Waits for missing arrays before the portals are opened. Initiators treat a disk that is not
+     * ready as broken, but draw no such conclusion from a closed portal.
      */
     private void awaitArrays(BooleanSupplier done) {
       long until = env.millis() + FOR_ARRAYS.toMillis();
       while (!done.getAsBoolean() && env.millis() < until && !rests(LOOK)) {
-        // they are being taken over, or into use
+        // The arrays are being taken over or assembled.
       }
     }
 
-    // targets with a mode
+    // Targets with a mode
 
     private void serveJointly(HeadGates gates) {
       try {
@@ -243,7 +253,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
         while (!isOver) {
           tryJointly(gates);
           jointBegun.complete(null);
-          // what has not ended here cannot begin anew
+          // Serving cannot restart while the previous attempt has not ended on this node.
           isOver = busy.contains(Portals.Side.JOINT) || rests(AFTER_FAILURE);
         }
       } finally {
@@ -252,14 +262,16 @@ final class Head implements ClusterMembership.Tenant, Closeable {
     }
 
     private void tryJointly(HeadGates gates) {
-      String trouble = "node %s cannot serve targets together with others now".formatted(name);
+      String trouble = "node %s cannot serve targets together with other nodes now".formatted(name);
       try {
         serveWithOthers(gates);
-      } catch (IOException | IllegalStateException e) { // or it has a lock of its last attempt
+      } catch (IOException
+          | IllegalStateException e) { // The node may still hold a lock from its previous attempt.
         if (!over.isDone()) {
           LOG.log(Level.ERROR, "{0}: {1}", trouble, e.getMessage());
         }
-      } catch (RuntimeException | Error e) { // a bug, or too few threads for the moment
+      } catch (RuntimeException
+          | Error e) { // The cause is a bug or a temporary shortage of threads.
         LOG.log(Level.ERROR, trouble, e);
       }
     }
@@ -292,14 +304,15 @@ final class Head implements ClusterMembership.Tenant, Closeable {
       }
     }
 
-    // targets without a mode
+    // Targets without a mode
 
     private void serveInTurn(HeadGates gates) throws IOException {
       Lock lock = gates.lockspace().lock("head");
       var handover = new HeadHandover(gates.lockspace(), env);
       LockOutcome first =
           Await.answer(
-              lock.convert(LockRequest.to(LockMode.EX).orBusy()), "asking who serves iSCSI");
+              lock.convert(LockRequest.to(LockMode.EX).orBusy()),
+              "determining which node serves iSCSI");
       boolean isOurs = first instanceof LockOutcome.Granted;
       while (isOurs || standBy(lock, handover)) {
         boolean failed = false;
@@ -315,17 +328,21 @@ final class Head implements ClusterMembership.Tenant, Closeable {
         if (over.isDone()) {
           return;
         }
-        if (node.ended().isEmpty()) { // it may take as long as ZooKeeper is away
+        if (node.ended()
+            .isEmpty()) { // The conversion may take as long as ZooKeeper is unreachable.
           CompletableFuture.anyOf(lock.convert(LockMode.NL), over).join();
         }
         isOurs = false;
         if (failed) {
-          boolean _ = rests(AFTER_FAILURE); // another node may do better
+          boolean _ = rests(AFTER_FAILURE); // Give another node the chance to serve.
         }
       }
     }
 
-    /** Returns with the lock; false if all is over. */
+    /**
+     * Waits as a standby. Returns true once this node holds the lock, or false if the term must
+     * end.
+     */
     private boolean standBy(Lock lock, HeadHandover handover) {
       if (over.isDone()) {
         return false;
@@ -333,7 +350,7 @@ final class Head implements ClusterMembership.Tenant, Closeable {
       CompletableFuture<LockOutcome> taken = lock.convert(LockMode.EX);
       LOG.log(
           Level.INFO,
-          "node {0} stands by: {1} serves iSCSI",
+          "node {0} is on standby: {1} serves iSCSI",
           name,
           targets.known().head().orElse("another node"));
       if (targets.known().head().filter(head -> !head.equals(name)).isPresent()) {
@@ -346,12 +363,18 @@ final class Head implements ClusterMembership.Tenant, Closeable {
       return !over.isDone() && taken.join() instanceof LockOutcome.Granted;
     }
 
-    /** With the lock: whether no other node can have it at this moment, by this node's clocks. */
+    /**
+     * Returns whether, according to this node's clocks, no other node can hold the lock at this
+     * moment. The caller must have acquired the lock.
+     */
     private boolean isHead() {
       return node.lease().isPositive();
     }
 
-    /** Returns when this node may be the head no more, and nothing of initiators is under way. */
+    /**
+     * Serves the targets without a mode. Returns when this node may no longer be the head and no
+     * initiator request is in flight.
+     */
     private void serveAlone(HeadGates gates, HeadHandover handover) throws IOException {
       var shared = new SharedTargets(node.lockspaces());
       var door = new PortalDoor(portals, Portals.Side.SINGLE);
@@ -381,7 +404,9 @@ final class Head implements ClusterMembership.Tenant, Closeable {
         door.open(targets::servedAt);
         targets.tellHead(shared);
         LOG.log(
-            decided.complete(null) ? Level.INFO : Level.WARNING, // the second is a takeover
+            decided.complete(null)
+                ? Level.INFO
+                : Level.WARNING, // The warning indicates a takeover.
             "node {0} serves iSCSI at {1}",
             name,
             portals.addresses());
@@ -389,12 +414,14 @@ final class Head implements ClusterMembership.Tenant, Closeable {
           if (handover.isDue(targets.known().hasAllFailoverArrays())) {
             LOG.log(
                 Level.WARNING,
-                "node {0} has lost the array of a LUN, and hands its targets over to a head that runs it",
+                "node {0} has lost the array of a LUN and is handing its targets over"
+                    + " to a head that has the array assembled",
                 name);
             break;
           }
         }
-        LOG.log(over.isDone() ? Level.INFO : Level.WARNING, "node {0} serves iSCSI no more", name);
+        LOG.log(
+            over.isDone() ? Level.INFO : Level.WARNING, "node {0} no longer serves iSCSI", name);
       }
     }
   }

@@ -12,25 +12,27 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Reports what becomes of the heads of a cluster, as events and in the log.
+ * A monitor that reports state changes of a cluster's heads as events and log messages.
  *
- * <p>Threading: one thread at a time.
+ * <p>Threading: may be used by one thread at a time.
  */
 final class HeadNews {
   private static final System.Logger LOG = System.getLogger(HeadNews.class.getName());
 
-  /** Initiators notice nothing of an interlink that is back sooner. */
+  /**
+   * The duration of an interlink outage that is not reported, because initiators do not notice it.
+   */
   private static final Duration SHORT = Duration.ofSeconds(2);
 
   private final EventFeed events;
 
-  /** By the names of the arrays. */
+  /** The master of each LUN, keyed by array name. */
   private final Map<String, String> masters = new HashMap<>();
 
-  /** The head to which there is no connection, if that was reported. */
+  /** The head to which the interlink has been reported as down, if any. */
   private Optional<String> unheard = Optional.empty();
 
-  /** The head to which the interlink is to connect this one. */
+  /** The head to which the interlink should connect this head. */
   private Optional<String> met = Optional.empty();
 
   private Instant metSince = Instant.MIN;
@@ -42,9 +44,10 @@ final class HeadNews {
   }
 
   /**
-   * To be called again and again.
+   * Reports changes of the masters and of the interlink. Must be called periodically.
    *
-   * @param isInReserve whether the interlink connects two other heads, and is to be down here
+   * @param isInReserve whether the interlink connects two other heads, and is therefore expected to
+   *     be down on this node
    */
   void look(HeadsStatus now, boolean isInReserve) {
     for (HeadsStatus.Lun lun : now.luns()) {
@@ -61,7 +64,10 @@ final class HeadNews {
             link -> look(link, isInReserve ? Optional.empty() : link.node().or(() -> other(now))));
   }
 
-  /** To be called again and again, with the heads that have no address of their own now. */
+  /**
+   * Reports the heads that newly lack an address of their own. Must be called periodically with all
+   * heads that currently lack one.
+   */
   void lookAtPaths(List<String> nodes) {
     for (String node : nodes) {
       if (!withoutAddress.contains(node)) {
@@ -85,7 +91,7 @@ final class HeadNews {
       metSince = now;
     }
     if (link.state().equals("up")) {
-      if (unheard.isPresent()) { // there may be another head now
+      if (unheard.isPresent()) { // The peer may be a different head by now.
         String node = other.orElse(unheard.get());
         events.tell(Events.interlinkUp(now, node), LOG, Level.INFO);
       }
@@ -96,7 +102,8 @@ final class HeadNews {
         && metSince.plus(SHORT).isBefore(now)) {
       unheard = other;
       events.tell(
-          Events.interlinkDown(now, other.get(), link.reason().orElse("it does not connect")),
+          Events.interlinkDown(
+              now, other.get(), link.reason().orElse("the connection cannot be established")),
           LOG,
           Level.WARNING);
     }

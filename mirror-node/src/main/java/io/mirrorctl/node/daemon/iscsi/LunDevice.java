@@ -14,12 +14,18 @@ import java.util.UUID;
 import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
-/** An array of this node as a LUN's medium: see {@link io.mirrorctl.node.targets.LunArrays}. */
+/**
+ * The block device through which a LUN accesses an array of this node. See {@link
+ * io.mirrorctl.node.targets.LunArrays}.
+ */
 final class LunDevice extends LastingDevice {
-  /** Before the array was seen. */
+  /** The block sizes that are reported until the array has been found. */
   private static final BlockSizes ANY = new BlockSizes(512, 4096, 32 << 20);
 
-  /** So long an array that was not seen yet is expected, as disks can come up after their node. */
+  /**
+   * How long an array that has not been found yet is still expected, because disks can come up
+   * later than their node.
+   */
   private static final long FOR_DISKS_MILLIS = 30_000;
 
   private final NodeArrays arrays;
@@ -31,17 +37,19 @@ final class LunDevice extends LastingDevice {
   private final Env env;
   private final long sinceMillis;
 
-  /** In use now, or the last time. */
+  /** The array that is in use now or was used last. */
   private volatile @Nullable NodeArray last;
 
   private volatile boolean closed;
 
   /**
-   * Both are asked before an array is used, and not again as long as it is.
+   * Creates the device. Both predicates are evaluated before an array is used, and not again while
+   * it remains in use.
    *
    * @param isFit whether the LUN may use an array
-   * @param isWhole whether nothing that a dead node began can reach it any more; if not, it soon is
-   * @param end called when this is closed
+   * @param isWhole whether no I/O started by a dead node can still reach the array; a false result
+   *     is temporary
+   * @param end called when this device is closed
    */
   LunDevice(
       NodeArrays arrays,
@@ -114,7 +122,7 @@ final class LunDevice extends LastingDevice {
     return now().map(array -> array.clients().features()).orElse(Set.of());
   }
 
-  /** For the LUN the array is away from now on, for good. */
+  /** Makes the array permanently unavailable to the LUN. */
   @Override
   public void close() {
     closed = true;

@@ -8,7 +8,7 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 
-/** What a LUN uses of its array, until that is taken away from it. */
+/** A LUN's revocable access to its array. Closing it waits for the requests in flight. */
 final class LunMedium extends MeteredDevice {
   private static final Duration PATIENCE = Duration.ofSeconds(30);
   private static final Duration LOOK = Duration.ofMillis(5);
@@ -17,7 +17,9 @@ final class LunMedium extends MeteredDevice {
   private final Env env;
 
   /**
-   * @param array fails all requests that come to it once it is closed
+   * Creates the medium.
+   *
+   * @param array a device that fails all requests once it has been closed
    */
   LunMedium(BlockDevice array, Env env) {
     super(array, env.ticker());
@@ -29,10 +31,12 @@ final class LunMedium extends MeteredDevice {
   public void close() throws IOException {
     array.close();
     long until = env.ticker().read() + PATIENCE.toNanos();
-    while (underWay().oldest().isPresent()) { // each was counted before it looked at the array
+    while (underWay()
+        .oldest()
+        .isPresent()) { // Each request was counted before it accessed the array.
       if (env.ticker().read() - until >= 0) {
         throw ArrayException.failed(
-            "a disk of %s still has a request of an initiator, which may take effect; see mirrorctl why %s"
+            "a disk of %s still has a request of an initiator in flight, which may take effect; see mirrorctl why %s"
                 .formatted(name(), name()));
       }
       try {

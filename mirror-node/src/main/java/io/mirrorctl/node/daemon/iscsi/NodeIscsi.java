@@ -36,9 +36,10 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI side of a node: its targets, their portals, and in a cluster its part as a head.
+ * The iSCSI front end of a node. It manages the node's targets, their portals and, in a cluster,
+ * the node's role as a head.
  *
- * <p>Threading: any thread, once it serves.
+ * <p>Threading: safe to call from any thread once it is serving.
  */
 public final class NodeIscsi implements FrontEnd {
   private static final System.Logger LOG = System.getLogger(NodeIscsi.class.getName());
@@ -49,7 +50,7 @@ public final class NodeIscsi implements FrontEnd {
   private final EventFeed events;
   private final Env env;
 
-  /** Empty if the node has no place to keep targets in. */
+  /** The node's targets, or empty if the node has nowhere to store targets. */
   private final Optional<NodeTargets> targets;
 
   private final Optional<TargetNews> news;
@@ -103,9 +104,9 @@ public final class NodeIscsi implements FrontEnd {
   }
 
   /**
-   * Looks at what a configuration says about iSCSI, as a start does.
+   * Validates the iSCSI settings of a configuration, with the same checks as at startup.
    *
-   * @throws IOException if no node can start with it, saying why
+   * @throws IOException if no node could start with the configuration; the message gives the reason
    */
   public static void check(NodeConfig config) throws IOException {
     TargetConfig targets = config.targets();
@@ -124,7 +125,8 @@ public final class NodeIscsi implements FrontEnd {
       if (isWanted && targets.portals().isEmpty()) {
         throw new CommandException(
             ExitCode.USAGE,
-            "node %s cannot make the targets of its configuration: in a cluster a node that serves iSCSI does that; add --iscsi, or leave targets out"
+            ("node %s cannot create the targets of its configuration: in a cluster, only"
+                    + " a node that serves iSCSI does that; add --iscsi, or leave targets out")
                 .formatted(config.name()));
       }
     } else if (isWanted && targets.directory().isEmpty()) {
@@ -135,7 +137,10 @@ public final class NodeIscsi implements FrontEnd {
     }
   }
 
-  /** Learns which arrays are LUNs, before NBD clients can write to any. */
+  /**
+   * Loads the targets to determine which arrays are LUNs, before NBD clients can write to any
+   * array.
+   */
   @Override
   public void load() throws IOException {
     if (membership.isPresent()) {
@@ -152,7 +157,7 @@ public final class NodeIscsi implements FrontEnd {
     }
   }
 
-  /** Makes the targets of the configuration; in a cluster the head does that. */
+  /** Creates the configured targets. In a cluster, the head creates them instead. */
   @Override
   public void configure() throws IOException {
     if (wanted.isPresent() && membership.isEmpty()) {
@@ -161,9 +166,9 @@ public final class NodeIscsi implements FrontEnd {
   }
 
   /**
-   * Lets initiators in, or stands by for another node that does.
+   * Starts accepting initiators, or stands by while another node serves them.
    *
-   * @param unwanted as for {@link Head#begin}
+   * @param unwanted see {@link Head#begin}
    */
   @Override
   public void serve(BooleanSupplier unwanted) throws IOException {
@@ -185,8 +190,9 @@ public final class NodeIscsi implements FrontEnd {
   }
 
   /**
-   * What uses the cluster, each after what it needs. The news come before the arrays: NBD clients
-   * must not write to an array that became a LUN meanwhile.
+   * Returns the components that use the cluster, in dependency order. The target watcher precedes
+   * the arrays, because NBD clients must not write to an array that has become a LUN in the
+   * meantime.
    */
   public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
     Head last = head;
@@ -195,15 +201,18 @@ public final class NodeIscsi implements FrontEnd {
         : List.of(news.orElseThrow(), arrays, last);
   }
 
-  /** The targets, for commands that need them. */
+  /** Returns the targets, for commands that require them. */
   public NodeTargets targets() throws ArrayException {
     return targets.orElseThrow(() ->
         ArrayException.failed(
-            "node %s has no place to keep iSCSI targets in; start it with mirrorctl node"
+            "node %s has no directory in which to store iSCSI targets; start it with mirrorctl node"
                 .formatted(name)));
   }
 
-  /** Changes a target; says what was done, and whether the next start undoes it. */
+  /**
+   * Changes a target. Returns a description of the change, which includes a warning if the next
+   * start may undo it.
+   */
   public String change(TargetChange change) throws IOException, InterruptedException {
     String done = targets().operations().change(change);
     wanted.orElseThrow().changed(change);
@@ -232,7 +241,7 @@ public final class NodeIscsi implements FrontEnd {
     return targets.map(NodeTargets::known);
   }
 
-  /** How initiators use an array; empty if it is no LUN. */
+  /** Returns how initiators use an array, or an empty result if the array is not a LUN. */
   public Optional<KnownTargets.Use> use(UUID array) throws IOException {
     return targets.isPresent() ? targets.get().known().useNow(array) : Optional.empty();
   }
@@ -245,7 +254,7 @@ public final class NodeIscsi implements FrontEnd {
     if (use.isPresent() && !use.get().initiators().isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%s is not stopped: it is %s, and %s may be using it; log out there, or take it away with mirrorctl target unmap %s %d"
+          "%s is not stopped: it is %s, and %s may be using it; log out there, or remove the LUN with mirrorctl target unmap %s %d"
               .formatted(
                   arrayName,
                   use.get(),
@@ -255,7 +264,7 @@ public final class NodeIscsi implements FrontEnd {
     }
   }
 
-  /** An array has come or gone. */
+  /** Notifies the targets that an array has been assembled or stopped. */
   @Override
   public void arraysChanged() {
     targets.ifPresent(NodeTargets::arraysChanged);
@@ -265,18 +274,18 @@ public final class NodeIscsi implements FrontEnd {
     return known().map(KnownTargets::headsWithoutAddress).orElse(List.of());
   }
 
-  /** See {@link Portals#addresses}. */
+  /** Returns the addresses of the portals; see {@link Portals#addresses}. */
   @Override
   public List<Endpoint> addresses() {
     return portals.map(Portals::addresses).orElse(List.of());
   }
 
-  /** See {@link Portals#traffic}. */
+  /** Returns the traffic counters by target; see {@link Portals#traffic}. */
   public Map<String, TargetTraffic> traffic() {
     return portals.map(Portals::traffic).orElse(Map.of());
   }
 
-  /** Its part of the line that a node prints when it serves. */
+  /** Returns the iSCSI part of the line that a node prints when it is ready to serve. */
   @Override
   public String readyWords() {
     if (portals.isEmpty()) {
@@ -293,7 +302,7 @@ public final class NodeIscsi implements FrontEnd {
         + (all.isEmpty() ? "" : " iscsi-portals=" + String.join(",", all));
   }
 
-  /** Lets another node of the cluster serve the targets; this one does not any more. */
+  /** Stops serving the targets, so that another node of the cluster can serve them. */
   @Override
   public void handOver() {
     Head last = head;
@@ -302,7 +311,7 @@ public final class NodeIscsi implements FrontEnd {
     }
   }
 
-  /** Finishes the commands of initiators, and disconnects them. */
+  /** Completes the commands in flight and disconnects the initiators. */
   @Override
   public void disconnectClients() throws IOException {
     try (var _ = portals.orElse(null)) {
@@ -310,7 +319,7 @@ public final class NodeIscsi implements FrontEnd {
     }
   }
 
-  /** Gives up the targets, after the arrays have stopped. */
+  /** Releases the targets. Called after the arrays have stopped. */
   @Override
   public void close() throws IOException {
     if (targets.isPresent()) {

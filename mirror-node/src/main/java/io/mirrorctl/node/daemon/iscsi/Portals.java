@@ -17,7 +17,10 @@ import java.util.Set;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
-/** Where initiators log in to the targets of a node, while they can. Threading: any thread. */
+/**
+ * The iSCSI portals of a node, at which initiators log in to its targets while the portals are
+ * open. Threading: safe to call from any thread.
+ */
 final class Portals implements Closeable {
   private final TargetConfig config;
   private final List<AddressRange> allowed;
@@ -33,19 +36,20 @@ final class Portals implements Closeable {
     this.env = env;
   }
 
-  /** Whose initiators are let in. */
+  /** The kind of target for which initiators are accepted. */
   enum Side {
     /** Targets that one node at a time serves. */
     SINGLE,
-    /** Targets that several nodes serve together. */
+    /** Targets that several nodes serve jointly. */
     JOINT
   }
 
   /**
-   * Lets initiators in from now on.
+   * Starts accepting initiators.
    *
-   * @param shows has them find targets at these addresses; called before the first one comes, as an
-   *     initiator that finds no target may give up for good
+   * @param shows a callback that advertises the targets at the given addresses. It is called before
+   *     the first initiator connects, because an initiator that finds no target may stop retrying
+   *     permanently.
    */
   synchronized void open(Side side, Consumer<List<Endpoint>> shows) throws IOException {
     IscsiServer now = server;
@@ -65,8 +69,9 @@ final class Portals implements Closeable {
   }
 
   /**
-   * Lets them in no more. If nobody else needs the portals, commands under way are finished, and
-   * all initiators are disconnected; else their sessions go on, and are the caller's to end.
+   * Stops accepting initiators for one kind of target. If the portals are no longer needed,
+   * commands in flight are completed and all initiators are disconnected. Otherwise the sessions
+   * continue, and the caller must end them.
    */
   synchronized void close(Side side) throws IOException {
     if (open.remove(side) && open.isEmpty()) {
@@ -74,19 +79,22 @@ final class Portals implements Closeable {
     }
   }
 
-  /** With the ports that the system chose; empty while they are closed. */
+  /**
+   * Returns the addresses of the portals, with the ports that the system assigned. The list is
+   * empty while the portals are closed.
+   */
   List<Endpoint> addresses() {
     IscsiServer now = server;
     return now == null ? List.of() : now.addresses();
   }
 
-  /** What initiators have done since they were opened, by target. */
+  /** Returns the traffic since the portals were opened, by target. */
   Map<String, TargetTraffic> traffic() {
     IscsiServer now = server;
     return now == null ? Map.of() : now.traffic();
   }
 
-  /** Commands under way are finished, then all initiators are disconnected. */
+  /** Completes the commands in flight and then disconnects all initiators. */
   @Override
   public synchronized void close() throws IOException {
     open.clear();

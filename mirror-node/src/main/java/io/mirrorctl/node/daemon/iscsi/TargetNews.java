@@ -11,7 +11,10 @@ import java.lang.System.Logger.Level;
 import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** Notifies a node of its cluster's iSCSI targets, and of which nodes serve them. */
+/**
+ * A watcher that keeps a node informed of its cluster's iSCSI targets and of the nodes that serve
+ * them.
+ */
 final class TargetNews implements ClusterMembership.Tenant {
   private static final System.Logger LOG = System.getLogger(TargetNews.class.getName());
 
@@ -23,7 +26,7 @@ final class TargetNews implements ClusterMembership.Tenant {
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
   }
 
-  /** Returns when the node knows them; it hears of changes from then on. */
+  /** Starts watching for changes, and returns once the node has read the current targets. */
   void begin(ClusterNode node) throws IOException {
     var shared = new SharedTargets(node.lockspaces());
     var due = new AtomicBoolean();
@@ -53,13 +56,13 @@ final class TargetNews implements ClusterMembership.Tenant {
   private static void tellUnknown(IOException why) {
     LOG.log(
         Level.WARNING,
-        "what the cluster serves over iSCSI is not known here: {0}",
+        "cannot read the iSCSI targets of the cluster on this node: {0}",
         why.getMessage());
   }
 
   @Override
   public void halted(String reason) {
-    // what is known stays so
+    // The last known state is kept.
   }
 
   @Override

@@ -11,24 +11,28 @@ import java.lang.System.Logger.Level;
 import java.util.Set;
 
 /**
- * Makes the targets that the node's configuration names; arrays that are not in use yet become LUNs
- * when they are.
+ * Creates the targets that the node's configuration specifies. An array that is not in use yet
+ * becomes a LUN once it is assembled.
  */
 final class WantedLuns {
   private static final System.Logger LOG = System.getLogger(WantedLuns.class.getName());
 
   private WantedLuns() {}
 
-  /** Returns what ends the waiting for arrays. */
+  /** Creates the targets, and returns a handle that stops the wait for missing arrays. */
   static Closeable make(WantedTargets wanted, EventFeed events, Env env) throws IOException {
     Set<String> missing = wanted.applyOnce();
     if (missing.isEmpty()) {
       return () -> {};
     }
-    LOG.log(Level.WARNING, "no LUNs until they are in use: {0}", String.join(", ", missing));
+    LOG.log(
+        Level.WARNING,
+        "these arrays do not become LUNs until they are in use: {0}",
+        String.join(", ", missing));
     Closeable luns = events.tellAll(event -> arrived(event, missing, wanted), env.io());
     for (String array : missing) {
-      wanted.arrived(array); // it may have come before anybody listened
+      // The array may have been assembled before the listener was registered.
+      wanted.arrived(array);
     }
     return luns;
   }
@@ -38,7 +42,7 @@ final class WantedLuns {
       try {
         wanted.arrived(event.array());
       } catch (IOException e) {
-        LOG.log(Level.ERROR, "{0} is no LUN: {1}", event.array(), e.getMessage());
+        LOG.log(Level.ERROR, "{0} cannot be mapped as a LUN: {1}", event.array(), e.getMessage());
       }
     }
   }

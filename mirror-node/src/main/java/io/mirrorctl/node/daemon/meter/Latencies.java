@@ -8,13 +8,12 @@ import java.util.stream.DoubleStream;
 import java.util.stream.IntStream;
 
 /**
- * How long requests took: for each of some bounds, how many took no longer. To count one takes no
- * lock and no memory.
+ * A histogram of request latencies. Recording a request takes no lock and allocates no memory.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class Latencies {
-  /** From 10 microseconds to 20 seconds. */
+  /** The upper bounds of the buckets, from 10 microseconds to 20 seconds. */
   private static final long[] BOUNDS_NANOS = {
     10_000,
     20_000,
@@ -46,19 +45,19 @@ public final class Latencies {
   private final LongAdder nanos = new LongAdder();
 
   /**
-   * All requests up to a moment.
+   * A snapshot of the histogram.
    *
-   * @param counts for each of {@link #bounds} those that took no longer, but longer than the bound
-   *     before
-   * @param nanos that they took together
+   * @param counts for each of the {@link #bounds}, the number of requests that took at most that
+   *     long but longer than the previous bound
+   * @param nanos the total duration of all requests
    */
   public record Counts(ImmutableLongArray counts, long nanos) {
-    /** How many there were. */
+    /** Returns the total number of requests. */
     public long requests() {
       return counts.stream().sum();
     }
 
-    /** The counts since the earlier moment. */
+    /** Returns the counts since an earlier snapshot. */
     public Counts since(Counts earlier) {
       return new Counts(
           ImmutableLongArray.copyOf(
@@ -68,8 +67,8 @@ public final class Latencies {
     }
 
     /**
-     * The seconds that this part of them took at most, as Prometheus' histogram_quantile estimates
-     * it; empty if there were none.
+     * Returns the given quantile in seconds, estimated in the same way as by Prometheus'
+     * histogram_quantile. The result is empty if there were no requests.
      */
     public OptionalDouble quantile(double part) {
       double rank = part * requests();
@@ -88,7 +87,10 @@ public final class Latencies {
     }
   }
 
-  /** Seconds, rising; the last is infinite. */
+  /**
+   * Returns the upper bounds of the buckets in seconds, in ascending order. The last bound is
+   * infinite.
+   */
   public static double[] bounds() {
     return DoubleStream.concat(
             Arrays.stream(BOUNDS_NANOS).mapToDouble(bound -> bound / 1e9),
@@ -96,7 +98,7 @@ public final class Latencies {
         .toArray();
   }
 
-  /** A request has ended that took so many nanoseconds. */
+  /** Records a request that took the given number of nanoseconds. */
   public void add(long took) {
     int bucket = 0;
     while (bucket < BOUNDS_NANOS.length && took > BOUNDS_NANOS[bucket]) {

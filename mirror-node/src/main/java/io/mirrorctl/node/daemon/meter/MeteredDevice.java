@@ -15,7 +15,10 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
-/** A device whose requests are counted. They go on as they came, without a lock. */
+/**
+ * A block device wrapper that counts and times requests. It forwards them unchanged, without taking
+ * a lock.
+ */
 public class MeteredDevice implements BlockDevice {
   private final BlockDevice device;
   private final Ticker ticker;
@@ -36,11 +39,11 @@ public class MeteredDevice implements BlockDevice {
   }
 
   /**
-   * Requests that have ended.
+   * The counts of completed requests.
    *
-   * @param reads well
-   * @param writes well, of zeroes and discards too
-   * @param failures those of any kind that did not end well
+   * @param reads the number of successful reads
+   * @param writes the number of successful writes, including write-zeroes and discard requests
+   * @param failures the number of failed requests of any kind
    */
   public record Counts(
       long reads, long readBytes, long writes, long writtenBytes, long flushes, long failures) {}
@@ -55,7 +58,7 @@ public class MeteredDevice implements BlockDevice {
         failures.sum());
   }
 
-  /** How long the requests took that ended well: those of each kind. */
+  /** Returns the latencies of the successful requests, by kind of request. */
   public final ImmutableMap<String, Latencies.Counts> latencies() {
     return ImmutableMap.of(
         "read", reads.counts(), "write", writes.counts(), "flush", flushes.counts());
@@ -70,7 +73,7 @@ public class MeteredDevice implements BlockDevice {
     return underWay;
   }
 
-  /** What lies below. */
+  /** Returns the underlying device. */
   public final BlockDevice device() {
     return device;
   }
@@ -126,7 +129,7 @@ public class MeteredDevice implements BlockDevice {
     return counted.isStarted(device.startFlush(batch, counted));
   }
 
-  /** A transfer under way. */
+  /** A transfer in flight. */
   private final class Counted extends Transfer.Passed {
     private final Latencies times;
     private final LongAdder sum;
@@ -151,7 +154,8 @@ public class MeteredDevice implements BlockDevice {
     @Override
     public void ended(Outcome outcome) {
       if (outcome.equals(Outcome.UNFINISHED)) {
-        underWay.end(generation); // and is counted when it is done the ordinary way
+        // The request is counted when it is retried as a blocking request.
+        underWay.end(generation);
       } else {
         MeteredDevice.this.ended(
             generation, began, outcome.equals(Outcome.DONE), times, sum, bytes);
@@ -168,7 +172,7 @@ public class MeteredDevice implements BlockDevice {
     count(writes, writtenBytes, from.remaining(), () -> device.writeAtomically(offset, from));
   }
 
-  /** Counted as a write if it was one, else as a read. */
+  /** Performs the update, which is counted as a write if it wrote and as a read otherwise. */
   @Override
   public final boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {

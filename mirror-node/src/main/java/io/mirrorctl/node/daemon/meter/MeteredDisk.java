@@ -13,13 +13,17 @@ import java.util.Optional;
 import java.util.OptionalLong;
 import java.util.function.Consumer;
 
-/** A member whose requests are counted; it can what the disk below can. */
+/**
+ * A member disk whose requests are counted. It has the same capabilities as the underlying disk.
+ */
 public final class MeteredDisk extends MeteredDevice implements VolatileDevice, FencingDevice {
   private final Consumer<MeteredDisk> closed;
   private final Ticker ticker;
   private volatile OptionalLong shutdownNanos = OptionalLong.empty();
 
   /**
+   * Wraps a disk.
+   *
    * @param closed called when this disk is closed
    */
   public MeteredDisk(BlockDevice device, Ticker ticker, Consumer<MeteredDisk> closed) {

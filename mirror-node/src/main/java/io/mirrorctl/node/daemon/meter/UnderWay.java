@@ -6,12 +6,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * How many requests are under way, and for how long the oldest has been. A request costs two counts
- * and no lock: it belongs to the generation in which it began. There are two, and a new one begins
- * only when nothing of the one before the last is under way; so the oldest request is at least as
- * old as the newer generation.
+ * A tracker for the number of requests in flight and the age of the oldest one. A request costs two
+ * counter updates and no lock, because it is counted only in the generation in which it began.
+ * There are two generations, and a new one begins only when no request of the generation before the
+ * last is in flight. A request of the older generation is therefore at least as old as the newer
+ * generation.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class UnderWay {
   private final Ticker ticker;
@@ -19,7 +20,7 @@ public final class UnderWay {
   private final LongAdder[] ended = {new LongAdder(), new LongAdder()};
   private volatile int newer;
 
-  /** When the newer generation began; guarded by this. */
+  /** The time at which the newer generation began. Guarded by this. */
   private long since;
 
   UnderWay(Ticker ticker) {
@@ -28,14 +29,14 @@ public final class UnderWay {
   }
 
   /**
-   * What is under way.
+   * A summary of the requests in flight.
    *
-   * @param requests how many
-   * @param atLeastMillis how long the first of them has been
+   * @param requests the number of requests
+   * @param atLeastMillis the minimum age of the oldest request
    */
   public record Oldest(long requests, long atLeastMillis) {}
 
-  /** A request begins; what this returns is to be given to {@link #end}. */
+  /** Records the start of a request, and returns the value to pass to {@link #end}. */
   int begin() {
     int generation = newer;
     begun[generation].increment();
@@ -46,7 +47,10 @@ public final class UnderWay {
     ended[generation].increment();
   }
 
-  /** To be called now and then: ages are known as finely as the time between two calls. */
+  /**
+   * Starts a new generation if possible. Must be called periodically; the interval between calls
+   * determines the resolution of the ages.
+   */
   public synchronized void turn() {
     int older = 1 - newer;
     if (count(older) == 0) {
@@ -55,7 +59,7 @@ public final class UnderWay {
     }
   }
 
-  /** Empty if nothing is under way. */
+  /** Returns a summary of the requests in flight, or an empty result if there are none. */
   public synchronized Optional<Oldest> oldest() {
     long old = count(1 - newer);
     long all = old + count(newer);
@@ -71,7 +75,10 @@ public final class UnderWay {
     return oldest().map(Oldest::atLeastMillis).orElse(0L);
   }
 
-  /** Never less than there are: what ended is read first. */
+  /**
+   * Returns the number of requests of a generation that are in flight. The result is never too low,
+   * because the completions are read first.
+   */
   private long count(int generation) {
     long over = ended[generation].sum();
     return begun[generation].sum() - over;

@@ -1,5 +1,5 @@
 /**
- * Counts and times the requests of arrays and disks, without a lock: {@link MeteredDevice}.
+ * Counts and times the requests of arrays and disks without locking; see {@link MeteredDevice}.
  *
  * <p>Not API: may change in any release.
  */

@@ -20,25 +20,29 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The arrays that NBD clients of a node can only read, as they are LUNs.
+ * The set of arrays that a node's NBD clients can only read, because those arrays are LUNs.
  *
- * <p>Threading: any thread; nobody waits here for a disk, or for an array that comes or goes.
+ * <p>Threading: safe to call from any thread. No caller waits here for a disk, or for an array to
+ * be assembled or stopped.
  */
 public final class LunClaims {
   private final NbdExports exports;
 
-  /** Guards what follows, and which clients may write to {@link #exports}. */
+  /** Guards the fields that follow, and the write permissions of {@link #exports}. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Set<UUID> claimed = new HashSet<>();
 
-  /** By the names of exports; an array can have several, as when somebody looks at it. */
+  /**
+   * The exported arrays, by export name. An array can have several exports, for example while it is
+   * also assembled for inspection.
+   */
   private final Map<String, Exported> exported = new HashMap<>();
 
   /**
    * An array under one of its names.
    *
-   * @param users if other nodes may use it too
+   * @param users the cluster lock, if other nodes may use the array too
    */
   private record Exported(UUID array, Optional<SharedUsersLock> users) {}
 
@@ -63,7 +67,7 @@ public final class LunClaims {
   /**
    * Offers an array to NBD clients.
    *
-   * @param users of an array that other nodes may use too
+   * @param users the cluster lock, if other nodes may use the array too
    */
   void export(
       UUID array,
@@ -73,7 +77,7 @@ public final class LunClaims {
       Optional<SharedUsersLock> users) {
     lock.lock();
     try {
-      exported.keySet().retainAll(exports.names()); // the others are gone
+      exported.keySet().retainAll(exports.names()); // The other exports have been removed.
       exported.put(name, new Exported(array, users));
       exports.add(
           name,
@@ -90,7 +94,7 @@ public final class LunClaims {
     }
   }
 
-  /** See {@link io.mirrorctl.node.targets.LunArrays#claim}. */
+  /** Claims an array for use as a LUN; see {@link io.mirrorctl.node.targets.LunArrays#claim}. */
   public void claim(UUID array) throws CommandException {
     exported(array).keySet().forEach(exports::awaitLeaving);
     Optional<Written> written = tryClaim(array);
@@ -99,10 +103,13 @@ public final class LunClaims {
     }
   }
 
-  /** An export, and the clients that may write to it. */
+  /** An export and the clients that may write to it. */
   private record Written(String export, List<String> writers) {}
 
-  /** Returns an export that prevents it; nothing has changed then. */
+  /**
+   * Tries to claim an array. Returns an export that prevents the claim, in which case nothing has
+   * changed.
+   */
   private Optional<Written> tryClaim(UUID array) {
     lock.lock();
     try {
@@ -126,13 +133,16 @@ public final class LunClaims {
     exported(array).keySet().forEach(name -> exports.allowWrites(name, true));
   }
 
-  /** Lock held. */
+  /** Marks the array as claimed. The caller must hold the lock. */
   private void keep(UUID array) {
     claimed.add(array);
     users(array).forEach(SharedUsersLock::keep);
   }
 
-  /** See {@link io.mirrorctl.node.targets.LunArrays#claimEverywhere}. */
+  /**
+   * Waits until the claim holds on all nodes; see {@link
+   * io.mirrorctl.node.targets.LunArrays#claimEverywhere}.
+   */
   public void claimEverywhere(UUID array) throws IOException {
     for (Map.Entry<String, Exported> export : exported(array).entrySet()) {
       Optional<SharedUsersLock> users = export.getValue().users();
@@ -153,7 +163,7 @@ public final class LunClaims {
                   " (host %s has attached it: run mirrorctl detach %s there)".formatted(host, name))
               .orElse("");
     } catch (IOException e) {
-      attached = ""; // it cannot be known now
+      attached = ""; // The host cannot be determined now.
     }
     return new CommandException(
         ExitCode.PROTECTED,
@@ -163,7 +173,10 @@ public final class LunClaims {
             .formatted(name, String.join(", ", writers), attached));
   }
 
-  /** See {@link io.mirrorctl.node.targets.LunArrays#claimElsewhere}. */
+  /**
+   * Claims an array that another node has made a LUN; see {@link
+   * io.mirrorctl.node.targets.LunArrays#claimElsewhere}.
+   */
   public List<String> claimElsewhere(UUID array) {
     lock.lock();
     try {
@@ -177,7 +190,8 @@ public final class LunClaims {
   }
 
   /**
-   * Whether no NBD client of any node can write to an array, and none will until {@link #release}.
+   * Returns whether no NBD client of any node can write to an array, and none will until {@link
+   * #release}.
    */
   public boolean isKept(UUID array) {
     lock.lock();
@@ -191,7 +205,7 @@ public final class LunClaims {
     }
   }
 
-  /** See {@link io.mirrorctl.node.targets.LunArrays#release}. */
+  /** Releases the claim on an array; see {@link io.mirrorctl.node.targets.LunArrays#release}. */
   public void release(UUID array) {
     lock.lock();
     try {

@@ -25,9 +25,9 @@ import java.util.function.Function;
 import java.util.function.IntFunction;
 
 /**
- * The NBD side of a node. Each running array is an export under the array's name.
+ * The NBD front end of a node. Each running array is exported under the array's name.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 public final class NbdFrontEnd implements FrontEnd {
   private final NodeConfig config;
@@ -42,8 +42,10 @@ public final class NbdFrontEnd implements FrontEnd {
   private final PrivateExport privateExport = new PrivateExport();
 
   /**
-   * @param controlSocket the node's control socket, beside which a node without NBD addresses opens
-   *     a private one
+   * Creates the front end.
+   *
+   * @param controlSocket the node's control socket, next to which a node without NBD addresses
+   *     opens a private NBD socket
    * @param attachLocks creates the lock that admits one attached host to an array
    * @param nodeNames returns the name of a node of the cluster
    * @param whenServing receives the {@link #addresses} as soon as clients can connect
@@ -119,7 +121,10 @@ public final class NbdFrontEnd implements FrontEnd {
     exports.remove(array);
   }
 
-  /** An attached host may hold data that it has not written yet. */
+  /**
+   * Refuses to stop an array that a host has attached, because that host may hold data that it has
+   * not written yet.
+   */
   @Override
   public void checkUnused(NodeArray array) throws IOException {
     String name = array.name();
@@ -133,7 +138,10 @@ public final class NbdFrontEnd implements FrontEnd {
     }
   }
 
-  /** Another node may just have stopped it, too. */
+  /**
+   * Returns whether another node has the array in use. The view is refreshed first, because that
+   * node may just have stopped the array too.
+   */
   private static boolean isInUseElsewhere(NodeArray array) throws IOException {
     Optional<ClusterArray> shared = array.shared();
     if (shared.filter(ClusterArray::isInUseElsewhere).isEmpty()) {

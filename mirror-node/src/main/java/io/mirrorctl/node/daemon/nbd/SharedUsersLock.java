@@ -20,20 +20,25 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.IntFunction;
 
 /**
- * The lock {@code users} of an array's lockspace. A node with NBD clients that may write holds it
- * in CW, one that knows the array to be a LUN in PR, and these exclude each other. CW stays with a
- * node whose clients have gone until another node wants PR, so that they come back without a
- * question.
+ * The lock {@code users} of an array's lockspace, which keeps NBD writers and iSCSI initiators
+ * apart. A node with NBD clients that may write holds it in CW mode, a node that knows the array to
+ * be a LUN holds it in PR mode, and these modes exclude each other. A node whose clients have
+ * disconnected keeps CW until another node requests PR, so that the clients can reconnect without a
+ * lock request.
  *
- * <p>Threading: any thread; only {@link #enter}, {@link #awaitKept} and {@link #release} wait.
+ * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitKept} and {@link
+ * #release} block.
  */
 final class SharedUsersLock implements WriterLock {
   private static final String RESOURCE = "users";
 
-  /** So long nodes have to give up a CW that their clients do not need. */
+  /** How long other nodes have to release a CW lock that their clients do not need. */
   private static final Duration FOR_NODES = Duration.ofSeconds(2);
 
-  /** Time for the cluster to report the lock's holders, such as while it handles a node's death. */
+  /**
+   * How long the cluster may take to report the lock's holders, for example while it handles a
+   * node's death.
+   */
   private static final Duration FOR_CLUSTER = Duration.ofSeconds(60);
 
   private static final Duration FOR_ANSWERS = Duration.ofSeconds(1);
@@ -46,22 +51,22 @@ final class SharedUsersLock implements WriterLock {
   private final ReentrantLock state = new ReentrantLock();
   private final Condition changed = state.newCondition();
 
-  /** Clients that may write, or have asked. */
+  /** The number of clients that may write or have requested write access. */
   @GuardedBy("state")
   private int writers;
 
-  /** Whether this node knows it to be a LUN. */
+  /** Whether this node knows the array to be a LUN. */
   @GuardedBy("state")
   private boolean isLun;
 
-  /** Whether another node has wanted it since CW was asked for. */
+  /** Whether another node has requested the lock since this node requested CW. */
   @GuardedBy("state")
   private boolean inTheWay;
 
   @GuardedBy("state")
   private LockMode held = LockMode.NL;
 
-  /** The request under way. */
+  /** The mode of the request in flight. */
   @GuardedBy("state")
   private Optional<LockMode> asked = Optional.empty();
 
@@ -70,7 +75,9 @@ final class SharedUsersLock implements WriterLock {
   private boolean over;
 
   /**
-   * @param names of nodes, by number; may block
+   * Creates the lock.
+   *
+   * @param names maps node numbers to names; may block
    */
   SharedUsersLock(Lockspace array, IntFunction<String> names, Env env) {
     this.array = array;
@@ -105,8 +112,9 @@ final class SharedUsersLock implements WriterLock {
   }
 
   /**
-   * A node that holds the lock for initiators may have died, or may not get the LUN in the end. So
-   * the answer is no only if this node knows the array to be a LUN.
+   * Waits for the answer to a client's request for write access. A node that holds the lock for
+   * initiators may have died, or may not get the LUN after all. The answer is therefore NO only if
+   * this node knows the array to be a LUN.
    */
   private Answer answer(Duration patience) throws InterruptedException {
     long left = patience.toNanos();
@@ -135,9 +143,12 @@ final class SharedUsersLock implements WriterLock {
     }
   }
 
-  // initiators
+  // Initiators
 
-  /** Keeps it for initiators from now on; if NBD clients can write, once the last has gone. */
+  /**
+   * Reserves the array for initiators. If NBD clients can write, this takes effect once the last of
+   * them has disconnected.
+   */
   void keep() {
     state.lock();
     try {
@@ -149,16 +160,16 @@ final class SharedUsersLock implements WriterLock {
     }
   }
 
-  /** Whether no NBD client of any node can write, and none will until {@link #release}. */
+  /** Returns whether no NBD client of any node can write, and none will until {@link #release}. */
   boolean isKept() {
     return lock.granted().equals(Optional.of(LockMode.PR));
   }
 
   /**
-   * Waits a moment until {@link #isKept} is true.
+   * Waits briefly until {@link #isKept} is true.
    *
    * @return the nodes whose clients can write; empty if none can
-   * @throws IOException if the cluster does not answer
+   * @throws IOException if the cluster does not respond
    */
   List<String> awaitKept() throws IOException {
     long began = env.ticker().read();
@@ -169,7 +180,7 @@ final class SharedUsersLock implements WriterLock {
             "timed out while checking whether NBD clients in the cluster have write"
                 + " access; try again");
       }
-      nodes = nodesWithWriters(); // none if they have just let go
+      nodes = nodesWithWriters(); // The list is empty if those nodes have just released the lock.
     }
     return nodes;
   }
@@ -190,7 +201,7 @@ final class SharedUsersLock implements WriterLock {
     }
   }
 
-  /** NBD clients can write again, on all nodes when this returns. */
+  /** Allows NBD clients to write again. This applies on all nodes when the method returns. */
   void release() {
     state.lock();
     try {
@@ -207,13 +218,13 @@ final class SharedUsersLock implements WriterLock {
     }
   }
 
-  // the lock
+  // The lock
 
   private List<String> nodesWithWriters() throws IOException {
     return ArrayLocks.of(
             "",
             array.name(),
-            Await.answer(array.table(), FOR_CLUSTER, "who uses the array"),
+            Await.answer(array.table(), FOR_CLUSTER, "determining which nodes use the array"),
             names,
             env.wallClock().instant())
         .locks()
@@ -246,7 +257,10 @@ final class SharedUsersLock implements WriterLock {
     return held == LockMode.CW && !inTheWay ? LockMode.CW : LockMode.NL;
   }
 
-  /** Between two modes is always NL: two nodes that convert would wait for each other. */
+  /**
+   * Requests the next lock conversion. The lock always passes through NL between two modes, because
+   * two nodes that convert directly would wait for each other.
+   */
   @GuardedBy("state")
   private void proceed() {
     LockMode wanted = wanted();
@@ -257,7 +271,7 @@ final class SharedUsersLock implements WriterLock {
     } else if (held != wanted && !over) {
       LockMode next = held == LockMode.NL ? wanted : LockMode.NL;
       inTheWay &= next != LockMode.CW;
-      held = LockMode.NL; // also while less is asked for
+      held = LockMode.NL; // The lock also counts as NL while a weaker mode is being requested.
       asked = Optional.of(next);
       Background.onSuccess(lock.convert(next), this::answered);
     }

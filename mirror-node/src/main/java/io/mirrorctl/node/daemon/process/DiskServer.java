@@ -31,15 +31,20 @@ import java.util.UUID;
 import java.util.stream.Collectors;
 
 /**
- * Exports one raw disk to the nodes of a cluster, and refuses those that are fenced.
+ * A server that exports one raw disk to the nodes of a cluster, and refuses the nodes that are
+ * fenced.
  *
- * <p>Threading: any thread. Failure: {@link #start} cleans up after itself when it fails.
+ * <p>Threading: safe to call from any thread. If {@link #start} fails, it releases everything that
+ * it has acquired.
  */
 public final class DiskServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(DiskServer.class.getName());
   private static final Path BOOT = Path.of("/proc/sys/kernel/random/boot_id");
 
-  /** Less than the time that a client has for its handshake. */
+  /**
+   * How long to wait for the remaining requests of a fenced node. This is less than a client's
+   * handshake timeout.
+   */
   private static final Duration LAST_REQUESTS = Duration.ofSeconds(5);
 
   private final Config config;
@@ -47,7 +52,9 @@ public final class DiskServer implements Closeable {
   private final boolean direct;
   private final NbdServer server;
 
-  /** Locked: two servers would forget each other's fences. */
+  /**
+   * The lock on the state file. Two servers that shared the file would discard each other's fences.
+   */
   private final LockFile stateLock;
 
   private final DiskMetrics metrics;
@@ -56,14 +63,14 @@ public final class DiskServer implements Closeable {
   private boolean closed;
 
   /**
-   * What is served.
+   * The configuration of a disk server.
    *
-   * @param disk an absolute path
-   * @param export name of the export; the empty name stands for it too
-   * @param state where the list of fenced nodes is kept
+   * @param disk the absolute path of the disk
+   * @param export the name of the export, which the empty name also selects
+   * @param state the file in which the list of fenced nodes is stored
    * @param anonymousWriters see {@link NodeFences#load}
-   * @param force also a disk that holds something and is no member of an array
-   * @param http where it reports its status, if anywhere
+   * @param force whether to serve a disk that holds data and is not a member of an array
+   * @param http the address at which the server reports its status, if any
    */
   public record Config(
       Path disk,
@@ -91,7 +98,10 @@ public final class DiskServer implements Closeable {
     this.server = server;
   }
 
-  /** Serves when this returns. The disk is this server's alone. */
+  /**
+   * Starts the server, which is serving when this method returns. The server has exclusive use of
+   * the disk.
+   */
   public static DiskServer start(Config config, Env env) throws IOException {
     FileDevice disk = FileDevice.open(config.disk(), new DeviceAccess.Exclusive());
     var metered = new ServedDisk(disk, config.state(), config.nbd().tls(), env);
@@ -110,7 +120,7 @@ public final class DiskServer implements Closeable {
           LockFile.take(config.state())
               .orElseThrow(() ->
                   new IOException(
-                      "%s: another disk server uses it; give each its own with --state"
+                      "%s: another disk server uses this state file; give each server its own with --state"
                           .formatted(config.state())));
       NodeFences fences =
           NodeFences.load(
@@ -153,8 +163,9 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * The same as long as the disk is and the kernel below runs on: what a server has answered that
-   * was killed is in the disk, or in the kernel.
+   * Returns an identity for the storage, which stays the same as long as the disk is the same and
+   * the kernel keeps running. Under those conditions, every write that a killed server acknowledged
+   * is on the disk or in the kernel.
    */
   private static UUID storage(Path disk, Env env) throws IOException {
     String boot;
@@ -162,7 +173,11 @@ public final class DiskServer implements Closeable {
       boot = Files.readString(BOOT);
     } catch (IOException e) {
       LOG.log(
-          Level.INFO, "{0} cannot be read, so every start counts as one of the host: {1}", BOOT, e);
+          Level.INFO,
+          "{0} cannot be read, so every start of the server counts as a reboot of the"
+              + " host: {1}",
+          BOOT,
+          e);
       boot = env.randomUuid().toString();
     }
     String identity =
@@ -173,22 +188,28 @@ public final class DiskServer implements Closeable {
     return UUID.nameUUIDFromBytes((boot.strip() + " " + identity).getBytes(UTF_8));
   }
 
-  /** Whether I/O goes past the page cache. */
+  /** Returns whether I/O bypasses the page cache. */
   public boolean isDirect() {
     return direct;
   }
 
-  /** Where clients find it, with the ports that the system chose. */
+  /**
+   * Returns the addresses at which clients reach the server, with the ports that the system
+   * assigned.
+   */
   public List<Endpoint> addresses() {
     return server.addresses();
   }
 
-  /** Where it reports its status, with the port that the system chose. */
+  /**
+   * Returns the address at which the server reports its status, with the port that the system
+   * assigned.
+   */
   public Optional<HttpAddress> httpAddress() {
     return http.map(HttpEndpoint::address);
   }
 
-  /** What the process prints when it serves. */
+  /** Returns the line that the process prints when it is ready to serve. */
   public String readyLine() {
     return "ready disk=%s name=%s nbd=%s state=%s%s"
         .formatted(
@@ -212,7 +233,7 @@ public final class DiskServer implements Closeable {
     }
   }
 
-  /** Finishes the requests in flight, and then flushes and closes the disk. */
+  /** Completes the requests in flight, and then flushes and closes the disk. */
   @Override
   public synchronized void close() throws IOException {
     if (closed) {

@@ -63,10 +63,11 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A node: runs arrays, for itself or together with the other nodes of its cluster, offers them over
- * NBD, and does what commands ask over the control socket.
+ * A running node. It runs arrays, alone or together with the other nodes of its cluster, exports
+ * them over NBD, and executes the commands that arrive over the control socket.
  *
- * <p>Threading: any thread. Failure: {@link #start} cleans up after itself when it fails.
+ * <p>Threading: thread-safe. Failure: if {@link #start} fails, it releases everything that it has
+ * acquired.
  */
 public final class Node implements Closeable {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
@@ -92,7 +93,7 @@ public final class Node implements Closeable {
   private final Optional<ControlServer> control;
   private boolean closed;
 
-  /** Puts the parts together, each after those that it uses. */
+  /** Creates the components, each after those that it uses. */
   Node(
       NodeConfig config,
       Optional<ControlSocket> socket,
@@ -168,22 +169,24 @@ public final class Node implements Closeable {
     this.control = socket.map(open -> new ControlServer(open, service::serve, env));
   }
 
-  /** Starts a node; it serves when this returns. */
+  /** Starts a node. The node is serving when this method returns. */
   public static Node start(NodeConfig config, Env env) throws IOException, InterruptedException {
     return start(config, env, () -> false);
   }
 
   /**
-   * As {@link #start(NodeConfig, Env)}; assembles no more arrays once it is not wanted any longer,
-   * and fails then. A node that loses its session or is ejected meanwhile starts again, unless
-   * something of it is left; it gives up when it is not in its cluster after two minutes.
+   * Works like {@link #start(NodeConfig, Env)}, but can be cancelled, in which case it assembles no
+   * further arrays and fails. A node that loses its session or is ejected during startup starts
+   * again, unless the previous attempt could not be cleaned up completely. It fails if it is not in
+   * its cluster after two minutes.
    *
-   * @param unwanted asked before each array, and while the node waits to get into its cluster
+   * @param unwanted returns whether the start is cancelled; polled before each array and while the
+   *     node waits to join its cluster
    */
   public static Node start(NodeConfig config, Env env, BooleanSupplier unwanted)
       throws IOException, InterruptedException {
     NodeIscsi.check(config);
-    TlsKeys.keep(); // ZooKeeper's client may be the first to use TLS
+    TlsKeys.keep(); // ZooKeeper's client may be the first component to use TLS.
     return new NodeStart(config, env, unwanted).run();
   }
 
@@ -213,7 +216,7 @@ public final class Node implements Closeable {
 
   private void checkWanted(BooleanSupplier unwanted) throws InterruptedIOException {
     if (unwanted.getAsBoolean()) {
-      throw new InterruptedIOException("node %s was told to stop".formatted(name()));
+      throw new InterruptedIOException("node %s was asked to stop".formatted(name()));
     }
   }
 
@@ -221,7 +224,10 @@ public final class Node implements Closeable {
     return membership;
   }
 
-  /** The node was put out while it started: returns when no I/O of its shared arrays is left. */
+  /**
+   * Handles the loss of cluster membership during startup. Returns when no I/O to the node's
+   * clustered arrays remains.
+   */
   void awaitHalted(String reason) throws IOException {
     arrays.halted(reason);
     membership.orElseThrow().awaitSilence();
@@ -231,12 +237,12 @@ public final class Node implements Closeable {
     return config.name();
   }
 
-  /** The control socket, if it has one. */
+  /** Returns the path of the control socket, if the node has one. */
   public Optional<Path> socket() {
     return socket.map(ControlSocket::path);
   }
 
-  /** Does what a command would ask for over the control socket. */
+  /** Executes a request as if it had arrived over the control socket. */
   public <A> A ask(NodeRequest<A> request) throws IOException {
     try {
       return service.serve(request, ControlServer.Listener.NOBODY);
@@ -249,9 +255,10 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Makes an array and takes it into use.
+   * Creates an array and starts it.
    *
-   * @throws IOException if it was not made, or, as the message says, made and not taken into use
+   * @throws IOException if the array was not created, or was created but not started; the message
+   *     says which
    */
   public void create(NewArray wanted) throws IOException {
     NewArray named = wanted.withNames(Disks::name);
@@ -265,14 +272,14 @@ public final class Node implements Closeable {
       var _ = ask(NodeRequest.Assemble.of(named.name(), named.allDisks()));
     } catch (IOException e) {
       throw new IOException(
-          "%s is made, and not in use yet: %s".formatted(named.name(), e.getMessage()), e);
+          "%s was created but is not running yet: %s".formatted(named.name(), e.getMessage()), e);
     }
   }
 
   /**
-   * Makes an array for the cluster, if the node has one, else for its host.
+   * Creates an array for the node's cluster if it has one, and for its host otherwise.
    *
-   * @param wanted its disks by their {@linkplain Disks#name names}
+   * @param wanted the array, with its disks given by their {@linkplain Disks#name names}
    */
   private void make(NewArray wanted) throws IOException {
     Optional<String> cluster =
@@ -290,18 +297,18 @@ public final class Node implements Closeable {
   }
 
   /**
-   * An array for programs in this process; closing it does nothing. While the array is out of use
-   * its requests fail. Once it is back, the next flush fails if something was written before that
-   * was not flushed.
+   * Returns the block device of an array for programs in this process. Closing it has no effect.
+   * Requests fail while the array is offline. After the array restarts, the next flush fails if
+   * earlier writes were not flushed.
    */
   public BlockDevice device(String array) throws IOException {
     return LastingDevice.named(array, arrays);
   }
 
   /**
-   * Calls a listener for each event from now on, in order, on a thread of its own.
+   * Calls a listener for each future event, in order and on a dedicated thread.
    *
-   * @return ends that when it is closed; the node's end does, too
+   * @return a handle whose closing unregisters the listener; stopping the node also does that
    */
   public Closeable listen(Consumer<NodeEvent> listener) {
     return events.tellAll(listener, env.io());
@@ -313,9 +320,9 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Offers all arrays over NBD, those to come too.
+   * Exports all current and future arrays over NBD.
    *
-   * @return where, with the ports that the system chose
+   * @return the listening addresses, with the ports that the system chose
    */
   public synchronized List<Endpoint> export(Endpoint... addresses) throws IOException {
     if (closed) {
@@ -324,25 +331,25 @@ public final class Node implements Closeable {
     return nbd.listen(addresses);
   }
 
-  /** Where NBD clients find it, with the ports that the system chose. */
+  /** Returns the addresses at which NBD clients connect, with the ports that the system chose. */
   public List<Endpoint> nbdAddresses() {
     return nbd.addresses();
   }
 
   /**
-   * Where iSCSI initiators find it, with the ports that the system chose; empty while another node
-   * of its cluster serves them.
+   * Returns the addresses at which iSCSI initiators connect, with the ports that the system chose.
+   * The list is empty while another node of the cluster serves the initiators.
    */
   public List<Endpoint> iscsiAddresses() {
     return iscsi.addresses();
   }
 
-  /** Where it reports its status, with the port that the system chose. */
+  /** Returns the address of the HTTP status server, with the port that the system chose. */
   public Optional<HttpAddress> httpAddress() {
     return http.map(HttpEndpoint::address);
   }
 
-  /** What the process prints when it serves. */
+  /** Returns the line that the process prints when it is ready to serve. */
   public String readyLine() {
     return "ready name=%s socket=%s%s%s%s"
         .formatted(
@@ -354,9 +361,9 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Stops the node: requests of clients and initiators are finished, the arrays are stopped and say
-   * so in their superblocks, the node leaves its cluster, and everything is closed. That the node
-   * does not get on with leaving, as ZooKeeper is away, holds this up no longer than about a
+   * Stops the node. Requests of clients and initiators are completed, the arrays are stopped and
+   * record that in their superblocks, the node leaves its cluster, and everything is closed. If the
+   * node cannot leave because ZooKeeper is unreachable, that delays this method by at most about a
    * minute.
    */
   @Override
@@ -374,9 +381,9 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Ends the node without leaving its cluster: to the other nodes, and on the disks of shared
-   * arrays, it looks as if the process had been killed. Its I/O has ended when this returns. Arrays
-   * that it has for itself are stopped.
+   * Terminates the node without leaving its cluster. To the other nodes, and on the disks of
+   * clustered arrays, it looks as if the process had been killed. The node's I/O has ended when
+   * this method returns. Arrays that it uses exclusively are stopped.
    */
   public synchronized void kill() {
     if (closed) {
@@ -394,7 +401,7 @@ public final class Node implements Closeable {
     }
   }
 
-  /** Whatever cannot be closed, the arrays are stopped. */
+  /** Closes all components. The arrays are stopped even if another component fails to close. */
   private void end() throws IOException {
     remembered.close();
     arrays.aboutToStop();

@@ -22,12 +22,18 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
-/** Brings a node into its cluster and to serve, and tries again if it is put out meanwhile. */
+/**
+ * Starts a node: joins its cluster and begins serving, and retries if the node loses its membership
+ * meanwhile.
+ */
 final class NodeStart {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
-  /** A start that is begun then gets into its cluster, or gives up, within another minute. */
+  /**
+   * The latest time at which a retry begins. That attempt joins the cluster or fails within another
+   * minute.
+   */
   private static final long LAST_TRY_MILLIS = 60_000;
 
   private final NodeConfig config;
@@ -61,13 +67,18 @@ final class NodeStart {
     }
   }
 
-  /** Nothing brings a node back that did not get to serve. */
+  /**
+   * Returns the final startup failure. A node that never began serving is not restarted
+   * automatically.
+   */
   private static IOException ended(IOException failure) {
     return new CommandException(
-        ExitCode.FAILED, failure.getMessage() + "; the node has ended, so start it again", failure);
+        ExitCode.FAILED,
+        failure.getMessage() + "; the node has stopped, so start it again",
+        failure);
   }
 
-  /** A node in its cluster, if it has one, that does not serve yet. */
+  /** Creates a node that has joined its cluster, if it has one, but is not serving yet. */
   private Node open() throws IOException {
     Optional<ControlSocket> socket =
         config.socket().isPresent()
@@ -75,7 +86,9 @@ final class NodeStart {
             : Optional.empty();
     Optional<HttpEndpoint> http = Optional.empty();
     try {
-      if (config.http().isPresent()) { // it may take long to get into the cluster
+      if (config
+          .http()
+          .isPresent()) { // Start HTTP first, because joining the cluster may take a long time.
         var joining = new NodeStatus.Joining(config.name(), events.now());
         http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
       }
@@ -99,9 +112,9 @@ final class NodeStart {
   }
 
   /**
-   * Closes the node if it does not get to serve.
+   * Makes the node serve, and closes it if that fails.
    *
-   * @throws PutOutException if it was put out of its cluster and nothing of it is left
+   * @throws PutOutException if the node lost its membership and has been cleaned up completely
    */
   private Node serve(Node node) throws IOException, InterruptedException {
     try {
@@ -114,14 +127,17 @@ final class NodeStart {
       if (over.isEmpty() || !(e instanceof IOException)) {
         throw e;
       }
-      // e may report any consequence of this
+      // The exception may report any consequence of the lost membership.
       throw mayTryAgain
           ? new PutOutException(over.get(), e)
           : ended(new IOException(over.get(), e));
     }
   }
 
-  /** Whether the node was put out of its cluster and nothing of it is left. */
+  /**
+   * Closes the node after a failure. Returns whether it lost its membership and has been cleaned up
+   * completely.
+   */
   private static boolean closeAfter(Node node, Throwable failure, Optional<String> putOut) {
     try (node) {
       if (putOut.isPresent()) {

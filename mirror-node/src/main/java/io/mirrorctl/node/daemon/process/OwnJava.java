@@ -7,14 +7,17 @@ import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
 
-/** How to run {@code mirrorctl} anew, by the same Java and the same classes as this process. */
+/**
+ * Builds the command line that starts another {@code mirrorctl} process with the same Java runtime
+ * and class path as this process.
+ */
 public final class OwnJava {
-  /** The collector for processes that hold little. */
+  /** The garbage collector option for processes with a small heap. */
   public static final String SERIAL = "-XX:+UseSerialGC";
 
   /**
-   * For a process that holds 32 MiB of writes at most: all else is gone with its request, so a
-   * small young generation serves as well as a large one.
+   * The JVM options for a process that retains at most 32 MiB of writes. All other objects die with
+   * their request, so a small young generation works as well as a large one.
    */
   public static final ImmutableList<String> LITTLE =
       ImmutableList.of(
@@ -25,11 +28,11 @@ public final class OwnJava {
   private OwnJava() {}
 
   /**
-   * The command line.
+   * Returns the command line.
    *
-   * @param options of the Java machine; {@link #SERIAL} gives way to a collector that the user has
-   *     chosen, here or by a variable that Java reads
-   * @param arguments of {@code mirrorctl}
+   * @param options the JVM options; {@link #SERIAL} is dropped if the user has chosen another
+   *     collector, either here or in an environment variable that Java reads
+   * @param arguments the arguments of {@code mirrorctl}
    */
   public static List<String> command(List<String> options, List<String> arguments) {
     return command(options, arguments, System.getenv());
@@ -48,7 +51,7 @@ public final class OwnJava {
                 environment.get("JAVA_TOOL_OPTIONS"),
                 environment.get("JDK_JAVA_OPTIONS"));
     if (COLLECTOR.matcher(chosen).find()) {
-      command.remove(SERIAL); // Java refuses to start with two
+      command.remove(SERIAL); // Java refuses to start with two collectors.
     }
     command.addAll(List.of("-cp", System.getProperty("java.class.path"), "io.mirrorctl.cli.Main"));
     command.addAll(arguments);

@@ -13,7 +13,8 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A node or a disk server as a process of its own, run as {@link OwnJava} says.
+ * A node or disk server that runs as a child process, started with the command line of {@link
+ * OwnJava}.
  *
  * <p>Threading: one thread at a time.
  */
@@ -21,7 +22,10 @@ public final class ServerProcess {
   private static final long START_SECONDS = 300;
   private static final Duration LOOK_AGAIN = Duration.ofMillis(20);
 
-  /** Settings of the user's own server, and of the process that started that server. */
+  /**
+   * The environment variables that the child must not inherit. They belong to the user's own server
+   * and to the process that started that server.
+   */
   private static final List<String> NOT_ITS =
       List.of("MIRRORCTL_HTTP", "MIRRORCTL_SOCKET", "NOTIFY_SOCKET", "WATCHDOG_USEC");
 
@@ -32,12 +36,12 @@ public final class ServerProcess {
   private Process process;
 
   /**
-   * Starts it; it may not serve yet when this returns.
+   * Starts the process, which may not be serving yet when this constructor returns.
    *
-   * @param options of the Java machine
-   * @param arguments of {@code mirrorctl}: a command that serves, and what it needs
-   * @param log to which its output is appended
-   * @param state directory for what it keeps, instead of the user's
+   * @param options the JVM options
+   * @param arguments the arguments of {@code mirrorctl}: a server command and its options
+   * @param log the file to which the output is appended
+   * @param state the state directory to use instead of the user's
    */
   public ServerProcess(List<String> options, List<String> arguments, Path log, Path state)
       throws IOException {
@@ -47,7 +51,7 @@ public final class ServerProcess {
     restart();
   }
 
-  /** Starts the same command, once the process has ended. */
+  /** Starts the same command again. The previous process must have exited. */
   public void restart() throws IOException {
     logged = Files.exists(log) ? Files.size(log) : 0;
     ProcessBuilder builder =
@@ -61,39 +65,44 @@ public final class ServerProcess {
   }
 
   /**
-   * Waits until it serves.
+   * Waits until the process is serving.
    *
-   * @throws IOException with what it said, if it ends or does not get there; then it may still run
+   * @throws IOException with the process's output, if it exits or does not become ready in time; in
+   *     the latter case it may still be running
    */
   public void awaitReady(Env env) throws IOException, InterruptedException {
     long since = env.millis();
     while (said().lines().noneMatch(line -> line.startsWith("ready "))) {
       if (!process.isAlive() || env.millis() - since > START_SECONDS * 1000) {
-        throw new IOException("%s does not serve: %s".formatted(log, said().strip()));
+        throw new IOException(
+            "%s: the server did not start serving: %s".formatted(log, said().strip()));
       }
       env.sleep(LOOK_AGAIN);
     }
   }
 
-  /** What it has said since its last start. */
+  /** Returns the output of the process since its last start. */
   private String said() throws IOException {
     byte[] all = Files.readAllBytes(log);
     int start = (int) Math.min(logged, all.length);
     return new String(all, start, all.length - start, UTF_8);
   }
 
-  /** The number of its present process. */
+  /** Returns the ID of the current process. */
   public long pid() {
     return process.pid();
   }
 
-  /** SIGKILL; the process is gone when this returns. */
+  /** Sends SIGKILL and waits until the process has exited. */
   public void kill() {
     process.destroyForcibly();
     process.onExit().join();
   }
 
-  /** SIGTERM; the exit status, or nothing if it does not end in this time. */
+  /**
+   * Sends SIGTERM. Returns the exit status, or empty if the process does not exit within the
+   * timeout.
+   */
   public Optional<Integer> terminate(Duration limit) throws InterruptedException {
     process.destroy();
     return process.waitFor(limit.toMillis(), TimeUnit.MILLISECONDS)
@@ -101,17 +110,17 @@ public final class ServerProcess {
         : Optional.empty();
   }
 
-  /** SIGSTOP: it stands still, its connections stay open. */
+  /** Sends SIGSTOP, which suspends the process but leaves its connections open. */
   public void pause() throws IOException, InterruptedException {
     signal("STOP");
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   public void resume() throws IOException, InterruptedException {
     signal("CONT");
   }
 
-  /** Has it write into its log where its threads are. */
+  /** Makes the process write a thread dump to its log. */
   public void dumpThreads() throws IOException, InterruptedException {
     signal("QUIT");
   }

@@ -22,16 +22,17 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
- * Reports this process's progress to the service manager that started it, by the protocol of {@code
+ * Reports this process's state to the service manager that started it, using the protocol of {@code
  * sd_notify(3)}: datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names. The JDK has no
- * such sockets, so they are the C library's. A failure to notify the manager changes nothing.
+ * Unix datagram sockets, so this class calls the C library. A failure to notify the manager has no
+ * other effect.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class ServiceNotice {
   private static final System.Logger LOG = System.getLogger(ServiceNotice.class.getName());
 
-  /** What {@code sockaddr_un} has room for; a path ends with a NUL. */
+  /** The maximum name length that fits in {@code sockaddr_un} together with the terminating NUL. */
   private static final int LONGEST_NAME = 107;
 
   /** Moves the stop deadline to 150 seconds after the message. Extensions do not add up. */
@@ -42,16 +43,19 @@ public final class ServiceNotice {
   private final Optional<Duration> patience;
 
   /**
-   * @param socket a path, or a name that begins with {@code @}; empty if nobody wants to know
-   * @param patience after how long a silence the manager takes this process for hung; empty if it
-   *     does not mind
+   * Creates a notifier.
+   *
+   * @param socket a path, or a name that begins with {@code @}; empty if there is no manager to
+   *     notify
+   * @param patience the watchdog timeout, after which the manager treats a silent process as hung;
+   *     empty if there is no watchdog
    */
   public ServiceNotice(Optional<String> socket, Optional<Duration> patience) {
     this.socket = socket.filter(name -> name.startsWith("/") || name.startsWith("@"));
     this.patience = patience;
   }
 
-  /** For the manager that started this process, if one did. */
+  /** Returns a notifier for the service manager that started this process, if there is one. */
   public static ServiceNotice ofEnvironment() {
     Map<String, String> environment = System.getenv();
     return new ServiceNotice(
@@ -59,7 +63,7 @@ public final class ServiceNotice {
         patience(environment, ProcessHandle.current().pid()));
   }
 
-  /** What {@code sd_watchdog_enabled(3)} reads from the environment of this process. */
+  /** Reads the watchdog timeout from the environment, as {@code sd_watchdog_enabled(3)} does. */
   static Optional<Duration> patience(Map<String, String> environment, long pid) {
     String whose = environment.getOrDefault("WATCHDOG_PID", Long.toString(pid));
     return Optional.ofNullable(environment.get("WATCHDOG_USEC"))
@@ -70,17 +74,17 @@ public final class ServiceNotice {
   }
 
   /**
-   * It serves.
+   * Reports that this process is ready to serve.
    *
-   * @param status for people
+   * @param status a human-readable status
    */
   public void ready(String status) {
     tell("READY=1\nSTATUS=" + PlainText.of(status));
   }
 
   /**
-   * Reports from now on that this process is not hung, for as long as its timer and its threads do
-   * their work. Does nothing if the manager does not watch for that.
+   * Starts sending watchdog notifications, which continue as long as this process's timer and
+   * threads are working. Does nothing if the manager has no watchdog.
    */
   public void keepTelling(Env env) {
     patience.ifPresent(longest -> {
@@ -117,13 +121,13 @@ public final class ServiceNotice {
   private void tell(String text) {
     socket.ifPresent(name -> {
       if (!Datagram.send(name, text.getBytes(UTF_8))) {
-        LOG.log(Level.WARNING, "the service manager at {0} cannot be told {1}", name, text);
+        LOG.log(Level.WARNING, "cannot notify the service manager at {0}: {1}", name, text);
       }
     });
   }
 
-  /** Calls of the C library; loaded only if there is a manager to notify. */
-  @SuppressWarnings("restricted") // calling C is what this class is for
+  /** Calls into the C library. This class is loaded only if there is a manager to notify. */
+  @SuppressWarnings("restricted") // Calling C is the purpose of this class.
   private static final class Datagram {
     private static final int AF_UNIX = 1;
     private static final int SOCK_DGRAM = 2;
@@ -151,7 +155,7 @@ public final class ServiceNotice {
       return linker.downcallHandle(linker.defaultLookup().findOrThrow(name), type);
     }
 
-    /** Whether it was sent. */
+    /** Sends a datagram and returns whether that succeeded. */
     static boolean send(String name, byte[] text) {
       byte[] path = name.getBytes(UTF_8);
       if (path.length > LONGEST_NAME) {
@@ -172,7 +176,7 @@ public final class ServiceNotice {
         return sent == text.length;
       } catch (Throwable e) {
         Throwables.throwIfUnchecked(e);
-        throw new IllegalStateException(e); // the calls declare nothing else
+        throw new IllegalStateException(e); // The calls declare no checked exceptions.
       }
     }
 

@@ -1,6 +1,6 @@
 /**
- * The processes: {@link Node} puts the parts of a node together, and {@link DiskServer} serves one
- * disk.
+ * The server processes: {@link Node} wires the components of a node together, and {@link
+ * DiskServer} serves one disk.
  *
  * <p>Not API: may change in any release.
  */

@@ -11,10 +11,10 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * An answer that may take long, for callers that must not wait for it. It is looked up on demand,
- * one lookup at a time; a caller gets the last answer if the next one takes too long.
+ * The cached result of a slow lookup, for callers that must not wait for it. Lookups run on demand,
+ * one at a time. If a lookup takes too long, the caller gets the previous result.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class CachedAnswer<T> {
   private static final System.Logger LOG = System.getLogger(CachedAnswer.class.getName());
@@ -32,15 +32,17 @@ final class CachedAnswer<T> {
 
   private volatile T last;
 
-  /** Finds the answer out. */
+  /** The lookup that produces the result. */
   @FunctionalInterface
   interface Look<T> {
     T now() throws IOException;
   }
 
   /**
-   * @param first the answer until there is one
-   * @param freshMillis for so long an answer is good enough
+   * Creates the cache.
+   *
+   * @param first the result to return until a lookup has succeeded
+   * @param freshMillis how long a result remains valid
    */
   CachedAnswer(T first, Look<T> look, long freshMillis, Env env) {
     this.last = first;
@@ -50,7 +52,7 @@ final class CachedAnswer<T> {
     this.since = env.millis() - freshMillis;
   }
 
-  /** Starts a lookup if one is due, and returns the last answer without waiting. */
+  /** Starts a lookup if one is due, and returns the last result without waiting. */
   T latest() {
     var _ = begun();
     return last;
@@ -60,15 +62,18 @@ final class CachedAnswer<T> {
     return fresh(PATIENCE_MILLIS).orElseGet(() -> last);
   }
 
-  /** Waits so long for a look that is due; empty if it has not ended by then. */
+  /**
+   * Waits up to the given time for a lookup, if one is due. Returns empty if it has not completed
+   * by then.
+   */
   Optional<T> fresh(long patienceMillis) {
     try {
       var _ = begun().get(patienceMillis, TimeUnit.MILLISECONDS);
       return Optional.of(last);
     } catch (TimeoutException e) {
-      LOG.log(Level.DEBUG, "the last answer has to do");
+      LOG.log(Level.DEBUG, "the status lookup timed out; using the previous result");
     } catch (ExecutionException e) {
-      LOG.log(Level.ERROR, "looking failed by a bug", e.getCause());
+      LOG.log(Level.ERROR, "a status lookup failed because of a bug", e.getCause());
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -87,7 +92,7 @@ final class CachedAnswer<T> {
     try {
       last = look.now();
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "no new answer: {0}", e.getMessage());
+      LOG.log(Level.DEBUG, "a status lookup failed: {0}", e.getMessage());
     }
   }
 }

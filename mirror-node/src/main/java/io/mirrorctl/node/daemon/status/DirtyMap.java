@@ -15,16 +15,17 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Where a slot of a bitmap has bits; the names are keys of JSON.
+ * A coarse map of the dirty chunks in one bitmap slot. The component names are JSON keys.
  *
- * @param cells a digit for each part of the array, from 0 (no chunk is dirty) to 9 (all are)
+ * @param cells one digit for each part of the array, from 0 (no chunk is dirty) to 9 (all chunks
+ *     are dirty)
  */
 record DirtyMap(int slot, long dirtyChunks, String cells) {
   private static final int CELLS = 120;
 
   /**
-   * Those of some slots, as a disk in sync has them now. Reads the disk past the array, which does
-   * not wait for it, nor count it.
+   * Reads the maps of the given slots from an in-sync disk. The reads bypass the array, which
+   * neither waits for them nor counts them.
    */
   static List<DirtyMap> of(NodeArray array, List<ArrayDetail.Slot> slots, NodeArrays arrays)
       throws IOException {
@@ -50,7 +51,7 @@ record DirtyMap(int slot, long dirtyChunks, String cells) {
                 bits.dirtyChunks(),
                 cells(bits.geometry().chunks(), bits.dirtyRanges())));
       } catch (IllegalArgumentException e) {
-        throw new IOException(e.getMessage(), e); // it was being written
+        throw new IOException(e.getMessage(), e); // The slot was being written.
       }
     }
     return maps;

@@ -9,9 +9,13 @@ import java.util.Optional;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
-/** A served disk in numbers, over HTTP if it is wanted. Threading: any thread. */
+/**
+ * The metrics of a disk server, which can be served over HTTP.
+ *
+ * <p>Threading: thread-safe.
+ */
 public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
-  /** So finely the age of requests is known. */
+  /** The resolution with which the age of requests is measured. */
   private static final long LOOK_MILLIS = 500;
 
   private final ServedDisk disk;
@@ -26,7 +30,7 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
                 disk.underWay()::turn, LOOK_MILLIS, LOOK_MILLIS, TimeUnit.MILLISECONDS);
   }
 
-  /** The disk is served from now on. */
+  /** Records that the disk is now being served. */
   public void serves(NbdServer by) {
     server = Optional.of(by);
   }
@@ -55,7 +59,7 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
         : List.of("disk %s is not being served".formatted(disk.name()));
   }
 
-  /** The disk is not served any more. */
+  /** Records that the disk is no longer being served. */
   @Override
   public void close() {
     server = Optional.empty();

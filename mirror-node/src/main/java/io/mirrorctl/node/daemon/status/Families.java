@@ -16,15 +16,18 @@ import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Collects samples of metrics. */
+/** Collects metric samples into Prometheus snapshots. */
 final class Families {
-  /** Of equal labels the last counts: an array may be given up while it is looked at. */
+  /**
+   * If labels repeat, the last sample wins, because an array may go offline while its metrics are
+   * being collected.
+   */
   private final Map<Metric, Map<Labels, Double>> values = new LinkedHashMap<>();
 
   private final Map<Metric, Map<Labels, Latencies.Counts>> durations = new LinkedHashMap<>();
 
   /**
-   * A sample.
+   * Adds a sample.
    *
    * @param labels the values of the metric's labels
    */
@@ -32,12 +35,12 @@ final class Families {
     values.computeIfAbsent(metric, _ -> new LinkedHashMap<>()).put(metric.labels(labels), value);
   }
 
-  /** The same of a number that a double holds exactly up to 2^53. */
+  /** Adds an integer sample, which is represented exactly up to 2^53. */
   void add(Metric metric, long value, String... labels) {
     add(metric, (double) value, labels);
   }
 
-  /** The same of a histogram. */
+  /** Adds a histogram sample. */
   void add(Metric metric, Latencies.Counts value, String... labels) {
     durations.computeIfAbsent(metric, _ -> new LinkedHashMap<>()).put(metric.labels(labels), value);
   }

@@ -14,26 +14,29 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * One client of an {@link HttpEndpoint}: one request, one answer, which may go on for as long as
- * the client stays.
+ * One client connection of an {@link HttpEndpoint}. It carries one request and one response, which
+ * may stream for as long as the client stays connected.
  */
 final class HttpConnection {
   private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
 
-  /** For so long a client may leave an answer in the network before it counts as one that stays. */
+  /** How long a client may leave a response unread before its connection counts as idle. */
   private static final long TAKING_MILLIS = 1_000;
 
   private final Socket socket;
   private final Env env;
   private final long sinceMillis;
 
-  /** Whether the client's request is being answered; else it is the client's turn. */
+  /**
+   * Whether the client's request is being processed. Otherwise the server is waiting for the
+   * client.
+   */
   private volatile boolean answering;
 
-  /** Whether it has an answer that goes on. */
+  /** Whether the response is a stream. */
   private volatile boolean following;
 
-  /** Since when the answer is being sent. */
+  /** The time at which sending of the response began. */
   private volatile long sendingMillis = Long.MAX_VALUE;
 
   HttpConnection(Socket socket, Env env) {
@@ -43,10 +46,10 @@ final class HttpConnection {
   }
 
   /**
-   * An answer.
+   * An HTTP response.
    *
-   * @param header what it has besides the usual lines
-   * @param news what follows the body
+   * @param header the headers in addition to the standard ones
+   * @param news the stream that follows the body
    */
   record Page(
       int status, String type, String body, Map<String, String> header, Optional<News> news) {
@@ -81,26 +84,27 @@ final class HttpConnection {
     }
   }
 
-  /** Goes on for as long as the client stays. */
+  /** A stream of text that continues for as long as the client stays connected. */
   @FunctionalInterface
   interface News {
-    /** Waits until there is more to say. */
+    /** Waits for the next piece of text and returns it. */
     String next() throws InterruptedException;
   }
 
-  /** Finds the answers. */
+  /** Produces the response to a request. */
   interface Pages {
     Page page(HttpRequest request) throws IOException;
   }
 
-  /** When it began. */
+  /** Returns the time at which the connection was accepted. */
   long sinceMillis() {
     return sinceMillis;
   }
 
   /**
-   * Whether the client has not sent its whole request yet, does not take its answer, or has it and
-   * stays, as clients that follow news do. False if data from it has arrived and is still unread
+   * Returns whether the server is waiting for the client. That is the case if the client has not
+   * sent its whole request, is not reading the response, or stays connected after receiving it, as
+   * streaming clients do. Returns false if the client's data has arrived but is still unread
    * because this host is busy.
    */
   boolean waitsForItsClient() {
@@ -113,11 +117,11 @@ final class HttpConnection {
     try {
       return socket.getInputStream().available() == 0;
     } catch (IOException e) {
-      return true; // closed
+      return true; // The socket is closed.
     }
   }
 
-  /** Reads a request and answers it, each within the limit. */
+  /** Reads a request and sends the response, each within the timeout. */
   void serve(Pages pages) {
     try (socket) {
       HttpRequest request;
@@ -135,11 +139,12 @@ final class HttpConnection {
       }
       answer(page, !request.method().equals("HEAD"));
     } catch (IOException e) {
-      LOG.log(Level.DEBUG, "http: {0}", e.getMessage()); // the client has gone, or is too slow
+      // The client has disconnected or is too slow.
+      LOG.log(Level.DEBUG, "http: {0}", e.getMessage());
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } catch (RuntimeException | Error e) {
-      LOG.log(Level.ERROR, "an HTTP request ended by a bug", e);
+      LOG.log(Level.ERROR, "an HTTP request failed because of a bug", e);
     }
   }
 
@@ -164,7 +169,7 @@ final class HttpConnection {
     tell(page.news().get());
   }
 
-  /** Ends when the client has gone, does not take what it is sent, or gives way. */
+  /** Sends a stream until the client disconnects, stops reading or is evicted. */
   private void tell(News news) throws IOException, InterruptedException {
     following = true;
     while (true) {
@@ -178,7 +183,10 @@ final class HttpConnection {
     }
   }
 
-  /** To close a socket in which something lies unread takes the answer from the client. */
+  /**
+   * Discards the remaining input. Closing a socket with unread data would make the client lose the
+   * response.
+   */
   private static void skipRest(InputStream in) throws IOException {
     byte[] rest = new byte[HttpRequest.LONGEST];
     int count = in.read(rest);
@@ -191,7 +199,7 @@ final class HttpConnection {
     return env.timer().schedule(this::close, HttpEndpoint.LIMIT_SECONDS, TimeUnit.SECONDS);
   }
 
-  /** Ends it at once. */
+  /** Closes the connection immediately. */
   void close() {
     try {
       socket.close();

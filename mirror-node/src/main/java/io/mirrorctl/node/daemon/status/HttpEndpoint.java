@@ -32,16 +32,17 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Reports the status of a process over HTTP: {@code /metrics} for Prometheus, {@code /health} (the
- * process answers), {@code /ready} (it does all that it is to do), and {@code /} for people with a
- * browser. Nothing can be changed here.
+ * An HTTP server that reports the status of a process: {@code /metrics} for Prometheus, {@code
+ * /health} (the process responds), {@code /ready} (it is doing everything that it is configured to
+ * do), and {@code /} for browsers. The server is read-only.
  *
- * <p>At most {@value #MOST_CONNECTIONS} connections are open. When one more comes, the oldest that
- * waits for its client is closed: a client that is silent, or only watches, keeps no other out.
- * (The JDK's own server can only turn the newcomer away.) A client has {@value #LIMIT_SECONDS} s
- * from its connection to send its request, and as long to take the answer.
+ * <p>At most {@value #MOST_CONNECTIONS} connections are open. When another arrives, the oldest
+ * connection that is waiting for its client is closed, so a client that is silent or only watching
+ * cannot lock others out. (The JDK's own server can only reject the new connection.) A client has
+ * {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to read the
+ * response.
  *
- * <p>Threading: any thread; each connection has one of {@link Env#io}.
+ * <p>Threading: thread-safe; each connection has a thread of {@link Env#io}.
  */
 public final class HttpEndpoint implements Closeable {
   static final int MOST_CONNECTIONS = 32;
@@ -49,9 +50,13 @@ public final class HttpEndpoint implements Closeable {
 
   private static final System.Logger LOG = System.getLogger(HttpEndpoint.class.getName());
   private static final int BACKLOG = 64;
-  private static final Page NOT_HERE = Page.text(404, "there are /metrics, /health and /ready");
+  private static final Page NOT_HERE =
+      Page.text(404, "the available paths are /metrics, /health and /ready");
 
-  /** For so long each client keeps its place: its request may be on the way. */
+  /**
+   * How long a new connection is protected from eviction, because its request may still be in
+   * transit.
+   */
   private static final long UNDISTURBED_MILLIS = 100;
 
   private final HttpAddress address;
@@ -62,21 +67,21 @@ public final class HttpEndpoint implements Closeable {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition someEnded = lock.newCondition();
 
-  /** The oldest first. */
+  /** The open connections, oldest first. */
   @GuardedBy("lock")
   private final Set<HttpConnection> connections = new LinkedHashSet<>();
 
-  /** What the endpoint reports. */
+  /** The source of the data that the endpoint reports. */
   interface Source {
     MetricSnapshots metrics();
 
     /** Returns the current problems without blocking. */
     Health health();
 
-    /** What is missing; empty if the process is ready. */
+    /** Returns the reasons why the process is not ready; empty if it is ready. */
     List<String> notReady();
 
-    /** What the page at {@code /} shows; empty if there is none. */
+    /** Returns the feed for the status page at {@code /}, or empty if there is no page. */
     default Optional<LiveFeed> live() {
       return Optional.empty();
     }
@@ -89,7 +94,7 @@ public final class HttpEndpoint implements Closeable {
     this.env = env;
   }
 
-  /** Serves when this returns. */
+  /** Starts the server, which is listening when this method returns. */
   public static HttpEndpoint start(HttpAddress address, Source source, Env env) throws IOException {
     ServerSocketChannel socket = ServerSocketChannel.open();
     try {
@@ -109,12 +114,12 @@ public final class HttpEndpoint implements Closeable {
     return endpoint;
   }
 
-  /** Reports from this source from now on. */
+  /** Replaces the source of the reported data. */
   public void tell(Source next) {
     source = next;
   }
 
-  /** Where it listens, with the port that the system chose. */
+  /** Returns the listening address, with the port that the system chose. */
   public HttpAddress address() {
     return address;
   }
@@ -181,7 +186,7 @@ public final class HttpEndpoint implements Closeable {
 
   private Page page(HttpRequest request) throws IOException {
     if (!request.method().equals("GET") && !request.method().equals("HEAD")) {
-      Page refused = Page.text(405, "only GET and HEAD; nothing can be changed here");
+      Page refused = Page.text(405, "only GET and HEAD are supported; this endpoint is read-only");
       return Page.of(
           refused.status(), refused.type(), refused.body(), Map.of("Allow", "GET, HEAD"));
     }
@@ -198,7 +203,10 @@ public final class HttpEndpoint implements Closeable {
     };
   }
 
-  /** Programs that do not ask for HTML get at {@code /} what they have always got. */
+  /**
+   * Serves the status page and its event stream. For clients that do not accept HTML, the response
+   * at {@code /} is unchanged from earlier releases.
+   */
   private static Optional<Page> forPeople(HttpRequest request, LiveFeed live) {
     return switch (request.path()) {
       case "/" -> request.takesHtml() ? Optional.of(live.page()) : Optional.empty();

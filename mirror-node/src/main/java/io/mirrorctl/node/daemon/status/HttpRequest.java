@@ -9,17 +9,17 @@ import java.net.URISyntaxException;
 import java.util.stream.Collectors;
 
 /**
- * What an HTTP client asks for, as far as it matters here.
+ * The parts of an HTTP request that this server uses.
  *
- * @param accept the kinds of answers that it says it takes; empty if it does not say
+ * @param accept the value of the Accept header; empty if there is none
  */
 record HttpRequest(String method, String path, String accept) {
-  /** With its header. */
+  /** The maximum size of a request, including its header. */
   static final int LONGEST = 16 << 10;
 
   private static final String ACCEPT = "Accept:";
 
-  /** The client does not speak HTTP, or asks for too much. */
+  /** Thrown if the request is not valid HTTP or is too large. */
   static final class Malformed extends Exception {
     private static final long serialVersionUID = 1L;
 
@@ -31,25 +31,25 @@ record HttpRequest(String method, String path, String accept) {
   /**
    * Reads a request up to the end of its header.
    *
-   * @throws IOException if the client has gone before
+   * @throws IOException if the client disconnects before that
    */
   static HttpRequest read(InputStream in) throws IOException, Malformed {
     byte[] head = new byte[LONGEST];
     int length = 0;
     while (!isWhole(head, length)) {
       if (length == LONGEST) {
-        throw new Malformed("a request has at most %d bytes here".formatted(LONGEST));
+        throw new Malformed("a request must not exceed %d bytes".formatted(LONGEST));
       }
       int count = in.read(head, length, LONGEST - length);
       if (count < 0) {
-        throw new IOException("the client went away without a whole request");
+        throw new IOException("the client disconnected before sending a complete request");
       }
       length += count;
     }
     return parse(new String(head, 0, length, US_ASCII));
   }
 
-  /** Whether there is an empty line. */
+  /** Returns whether the data contains the empty line that ends the header. */
   private static boolean isWhole(byte[] head, int length) {
     int lineLength = 1;
     for (int i = 0; i < length; i++) {
@@ -68,13 +68,13 @@ record HttpRequest(String method, String path, String accept) {
   private static HttpRequest parse(String head) throws Malformed {
     String[] words = head.lines().findFirst().orElse("").split(" ", -1);
     if (words.length != 3 || words[0].isEmpty() || !words[2].startsWith("HTTP/1.")) {
-      throw new Malformed("this is no request of HTTP/1.1");
+      throw new Malformed("not a valid HTTP/1.1 request");
     }
     try {
       String path = new URI(words[1]).getPath();
       return new HttpRequest(words[0], path == null ? "" : path, accept(head));
     } catch (URISyntaxException e) {
-      throw new Malformed("this is no path");
+      throw new Malformed("invalid request path");
     }
   }
 
@@ -85,7 +85,7 @@ record HttpRequest(String method, String path, String accept) {
         .collect(Collectors.joining(","));
   }
 
-  /** Whether it says that it takes a page for people. */
+  /** Returns whether the client accepts HTML. */
   boolean takesHtml() {
     return accept.contains("text/html") || accept.contains("*/*");
   }

@@ -22,25 +22,31 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * The page at {@code /}, and what it receives as server-sent events: the state of the node, once a
- * second if it has changed. All viewers get the same, and nothing is done while there are none.
+ * Serves the status page at {@code /} and its server-sent events, which carry the state of the node
+ * once a second if it has changed. All viewers receive the same state, and no work is done while
+ * there are no viewers.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class LiveFeed {
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
-  /** A little less, so that each event has a new state. */
+  /** Slightly less than the event interval, so that each event has a fresh state. */
   private static final long FRESH_MILLIS = 900;
 
-  /** So long the page waits for a state; without scripts, an old one would never be corrected. */
+  /**
+   * How long the page waits for a fresh state. In a browser without scripts, a stale state would
+   * never be corrected.
+   */
   private static final long PAGE_MILLIS = 5_000;
 
   private final CachedAnswer<Optional<Look>> state;
   private final Env env;
 
   /**
-   * @param look never asked twice at once
+   * Creates the feed.
+   *
+   * @param look returns the current state; never called concurrently
    */
   LiveFeed(Supplier<LiveState> look, Env env) {
     this.state =
@@ -56,8 +62,8 @@ final class LiveFeed {
   }
 
   /**
-   * The page with the present state in it, which may run its own script and nothing else. Its links
-   * are relative, so that it also works below a path of a proxy.
+   * Returns the page with the current state embedded. The page may run only its own script. Its
+   * links are relative, so that it also works under a path prefix of a proxy.
    */
   Page page() {
     String first =
@@ -73,7 +79,10 @@ final class LiveFeed {
         Document.HEADERS);
   }
 
-  /** What is wrong, for browsers without scripts; and all the rest for the script. */
+  /**
+   * Renders the problems for browsers without scripts, and embeds the complete state for the
+   * script.
+   */
   private String header(Look look) {
     LiveState now = look.state();
     var html = new StringBuilder();
@@ -92,12 +101,12 @@ final class LiveFeed {
     return html.toString();
   }
 
-  /** Names come from users, and must not become markup. */
+  /** Escapes text for HTML. Names come from users and must not be interpreted as markup. */
   private static String text(String text) {
     return htmlEscaper().escape(PlainText.of(text));
   }
 
-  /** Read when somebody wants to see it. */
+  /** The HTML document, which is loaded on first use. */
   private static final class Document {
     private static final String HTML = read();
     private static final String POLICY =
@@ -118,7 +127,7 @@ final class LiveFeed {
       }
     }
 
-    /** Of what is between the only two tags of this name. */
+    /** Returns the hash of the contents of the only element with the given tag. */
     private static String hash(String html, String tag) {
       String begin = "<" + tag + ">";
       String inside =
@@ -128,7 +137,7 @@ final class LiveFeed {
     }
   }
 
-  /** The events for one viewer. */
+  /** Returns the event stream for one viewer. */
   Page news() {
     return new Page(
         200,

@@ -13,13 +13,13 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * All that the page at {@code /} shows; the names are the keys of its JSON, which only that page
- * reads. Times are milliseconds since 1970.
+ * The data that the status page at {@code /} shows. The component names are the keys of its JSON,
+ * which only that page reads. Times are milliseconds since 1970.
  *
  * @param node the name of this node
  * @param paths the paths to the targets that several nodes serve
- * @param absent arrays that are to be in use here, and are not
- * @param events the newest first
+ * @param absent the arrays that should be running here but are not
+ * @param events the recent events, newest first
  */
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 record LiveState(
@@ -38,12 +38,12 @@ record LiveState(
   record RecentEvent(String time, Severity severity, String text) {}
 
   /**
-   * An array in use.
+   * A running array.
    *
-   * @param traffic of its clients, lately
-   * @param disks what is known of them besides the detail, in its order
-   * @param maps of the slots in use
-   * @param windows where other nodes copy
+   * @param traffic the recent traffic of its clients
+   * @param disks the recent traffic of its disks, in the same order as in the detail
+   * @param maps the dirty maps of the slots in use
+   * @param windows the ranges that other nodes are copying
    * @param state the state that {@code status} shows
    */
   record Shown(
@@ -54,21 +54,23 @@ record LiveState(
       List<Window> windows,
       String state) {}
 
-  /** Where a node copies, and this one does not write. */
+  /**
+   * A resync window: a range that another node is copying and in which this node does not write.
+   */
   record Window(String node, long fromBytes, long toBytes) {
     static Window of(String node, SectorRange range) {
       return new Window(node, range.startBytes(), range.startBytes() + range.lengthBytes());
     }
   }
 
-  /** An array that is not in use here. */
+  /** An array that is not running on this node. */
   record Absent(String name, String state, String reason) {}
 
   /**
    * A node of the cluster.
    *
    * @param state up, silent, joining, stopping, left, lost or halted
-   * @param since when it went away, or was heard of last
+   * @param since the time at which it departed or was last heard from
    * @param waiting what delays the takeover of its work
    */
   @JsonInclude(JsonInclude.Include.NON_ABSENT)

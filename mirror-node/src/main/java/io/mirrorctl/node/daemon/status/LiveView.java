@@ -33,13 +33,15 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * Puts together what the page at {@code /} shows. What may take long, as it asks ZooKeeper or a
- * disk, is shown as it was before. Threading: one thread at a time.
+ * Collects the data that the status page at {@code /} shows. Values that may be slow to obtain,
+ * because they come from ZooKeeper or a disk, are served from a cache.
+ *
+ * <p>Threading: one thread at a time.
  */
 final class LiveView {
   private static final int MOST_EVENTS = 20;
 
-  /** Bookkeeping, which means nothing to people. */
+  /** An internal bookkeeping event that is of no interest to operators. */
   private static final String SUPERBLOCKS = "superblocks-written";
 
   private static final long CLUSTER_MILLIS = 500;
@@ -59,7 +61,7 @@ final class LiveView {
   private final CachedAnswer<List<Waiter>> waits;
   private final Map<NodeArray, CachedAnswer<List<DirtyMap>>> maps = new HashMap<>();
 
-  /** What the node's own part in the cluster says. */
+  /** The cluster state that this node's membership reports. */
   private record Cluster(Optional<ClusterLook> look, List<ClusterMembers.Member> members) {}
 
   LiveView(
@@ -145,7 +147,7 @@ final class LiveView {
         List.of(), () -> DirtyMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
   }
 
-  /** From the first to the last place, as parts lie close together. */
+  /** Returns one window that spans all the ranges, because they are close together. */
   private static Window window(String node, List<SectorRange> ranges) {
     return Window.of(
         node,

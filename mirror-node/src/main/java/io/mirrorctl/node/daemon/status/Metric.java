@@ -6,23 +6,23 @@ import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import io.prometheus.metrics.model.snapshots.Labels;
 
 /**
- * A metric that a node or a disk server has at {@code /metrics}. Dashboards and alarms rely on
- * names, types and labels: add metrics, but change none.
+ * A metric that a node or a disk server exposes at {@code /metrics}. Dashboards and alerts rely on
+ * the names, types and labels, so metrics may be added but never changed.
  *
  * <p>Threading: immutable.
  */
 public final class Metric {
-  /** What its values are. */
+  /** The Prometheus type of a metric. */
   public enum Type {
-    /** Goes up and down. */
+    /** A value that can increase and decrease. */
     GAUGE,
-    /** Only rises, and begins again at 0. */
+    /** A value that only increases, except when it restarts at 0. */
     COUNTER,
-    /** How long requests took, in seconds. */
+    /** A distribution of request durations in seconds. */
     HISTOGRAM
   }
 
-  /** Every metric that is made, so that none can be missing in {@link #ALL}. */
+  /** Collects every metric as it is created, so that none can be missing from {@link #ALL}. */
   private static final ImmutableList.Builder<Metric> MADE = ImmutableList.builder();
 
   static final Metric READY = gauge("ready", "1 while /ready returns 200, else 0.");
@@ -181,7 +181,7 @@ public final class Metric {
   static final OfRequests SERVED_DISK_REQUESTS =
       new OfRequests("served_disk", "by clients", "disk");
 
-  /** All that there are. */
+  /** All metrics. */
   public static final ImmutableList<Metric> ALL = MADE.build();
 
   private final Type type;
@@ -222,7 +222,9 @@ public final class Metric {
     final Metric oldest;
 
     /**
-     * @param where ends the sentence
+     * Creates the metrics.
+     *
+     * @param where the phrase that completes the help texts
      */
     private OfRequests(String name, String where, String... labels) {
       reads = counter(name + "_reads", "Successful reads %s.".formatted(where), labels);
@@ -257,32 +259,35 @@ public final class Metric {
     }
   }
 
-  /** What its values are. */
+  /** Returns the type of the metric. */
   public Type type() {
     return type;
   }
 
-  /** Its name in queries; those of a histogram have {@code _bucket} or the like after it. */
+  /**
+   * Returns the name used in queries. The series of a histogram add a suffix such as {@code
+   * _bucket}.
+   */
   public String name() {
     return type == Type.COUNTER ? name + "_total" : name;
   }
 
-  /** Its name as Prometheus' library has it, which adds the ends. */
+  /** Returns the family name for the Prometheus library, which adds the suffixes. */
   String family() {
     return name;
   }
 
-  /** What it says. */
+  /** Returns the help text. */
   public String help() {
     return help;
   }
 
-  /** The names of its labels. */
+  /** Returns the names of the labels. */
   public ImmutableList<String> labels() {
     return labels;
   }
 
-  /** Its labels with these values, in the same order. */
+  /** Returns the labels with the given values, which are in the same order as the names. */
   Labels labels(String... values) {
     return Labels.of(labels.toArray(String[]::new), values);
   }

@@ -26,7 +26,11 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 
-/** A node in numbers. Threading: any thread. */
+/**
+ * Collects the metrics of a node.
+ *
+ * <p>Threading: thread-safe.
+ */
 final class NodeMetrics {
 
   private static final List<String> STATES =
@@ -158,7 +162,7 @@ final class NodeMetrics {
   }
 
   /**
-   * Adds the requests of a device.
+   * Adds the request metrics of a device.
    *
    * @param labels the values of the metrics' labels
    */

@@ -28,9 +28,10 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * What a node reports unasked: over HTTP, and in its log for as long as something is wrong.
+ * The status that a node publishes continuously: over HTTP, and in its log for as long as there is
+ * a problem.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private final NodeConfig config;
@@ -71,7 +72,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
             new LiveView(slots, arrays, scans, iscsi, events, insight, health, env)::now, env);
   }
 
-  /** The status of a node that is not in its cluster yet. */
+  /** The status of a node that has not joined its cluster yet. */
   public record Joining(String name, Instant since) implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
@@ -103,7 +104,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     }
   }
 
-  /** The node serves from now on. */
+  /** Records that the node is now serving, and starts the periodic checks. */
   public void start() {
     health.start();
     pathChecks = env.repeat("check the paths of members", PathMonitor.INTERVAL, this::checkPaths);
@@ -114,7 +115,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     arrays.all().forEach(array -> array.risks().poll(arrays::disk, events, env));
   }
 
-  /** The node is stopping. */
+  /** Records that the node is stopping, and stops the periodic checks. */
   @Override
   public void close() {
     serves = false;

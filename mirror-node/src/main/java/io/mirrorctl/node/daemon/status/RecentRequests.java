@@ -11,8 +11,10 @@ import java.util.Map;
 import java.util.OptionalDouble;
 
 /**
- * How many requests devices have had in the last seconds, and how long they took. Known from the
- * second time on that somebody asks. Threading: one thread at a time.
+ * Tracks the request rates and latencies of devices over the last few seconds. Results are
+ * available from the second query on.
+ *
+ * <p>Threading: one thread at a time.
  */
 final class RecentRequests {
   private static final long WINDOW_MILLIS = 10_000;
@@ -24,11 +26,11 @@ final class RecentRequests {
       long millis, MeteredDevice.Counts counts, Map<String, Latencies.Counts> latencies) {}
 
   /**
-   * Requests of one kind; the names are keys of JSON.
+   * The statistics of one kind of request. The component names are JSON keys.
    *
    * @param request read, write or flush
-   * @param medianSeconds half of them took no longer
-   * @param mostSeconds 99 of 100 took no longer
+   * @param medianSeconds the median latency
+   * @param mostSeconds the 99th percentile of the latency
    */
   record Traffic(
       String request,
@@ -41,7 +43,10 @@ final class RecentRequests {
     this.env = env;
   }
 
-  /** Of the device, by kind; empty if nothing is known yet. */
+  /**
+   * Returns the device's recent traffic by kind of request, or an empty list if there is no data
+   * yet.
+   */
   List<Traffic> of(MeteredDevice device) {
     long now = env.millis();
     samples.values().removeIf(old -> now - old.getLast().millis() > WINDOW_MILLIS);

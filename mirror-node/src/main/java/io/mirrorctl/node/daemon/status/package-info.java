@@ -1,5 +1,5 @@
 /**
- * What a node or a disk server reports unasked. {@link HttpEndpoint} serves {@link Metric}s,
+ * The status that a node or a disk server publishes. {@link HttpEndpoint} serves {@link Metric}s,
  * readiness and the status page of a {@link NodeStatus}.
  *
  * <p>Not API: may change in any release.

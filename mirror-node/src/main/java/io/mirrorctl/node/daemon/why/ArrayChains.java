@@ -14,12 +14,15 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.function.Predicate;
 
-/** The chains of one array: see {@link WaitChains}. Used once. */
+/** Builds the wait chains of one array; see {@link WaitChains}. Each instance is used once. */
 final class ArrayChains {
   private static final String TOKEN = "token";
   private static final String ACK = "ack";
 
-  /** JSON from strangers is read no deeper than that. */
+  /**
+   * The maximum length of a chain of lock waits. JSON from untrusted sources is parsed only to a
+   * limited depth.
+   */
   private static final int DEEPEST = 4;
 
   private final WaitSources.OfArray array;
@@ -94,7 +97,10 @@ final class ArrayChains {
     }
   }
 
-  /** A check or repair that has come to its turn takes its time and waits for nobody. */
+  /**
+   * Returns whether the command is a check or repair that is already running. Such a command takes
+   * a long time but is not waiting for anything.
+   */
   private boolean isAtWork(WaitSources.Command command) {
     return array.working().filter(action -> command.text().startsWith(action + " ")).isPresent();
   }
@@ -108,7 +114,7 @@ final class ArrayChains {
     return reasons;
   }
 
-  /** What is in the way of requests. */
+  /** Returns the conditions that block requests. */
   private List<Waiter> reasons() {
     List<Waiter> reasons = new ArrayList<>();
     if (array.shared().isPresent()) {
@@ -232,7 +238,7 @@ final class ArrayChains {
         .because(because);
   }
 
-  // the locks
+  // Lock waits
 
   private List<Waiter> ownWaits() {
     int own = array.shared().map(WaitSources.Shared::slot).orElse(-1);
@@ -247,7 +253,10 @@ final class ArrayChains {
         .toList();
   }
 
-  /** A receiver rests in the queue of its own lock for answers: nobody waits there. */
+  /**
+   * Returns whether the lock entry is a real wait. A receiver is normally queued on its own
+   * acknowledgment lock, which does not count as a wait.
+   */
   private static boolean isWait(ArrayLocks.Entry lock) {
     return lock.place().isPresent() && !lock.resource().equals(ackOf(lock.slot()));
   }
@@ -279,7 +288,7 @@ final class ArrayChains {
     return because;
   }
 
-  /** What a node waits for itself. */
+  /** Returns the locks for which the given node is itself waiting. */
   private List<Waiter> reasonsOf(String holder, Set<ArrayLocks.Entry> path) {
     return locks.stream()
         .filter(lock -> isWait(lock) && !path.contains(lock))

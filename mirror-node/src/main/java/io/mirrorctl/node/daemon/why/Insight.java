@@ -34,12 +34,15 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Reports holders and waiters: what each holds, and what each waits for.
+ * Collects the data for the {@code locks} and {@code why} commands: which locks each node holds,
+ * and what each request or command is waiting for.
  *
- * <p>Threading: any thread; methods block, within limits.
+ * <p>Threading: may be used from any thread. Methods may block for a bounded time.
  */
 public final class Insight implements AutoCloseable {
-  /** So finely the age of requests is known. */
+  /**
+   * The sampling interval, which is also the precision with which the age of a request is known.
+   */
   private static final long LOOK_MILLIS = 500;
 
   private static final System.Logger LOG = System.getLogger(Insight.class.getName());
@@ -51,7 +54,7 @@ public final class Insight implements AutoCloseable {
   private final RunningCommands commands;
   private final Env env;
 
-  /** When slots that wait for a takeover were first seen to. */
+  /** The time at which each slot was first seen to be waiting for a takeover. */
   private final Map<LeftSlot, Long> left = new ConcurrentHashMap<>();
 
   private Future<?> looking = CompletableFuture.completedFuture(null);
@@ -68,7 +71,7 @@ public final class Insight implements AutoCloseable {
     this.env = env;
   }
 
-  /** Begins to look how long things last. */
+  /** Starts the periodic sampling that measures how long waits last. */
   public void start() {
     looking =
         env.timer()
@@ -103,12 +106,12 @@ public final class Insight implements AutoCloseable {
     now.forEach(slot -> left.putIfAbsent(slot, env.millis()));
   }
 
-  /** The request is being carried out from now on, until this is closed. */
+  /** Registers the request as running until the returned object is closed. */
   public RunningCommands.Running begin(NodeRequest<?> request) {
     return commands.begin(request);
   }
 
-  /** The locks of one shared array, or of all. */
+  /** Returns the locks of the named shared array, or of all shared arrays if no name is given. */
   public List<ArrayLocks> locks(Optional<String> name) throws IOException {
     ClusterMembership membership =
         slots
@@ -133,7 +136,10 @@ public final class Insight implements AutoCloseable {
         env.wallClock().instant());
   }
 
-  /** What waits, and for what: about one array, or about all and the node. */
+  /**
+   * Returns what is waiting and what it is waiting for, either for the named array or, if no name
+   * is given, for all arrays and the node.
+   */
   public List<Waiter> why(Optional<String> name) throws IOException {
     List<AbsentArray> away =
         scans.absent().stream().filter(gone -> isMeant(gone.array(), name)).toList();
@@ -172,7 +178,10 @@ public final class Insight implements AutoCloseable {
                 .toList()));
   }
 
-  /** Of an array that is being stopped, and is not among the others any more. */
+  /**
+   * Returns a disk that still has outstanding writes from an array that is being stopped. Such an
+   * array is no longer in the node's list of arrays.
+   */
   private Optional<String> owing(String array) {
     try {
       return slots.membership().isEmpty()
@@ -182,7 +191,7 @@ public final class Insight implements AutoCloseable {
               .findFirst()
               .flatMap(ClusterArray::owing);
     } catch (CommandException e) {
-      return Optional.empty(); // the node is out of its cluster, which is reported separately
+      return Optional.empty(); // The node is out of its cluster, which is reported separately.
     }
   }
 
@@ -246,7 +255,10 @@ public final class Insight implements AutoCloseable {
         array.slot(), nodes, answers ? locks(array, membership) : Optional.empty(), gone);
   }
 
-  /** What can be said without them is said all the same. */
+  /**
+   * Returns the array's locks, or empty if they cannot be read, so that the rest of the report can
+   * still be produced.
+   */
   private Optional<ArrayLocks> locks(ClusterArray array, ClusterMembership membership) {
     try {
       return Optional.of(locksOf(array, membership));

@@ -6,7 +6,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 
-/** The chains of the node itself, which its arrays share: see {@link WaitChains}. */
+/**
+ * Builds the wait chains of the node itself, which all of its arrays share; see {@link WaitChains}.
+ */
 record NodeChains(WaitSources seen) {
   String self() {
     return seen.self();
@@ -26,7 +28,7 @@ record NodeChains(WaitSources seen) {
     return command.array().map(waiter::in).orElse(waiter);
   }
 
-  /** What is wrong with this node's place in the cluster, or with other nodes. */
+  /** Returns the problems with this node's cluster membership or with other nodes. */
   List<Waiter> trouble() {
     List<Waiter> found = new ArrayList<>();
     seen.silence()
@@ -61,7 +63,7 @@ record NodeChains(WaitSources seen) {
             : "restart the node to rejoin the cluster");
   }
 
-  /** I/O that is held on this node, with the reason. */
+  /** Returns the wait of this node's I/O, with the reason, if the I/O is paused. */
   private Optional<Waiter> hold(ClusterLook cluster) {
     return cluster
         .hold()
@@ -104,7 +106,7 @@ record NodeChains(WaitSources seen) {
                         .formatted(lease.leftMillis())));
   }
 
-  /** Nodes whose death is not sure yet. */
+  /** Returns the waits for nodes that are presumed down but have not been declared dead yet. */
   private static List<Waiter> dying(ClusterLook cluster) {
     return cluster.peers().stream().flatMap(peer -> dying(peer).stream()).toList();
   }
@@ -125,7 +127,7 @@ record NodeChains(WaitSources seen) {
                             .formatted(peer.name(), peer.name())));
   }
 
-  /** What is wrong with another node, if that is known. */
+  /** Returns the known problem with the named node, if there is one. */
   Optional<Waiter> peer(String name) {
     return seen.cluster().stream()
         .flatMap(cluster -> cluster.peers().stream())

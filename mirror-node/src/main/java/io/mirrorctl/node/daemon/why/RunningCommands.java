@@ -10,9 +10,9 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import tools.jackson.databind.JsonNode;
 
 /**
- * What operators have asked this node to change, and is not done yet.
+ * Tracks the operator commands that change something and that this node has not finished executing.
  *
- * <p>Threading: any thread.
+ * <p>Threading: may be used from any thread.
  */
 public final class RunningCommands {
   private final ConcurrentLinkedQueue<Running> running = new ConcurrentLinkedQueue<>();
@@ -22,12 +22,12 @@ public final class RunningCommands {
     this.env = env;
   }
 
-  /** A command that is being carried out; ends when closed. */
+  /** A command that is being executed. Closing this object marks the command as finished. */
   public final class Running implements AutoCloseable {
-    /** As it was typed, or nearly so. */
+    /** The command, approximately as the operator typed it. */
     final String text;
 
-    /** What it is about, if that is an array. */
+    /** The array to which the command applies, if any. */
     final Optional<String> array;
 
     final long sinceMillis = env.millis();
@@ -43,7 +43,7 @@ public final class RunningCommands {
     }
   }
 
-  /** The request is being carried out from now on. */
+  /** Registers the request as running, unless it is a query. */
   Running begin(NodeRequest<?> request) {
     JsonNode json = ControlJson.MAPPER.valueToTree(request);
     String word = json.path("do").asString("");
@@ -72,7 +72,7 @@ public final class RunningCommands {
     return request.repair() ? "repair" : "check";
   }
 
-  /** In the order in which they came. */
+  /** Returns the running commands in order of arrival. */
   List<Running> all() {
     return List.copyOf(running);
   }

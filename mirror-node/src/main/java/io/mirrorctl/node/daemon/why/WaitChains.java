@@ -7,13 +7,17 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Builds chains from what a node sees: what waits, for what, and what keeps that from happening.
- * What was reported as a reason is not reported again on its own.
+ * Builds wait chains from a snapshot of a node's state. A chain shows what is waiting, what it is
+ * waiting for, and what blocks that in turn. A wait that appears as the cause of another wait is
+ * not reported again on its own.
  *
- * <p>Threading: one thread, once.
+ * <p>Threading: each instance is used once, by one thread.
  */
 final class WaitChains {
-  /** Shorter waits are what happens all the time, as long as the node has its lease. */
+  /**
+   * The minimum duration of a wait that is reported. Shorter waits are normal as long as the node
+   * has its lease.
+   */
   static final long SHORTEST_MILLIS = 1000;
 
   private final WaitSources seen;
@@ -24,7 +28,7 @@ final class WaitChains {
     this.node = new NodeChains(seen);
   }
 
-  /** All waiters; empty if none has waited for a second. */
+  /** Returns all waiters. The list is empty if nothing has been waiting for at least a second. */
   static List<Waiter> of(WaitSources seen) {
     return new WaitChains(seen).all();
   }
@@ -42,7 +46,10 @@ final class WaitChains {
     return firstTold(all.stream().filter(waiter -> waiter.hasLasted(shortest)).toList());
   }
 
-  /** Never a passing matter, though what is waited for changes when the node halts or returns. */
+  /**
+   * Returns whether the node lacks its lease. That condition is always reported, however short the
+   * current wait is, because the awaited event changes when the node halts or rejoins.
+   */
   private boolean isWithoutLease() {
     return seen.cluster()
         .filter(cluster ->
@@ -51,7 +58,7 @@ final class WaitChains {
         .isPresent();
   }
 
-  /** Without those that are a reason of one before them. */
+  /** Removes the waiters that already appear as a cause of an earlier waiter. */
   private static List<Waiter> firstTold(List<Waiter> all) {
     List<Waiter> kept = new ArrayList<>();
     for (Waiter waiter : all) {
@@ -71,7 +78,10 @@ final class WaitChains {
         .anyMatch(reason -> isSame(waiter, reason) || isReason(waiter, reason));
   }
 
-  /** Trouble of the node that was reported as that of an array. */
+  /**
+   * Returns whether the waiter is a problem of the node that has already been reported for an
+   * array.
+   */
   private static boolean isToldOfArray(Waiter waiter, Waiter before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);
   }

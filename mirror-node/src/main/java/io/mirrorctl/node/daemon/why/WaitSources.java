@@ -11,14 +11,15 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * What a node sees of waiters, at one moment; times are milliseconds.
+ * A snapshot of the node state from which wait chains are built. Times are in milliseconds.
  *
- * @param self the node's name
- * @param cluster empty if it belongs to none, or its own parts do not say
- * @param silence why they do not
- * @param arrays those in use
- * @param away shared ones that are not, until something is over
- * @param commands that are being carried out, in the order in which they came
+ * @param self the name of the node
+ * @param cluster the state of the cluster, or empty if the node is standalone or its membership
+ *     service does not respond
+ * @param silence the reason why the membership service does not respond
+ * @param arrays the running arrays
+ * @param away the shared arrays that are temporarily not running
+ * @param commands the commands that are being executed, in order of arrival
  */
 record WaitSources(
     String self,
@@ -29,16 +30,16 @@ record WaitSources(
     List<Command> commands) {
 
   /**
-   * An array.
+   * The state of one array.
    *
-   * @param clients requests of clients
-   * @param inside what is in the way of requests
-   * @param disks those with requests under way
+   * @param clients the client requests in flight
+   * @param inside the conditions within the array that block requests
+   * @param disks the disks that have requests in flight
    * @param workingCopies the in-sync disks that respond
-   * @param working what is being copied or checked: resync, recovery, check, repair or checksums
-   * @param paused whether copying is, with something left to copy
-   * @param searched disks that other nodes are adding
-   * @param shared if it is
+   * @param working the running sync action: resync, recovery, check, repair or checksums
+   * @param paused whether copying is paused while data remains to be copied
+   * @param searched the disks that other nodes are adding
+   * @param shared the cluster state of the array, if the array is shared
    */
   record OfArray(
       String name,
@@ -51,34 +52,34 @@ record WaitSources(
       List<AnnouncedDisks.Searched> searched,
       Optional<Shared> shared) {}
 
-  /** A member with requests under way. */
+  /** A member that has requests in flight. */
   record Disk(String name, UnderWay.Oldest requests) {}
 
   /**
-   * An array that is shared.
+   * The cluster state of a shared array.
    *
-   * @param slot this node's
-   * @param nodes that have, or had, the other slots
-   * @param locks empty if ZooKeeper does not say
-   * @param left slots of nodes that are gone, which are not taken over yet
+   * @param slot this node's slot
+   * @param nodes the name of the node that holds, or held, each slot
+   * @param locks the array's locks, or empty if ZooKeeper does not respond
+   * @param left the slots of departed nodes that have not been taken over yet
    */
   record Shared(
       int slot, Map<Integer, String> nodes, Optional<ArrayLocks> locks, List<Left> left) {}
 
   /**
-   * A slot that waits for its takeover.
+   * A slot that is waiting for a takeover.
    *
-   * @param node whose it was
-   * @param atLeastMillis since this node has seen it
-   * @param trouble why the last attempt of this node failed
+   * @param node the node that held the slot
+   * @param atLeastMillis the time since this node first saw the slot waiting
+   * @param trouble the reason why this node's last takeover attempt failed
    */
   record Left(int slot, String node, long atLeastMillis, Optional<String> trouble) {}
 
   /**
-   * What an operator has asked for.
+   * An operator command that is being executed.
    *
-   * @param disk that the array, which is being stopped, has failed, and whose answers are waited
-   *     for
+   * @param disk a failed disk of an array that is being stopped, if the command is waiting for that
+   *     disk's outstanding requests
    */
   record Command(String text, Optional<String> array, Optional<String> disk, long millis) {}
 }

@@ -1,6 +1,6 @@
 /**
- * The commands {@code why} and {@code locks}. {@link Insight} collects what waits, and {@code
- * WaitChains} finds what it waits for.
+ * Implements the {@code why} and {@code locks} commands. {@link Insight} collects everything that
+ * is waiting, and {@code WaitChains} determines the cause of each wait.
  *
  * <p>Not API: may change in any release.
  */

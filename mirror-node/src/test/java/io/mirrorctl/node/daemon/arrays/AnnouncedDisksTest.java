@@ -32,7 +32,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** How a node finds a disk that another one adds. */
+/** Tests how a node finds a disk that another node is adding. */
 class AnnouncedDisksTest {
   @TempDir Path directory;
   private final EventFeed events = new EventFeed(Env.system().wallClock());

@@ -10,7 +10,7 @@ import io.mirrorctl.ha.RealMember;
 import java.io.IOException;
 import java.util.Map;
 
-/** A node that is in the lockspace of an array, and has nothing else of it. */
+/** A node that joins the lockspace of an array without using the array in any other way. */
 public final class ArrayUser implements AutoCloseable {
   private final RealMember member;
   private final Lockspace lockspace;
@@ -33,7 +33,7 @@ public final class ArrayUser implements AutoCloseable {
     return lockspace;
   }
 
-  /** As a process that dies. */
+  /** Simulates the death of the process. */
   public void die() {
     member.die();
   }

@@ -30,7 +30,10 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Hosts that have an array attached and no connection, while it becomes one of several nodes. */
+/**
+ * Tests hosts that have an array attached but are disconnected while the array is converted to a
+ * shared one.
+ */
 class AttachedWhileSharedTest {
   private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
   private static final AttachLock.Client H2 = new AttachLock.Client(new UUID(2, 2), "h2");
@@ -79,7 +82,10 @@ class AttachedWhileSharedTest {
     return NbdDevice.attach(uri, NbdClientConfig.DEFAULT, host, returns, Env.system());
   }
 
-  /** Else it is refused for good afterwards, and loses what it has not flushed. */
+  /**
+   * Otherwise, the host would be refused permanently afterwards, and would lose its unflushed
+   * writes.
+   */
   @Test
   void aHostBetweenTwoConnectionsKeepsTheBitmapAsItIs() throws Exception {
     for (BitmapKind next : List.of(BitmapKind.CLUSTERED, BitmapKind.INTERNAL)) {
@@ -89,22 +95,22 @@ class AttachedWhileSharedTest {
       attach(one, H1, true).detach();
       await()
           .untilAsserted(
-              () -> // a busy node notices late that the host has gone
+              () -> // A busy node is slow to notice that the host has disconnected.
               assertThatCode(() -> bitmap(one, next)).doesNotThrowAnyException());
     }
   }
 
-  /** Else it would write old data over that of the other. */
+  /** Otherwise, the returning host would overwrite the other host's data with old data. */
   @Test
   void whoReturnsAfterTheArrayWasSharedIsNotLetIn() throws Exception {
     attach(one, H1, false).close();
     var _ = one.ask(new NodeRequest.Stop("vol"));
     var _ = two.ask(vol);
-    bitmap(two, BitmapKind.CLUSTERED); // this node knows of no host
+    bitmap(two, BitmapKind.CLUSTERED); // This node does not know of any attached host.
     var _ = one.ask(vol);
     attach(two, H2, false).detach();
     var _ = two.ask(new NodeRequest.Stop("vol"));
-    bitmap(one, BitmapKind.INTERNAL); // the stop has waited for the host to go
+    bitmap(one, BitmapKind.INTERNAL); // The stop has waited for the host to disconnect.
 
     assertThatThrownBy(() -> attach(one, H1, true)).hasMessageContaining(AttachLock.FOR_GOOD);
     attach(one, H2, false).detach();

@@ -24,7 +24,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Writes that another node has carried out for this one. */
+/** Tests writes that another node has executed on behalf of this one. */
 @ExtendWith(Silent.class)
 class LastingDeviceTest {
   @TempDir private Path directory;

@@ -26,7 +26,10 @@ import org.junit.jupiter.api.io.TempDir;
 class NextStartTest {
   @TempDir private Path directory;
 
-  /** Else another host is let in after a restart, and the first one writes by what it knew. */
+  /**
+   * Otherwise, another host would be admitted after a restart, while the first host still writes
+   * based on its cached state.
+   */
   @Test
   void whoAttachesAnArrayIsKnownThoughNothingElseOfItWasWrittenDownYet() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
@@ -52,7 +55,7 @@ class NextStartTest {
     }
   }
 
-  /** Else the array is in use and its node knows nothing of it. */
+  /** Otherwise, the array would be in use without its node having any record of it. */
   @Test
   void disksAreKeptAsSoonAsThereIsAThreadForThat() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));

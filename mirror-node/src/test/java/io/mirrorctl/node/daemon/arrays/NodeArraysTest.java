@@ -28,7 +28,7 @@ import org.junit.jupiter.api.io.TempDir;
 class NodeArraysTest {
   @TempDir private Path directory;
 
-  /** Refuses every array. */
+  /** A front end that refuses every array. */
   private static final class RefusingFrontEnd implements FrontEnd {
     @Override
     public void offer(NodeArray array) {
@@ -78,7 +78,7 @@ class NodeArraysTest {
         env);
   }
 
-  /** Else its disks are in use, and nobody can stop it. */
+  /** Otherwise, the array's disks would remain in use, and no command could stop it. */
   @Test
   void anArrayThatCannotBeOfferedIsStopped() throws Exception {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));

@@ -60,14 +60,17 @@ class SharedAttachLockTest {
     server.close();
   }
 
-  /** Whoever had it before does not matter. */
+  /** Acquires the lock, ignoring its previous holder. */
   private static Optional<String> take(
       Node node, AttachLock.Client client, boolean returns, Duration patience, Runnable wanted)
       throws InterruptedException {
     return node.lock.take(client, returns, patience, _ -> Optional.empty(), wanted);
   }
 
-  /** Else nobody looks whether the first host is still there, when the second comes again. */
+  /**
+   * Otherwise, no node would check whether the first host is still alive when the second host
+   * retries.
+   */
   @Test
   void theNodeThatHasAHostHearsOfEachOneThatWaits() throws Exception {
     var heard = new AtomicInteger();
@@ -96,7 +99,7 @@ class SharedAttachLockTest {
               try {
                 take(b, H2, false, GiveUp.AFTER, () -> {});
               } catch (InterruptedException e) {
-                // as it should be
+                // This is expected.
               }
             });
     await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);

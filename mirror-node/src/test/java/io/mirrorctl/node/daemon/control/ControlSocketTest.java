@@ -124,7 +124,7 @@ class ControlSocketTest {
     }
   }
 
-  /** Else whoever wants to wait for the next one, as the monitor does, fails. */
+  /** Otherwise, a client that wants to wait for the next node, as the monitor does, would fail. */
   @Test
   void aNodeThatEndsBeforeItHasReadARequestHasEnded() throws Exception {
     Files.createDirectories(socket().getParent());
@@ -149,7 +149,7 @@ class ControlSocketTest {
     Path nowhere = Path.of("/proc/mirrorctl/node.sock");
 
     assertThatThrownBy(() -> ControlSocket.open(nowhere))
-        .hasMessageStartingWith("control socket " + nowhere + ": it cannot be made: ")
+        .hasMessageStartingWith("control socket " + nowhere + ": it cannot be created: ")
         .hasMessageEndingWith("with --socket");
   }
 
@@ -202,7 +202,7 @@ class ControlSocketTest {
     return ControlJson.MAPPER.readTree(say(request + "\n")).get("value");
   }
 
-  /** They refuse keys that they do not know. */
+  /** Those clients reject unknown keys. */
   @Test
   void clientsOfTheFirstReleaseGetTheKeysThatTheyKnow() throws Exception {
     Path disk = directory.resolve("a");

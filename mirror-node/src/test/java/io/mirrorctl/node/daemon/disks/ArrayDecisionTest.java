@@ -63,7 +63,7 @@ class ArrayDecisionTest {
     return NodeRequest.Assemble.of(array, paths(disks)).withRun(run);
   }
 
-  /** Gives the disks each other's names; those that are gone have none. */
+  /** Shuffles the names of the disks. Disks that are offline get no name. */
   private void rename(List<Path> names, int gone, Random random) throws IOException {
     List<Path> aside = new ArrayList<>();
     for (Path name : names) {
@@ -82,7 +82,7 @@ class ArrayDecisionTest {
     }
   }
 
-  /** The names of the arrays to which disks belong that would be opened. */
+  /** Returns the names of the arrays to which the disks that would be opened belong. */
   private List<String> owners(ArrayDecision chosen) {
     return FoundDisks.among(search.look(chosen.disks())).list().stream()
         .map(found -> found.superblock().arrayName())
@@ -115,7 +115,7 @@ class ArrayDecisionTest {
         try {
           ArrayDecision chosen = catalog.decide(request, Optional.empty(), Set.of());
           List<String> owners = owners(chosen);
-          if (owners.size() == 1) { // else an assembly refuses it
+          if (owners.size() == 1) { // Otherwise, assembly refuses the disks.
             assertThat(owners).as("round %d: %s", round, chosen).containsExactly(request.array());
             started++;
           }
@@ -130,7 +130,10 @@ class ArrayDecisionTest {
     assertThat(started).isGreaterThan(100);
   }
 
-  /** A node that had this array on these disks, while the host has others. */
+  /**
+   * Returns the catalog of a node that last used the array on the given disks, on a host that now
+   * has the given devices.
+   */
   private DiskCatalog after(String array, List<Path> disks, List<Path> devices) {
     var last = new LastDisks(Optional.empty());
     last.keep(
@@ -161,7 +164,7 @@ class ArrayDecisionTest {
     assertThat(chosen.notices()).anyMatch(notice -> notice.contains("have changed places"));
   }
 
-  /** The array was in use after the copy was made. */
+  /** The array was used after the copy was made. */
   @Test
   void anOlderCopyIsNoMember() throws Exception {
     List<Path> disks = create("one");
@@ -181,7 +184,10 @@ class ArrayDecisionTest {
         .doesNotContain("--force");
   }
 
-  /** When the array was last in use here, only the second disk held all data. */
+  /**
+   * Returns a catalog in which only the second disk was in sync when the array was last used on
+   * this node.
+   */
   private DiskCatalog afterTheFirstWasGivenUp(List<Path> disks) {
     var last = new LastDisks(Optional.empty());
     last.keep(
@@ -204,10 +210,10 @@ class ArrayDecisionTest {
     assertThatThrownBy(() -> catalog.decide(request, Optional.empty(), Set.of()))
         .isInstanceOf(ArrayException.class)
         .hasMessageContaining(
-            "had been given up when the array was last in use here, on " + disks.get(1));
+            "had been marked as failed when the array was last in use here, on " + disks.get(1));
   }
 
-  /** As another node may have done. */
+  /** Another node may have re-added the disk. */
   @Test
   void aDiskThatCameBackElsewhereAndWentOnAloneStartsTheArray() throws Exception {
     List<Path> disks = create("one");

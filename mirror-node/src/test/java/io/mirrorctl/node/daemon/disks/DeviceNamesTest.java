@@ -40,7 +40,7 @@ class DeviceNamesTest {
     assertThat(names.present(at("disk/by-id/ata-Model_123"))).isEqualTo(at("sdb"));
   }
 
-  /** A copy has it, too. */
+  /** A copy of the disk would have the same link. */
   @Test
   void aLinkThatIsMadeOfTheContentsIsNoNameOfTheDisk() throws IOException {
     link("md-uuid-447f425b:21f8c7b7:7413fd5d:9af5dfdb", "sdb");

@@ -43,7 +43,10 @@ class DiskSearchTest {
     return file;
   }
 
-  /** Makes these files the members of a new array; for nodes of a cluster, if it is clustered. */
+  /**
+   * Makes the files the members of a new array, which belongs to a cluster if the bitmap is
+   * clustered.
+   */
   private void members(BitmapKind kind, Path... files) throws IOException {
     new NewFiles(List.of(files), BYTES, 64 << 10).make("host:m", kind, "lab", 4, Env.system());
   }
@@ -119,7 +122,7 @@ class DiskSearchTest {
   @Test
   @Timeout(GiveUp.SECONDS)
   void whatIsNoDiskIsNeverOpened() throws IOException, InterruptedException {
-    Path pipe = directory.resolve("pipe.img"); // opening it would wait for a writer
+    Path pipe = directory.resolve("pipe.img"); // Opening the FIFO would wait for a writer.
     assertThat(new ProcessBuilder("mkfifo", pipe.toString()).start().waitFor()).isZero();
     Files.createDirectory(directory.resolve("directory.img"));
 
@@ -192,7 +195,7 @@ class DiskSearchTest {
     for (int i = 0; i < 3; i++) {
       assertThat(search.look().leftOut()).contains(hanging + ": it does not answer");
     }
-    assertThat(opened).hasValue(1); // each time would cost a thread
+    assertThat(opened).hasValue(1); // Each further attempt would block another thread.
     answers.countDown();
     Awaitility.await().until(() -> search.look().members().size() == 2);
   }

@@ -36,7 +36,7 @@ class DisksTest {
 
   @Test
   void aNameThatTheLocaleDoesNotHaveIsADiskThatCannotBeOpened() {
-    // in UTF-8 there is only one such character
+    // In a UTF-8 locale, NUL is the only such character.
     assertThatThrownBy(() -> Disks.DEFAULT.open("/a\0b", new DeviceAccess.ReadOnly()))
         .isInstanceOf(IOException.class)
         .hasMessageContaining("LC_ALL");

@@ -105,14 +105,14 @@ class ScanDecisionTest {
     List<ScanDecision> choices =
         found(ALONE, Map.of(), member("/a", ONE, "there:vol"), member("/b", TWO, "here:vol"));
 
-    assertThat(foreign(choices.get(0))).contains("made on host there");
+    assertThat(foreign(choices.get(0))).contains("created on host there");
     assertThat(request(choices.get(1)).disks()).containsExactly("/b");
   }
 
   @Test
   void anArrayThatDoesNotTellItsHostIsLeftWithTheCommandThatTakesIt() {
     assertThat(foreign(found(ALONE, Map.of(), member("/a", ONE, "vol")).getFirst()))
-        .contains("do not tell on which host", "mirrorctl assemble vol /a");
+        .contains("do not record on which host", "mirrorctl assemble vol /a");
   }
 
   @Test
@@ -128,7 +128,7 @@ class ScanDecisionTest {
       for (String other : List.of("here", "ip-10-0-12-218.eu-central-1.compute.internal")) {
         var elsewhere = new ScanDecision.Looker(Optional.empty(), other);
         assertThat(foreign(found(elsewhere, Map.of(), member("/a", ONE, told)).getFirst()))
-            .contains("made on host");
+            .contains("created on host");
       }
     }
   }
@@ -136,7 +136,7 @@ class ScanDecisionTest {
   @Test
   void anArrayOfAnotherHostIsNotTaken() {
     assertThat(foreign(found(ALONE, Map.of(), member("/a", ONE, "there:vol")).getFirst()))
-        .contains("made on host there");
+        .contains("created on host there");
   }
 
   @Test
@@ -168,7 +168,7 @@ class ScanDecisionTest {
     assertThat(choice.verdict())
         .isEqualTo(
             new ScanDecision.Verdict.Missing(
-                "none of the 3 disks that were looked at, and no block device of this host, is a member of"
+                "none of the 3 scanned disks, and no block device of this host, is a member of"
                     + " 00000000:00000001:00000000:00000001; left out: nbd://h/x:"
                     + " away"));
   }

@@ -28,12 +28,13 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * {@link EventKind}, from which docs/reference/events.md is written, has all events of the code.
+ * Verifies that {@link EventKind}, from which docs/reference/events.md is generated, lists every
+ * event that the code creates.
  */
 class EventNamesTest {
   private static final Instant NOW = Instant.EPOCH;
 
-  /** Keys that every event has. */
+  /** The keys that every event has. */
   private static final Set<String> ALWAYS = Set.of("time", "array", "event", "severity", "message");
 
   @Test
@@ -85,7 +86,7 @@ class EventNamesTest {
         .isEqualTo(Severity.INFO);
   }
 
-  /** Clients of the first release refuse keys that they do not know. */
+  /** Clients of the first release reject unknown keys. */
   @Test
   void whatIsSentToClientsHasNoSeverity() {
     NodeEvent event = Events.assembled(NOW, "m");
@@ -107,8 +108,8 @@ class EventNamesTest {
   }
 
   /**
-   * What the static methods of a class make, which have no other event, array or problem to start
-   * from.
+   * Returns the results of the class's static factory methods, except those that need another
+   * event, an array or a problem as input.
    */
   private static List<Object> madeBy(Class<?> maker, Class<?> type) {
     return Arrays.stream(maker.getDeclaredMethods())

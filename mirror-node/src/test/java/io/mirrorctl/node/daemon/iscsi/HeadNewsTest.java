@@ -90,7 +90,7 @@ class HeadNewsTest {
   @Test
   void tellsNothingOfAnInterlinkThatHasNobodyToConnectYet() {
     now = START.plusSeconds(60);
-    look(status(Optional.of("n1"), "down")); // n2 has just started
+    look(status(Optional.of("n1"), "down")); // Node n2 has just started.
     now = START.plusSeconds(61);
     look(status(Optional.of("n1"), "down"));
     assertThat(told()).isEmpty();

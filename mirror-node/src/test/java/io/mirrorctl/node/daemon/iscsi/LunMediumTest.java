@@ -21,7 +21,7 @@ class LunMediumTest {
   private final CountDownLatch goOn = new CountDownLatch(1);
   private final CountDownLatch closed = new CountDownLatch(1);
 
-  /** Keeps a write until it may go on. */
+  /** A device that blocks a write until the test releases it. */
   private final class Slow extends ForwardingDevice {
     private Slow() {
       super(new SimDisk("disk", 1 << 20));

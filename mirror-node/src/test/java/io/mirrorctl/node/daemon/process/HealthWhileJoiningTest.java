@@ -20,7 +20,10 @@ import java.net.http.HttpResponse.BodyHandlers;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** Platforms restart a container that is not healthy, and would do so while ZooKeeper is away. */
+/**
+ * Platforms restart an unhealthy container, so a node must remain healthy while ZooKeeper is
+ * unreachable.
+ */
 class HealthWhileJoiningTest {
   private final HttpClient client = HttpClient.newHttpClient();
 
@@ -41,7 +44,7 @@ class HealthWhileJoiningTest {
                 try {
                   Node.start(config, Env.system(), unwanted::get).close();
                 } catch (IOException | InterruptedException e) {
-                  // it was told to give up
+                  // The node was told to abandon the join.
                 }
               });
 

@@ -42,7 +42,9 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node that the others put out while it starts, as they do with one that stood still. */
+/**
+ * Tests a node that the other nodes eject while it starts, as they do with a node that has stalled.
+ */
 class InterruptedStartTest {
   private static final int TIMES = 2;
   private static final int PLACE = 4096;
@@ -67,7 +69,7 @@ class InterruptedStartTest {
         .anyMatch(member -> member.name().equals(node) && member.state().equals("up"));
   }
 
-  /** Asked now and then while the node starts. */
+  /** Tries to eject the node. Called periodically while the node starts. */
   private boolean eject(Node by, String node) {
     try {
       if (ejections.get() < TIMES && isUp(by, node)) {
@@ -75,7 +77,7 @@ class InterruptedStartTest {
         ejections.incrementAndGet();
       }
     } catch (CommandException e) {
-      // it has fallen out by itself since it was seen
+      // The node has dropped out of the cluster since it was last seen.
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -125,13 +127,16 @@ class InterruptedStartTest {
           };
       assertThatThrownBy(() -> Node.start(starts, clock.env(), meanwhile).close())
           .isInstanceOf(IOException.class)
-          .hasMessageContainingAll("an operator asked for it", "has ended, so start it again")
+          .hasMessageContainingAll("an operator asked for it", "has stopped, so start it again")
           .hasMessageNotContainingAny("come back", "trying to rejoin");
       assertThat(ejections).hasValue(TIMES);
     }
   }
 
-  /** Returns when the other node is out; false if it was not up. */
+  /**
+   * Reports the other node as unreachable and waits until it is out of the cluster. Returns false
+   * if it was not up.
+   */
   private static boolean accuse(Node by, String node) {
     try {
       if (!isUp(by, node)) {
@@ -162,7 +167,7 @@ class InterruptedStartTest {
             return false;
           };
       assertThatThrownBy(() -> Node.start(starts, Env.system(), meanwhile).close())
-          .hasMessageContaining("arbitration went against this node");
+          .hasMessageContaining("this node lost the arbitration");
       assertThat(accused).isTrue();
     }
   }
@@ -181,7 +186,7 @@ class InterruptedStartTest {
     }
   }
 
-  /** The blocks of a disk that are full of this. */
+  /** Counts the blocks of a disk that are filled with the given value. */
   private static long count(Path disk, int value) throws IOException {
     byte[] all = Files.readAllBytes(disk);
     byte[] block = block(BLOCK, value);
@@ -203,7 +208,7 @@ class InterruptedStartTest {
                 "vol", NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(GiveUp.AFTER.toMillis())));
   }
 
-  /** A disk whose next write of old data waits until it is let go. */
+  /** A disk whose next write of old data blocks until the test releases it. */
   private static final class HeldDisk extends ForwardingDevice {
     private final AtomicBoolean holds = new AtomicBoolean();
     private volatile boolean used;
@@ -227,7 +232,7 @@ class InterruptedStartTest {
     }
   }
 
-  /** The node has an array in use, and copies to one of its disks, when it is put out. */
+  /** When it is ejected, the node is using an array and is copying data to one of its disks. */
   @Test
   void putsRightWhatItWroteTooLateBeforeItStartedAgain() throws Exception {
     Path copy = directory.resolve("b");

@@ -23,7 +23,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The other end of the socket is a small Python program, as Java has no datagrams there. */
+/**
+ * The other end of the socket is a small Python program, because Java does not support Unix
+ * datagram sockets.
+ */
 @Timeout(GiveUp.SECONDS)
 class ServiceNoticeTest {
   private static final Path PYTHON = Path.of("/usr/bin/python3");

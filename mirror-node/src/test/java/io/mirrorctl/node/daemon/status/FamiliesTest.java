@@ -27,7 +27,7 @@ class FamiliesTest {
   @Test
   void latenciesAreToldInTheFormOfPrometheus() throws IOException {
     var latencies = new Latencies();
-    latencies.add(10_000); // a bound belongs to what is below
+    latencies.add(10_000); // The upper bound of a bucket is inclusive.
     latencies.add(10_001);
     latencies.add(60_000_000_000L);
     var families = new Families();

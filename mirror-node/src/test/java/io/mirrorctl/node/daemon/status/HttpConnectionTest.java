@@ -16,7 +16,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
 
 class HttpConnectionTest {
-  /** That of a client who asks for something and does not read. */
+  /** The socket of a client that sends a request but does not read the response. */
   private static final class Stuffed extends Socket {
     final CountDownLatch sending = new CountDownLatch(1);
     private final CountDownLatch closed = new CountDownLatch(1);

@@ -176,7 +176,7 @@ class HttpEndpointTest {
     assertThat(browse("*/*").statusCode()).isEqualTo(200);
     HttpResponse<String> text = browse("text/plain");
     assertThat(text.statusCode()).isEqualTo(404);
-    assertThat(text.body()).isEqualTo("there are /metrics, /health and /ready\n");
+    assertThat(text.body()).isEqualTo("the available paths are /metrics, /health and /ready\n");
   }
 
   @Test
@@ -259,7 +259,7 @@ class HttpEndpointTest {
         silent.add(socket);
         if (i % 3 == 1) {
           socket.getOutputStream().write("GET /health HTTP/1.1\r\nHost:".getBytes(US_ASCII));
-        } else if (i % 3 == 2) { // which stays when it has its answer
+        } else if (i % 3 == 2) { // This client stays connected after it has received its response.
           socket.getOutputStream().write("GET /health HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
         }
       }

@@ -9,7 +9,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What HTTP clients ask of a node. */
+/** Fuzzes the requests that HTTP clients send to a node. */
 class HttpFuzzTest {
   @TestFactory
   Stream<DynamicTest> anyInputIsARequestOrRefused() {

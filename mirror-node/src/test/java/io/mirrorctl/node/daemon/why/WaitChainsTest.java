@@ -19,7 +19,7 @@ import java.util.OptionalInt;
 import java.util.OptionalLong;
 import org.junit.jupiter.api.Test;
 
-/** Node n1 has slot 0 of array m, n2 slot 1, n3 slot 2. */
+/** In these tests, node n1 has slot 0 of array m, n2 has slot 1, and n3 has slot 2. */
 class WaitChainsTest {
   private static final Map<Integer, String> NODES = Map.of(0, "n1", 1, "n2", 2, "n3");
   private static final ClusterLook.LeaseLook LEASE = new ClusterLook.LeaseLook(6000, 600, false);
@@ -122,7 +122,7 @@ class WaitChainsTest {
         "n1", cluster, Optional.empty(), List.of(array), List.of(), List.of(commands));
   }
 
-  /** Each waiter in a line, reasons indented below. */
+  /** Returns one line per waiter, with its causes indented below it. */
   private static List<String> told(WaitSources seen) {
     List<String> lines = new ArrayList<>();
     WaitChains.of(seen).forEach(waiter -> tell(waiter, "", lines));
