@@ -28,15 +28,17 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * An array that this host has attached, as its process records it in a file. The file remains if
- * the process is killed.
+ * The state of an array that is attached on this host, as recorded in a file by the attachment's
+ * process. The file remains if that process is killed.
  *
- * @param process the number of the process, and when it was started
- * @param device none once it has been taken away: what was written is not all durable yet
- * @param node by which it is reached; that of last time while there is none
- * @param trouble the reason for the reported state; empty if all is well
+ * @param process the ID and start time of the process
+ * @param device the block device, or empty once the device has been removed while some writes are
+ *     not yet durable
+ * @param node the node through which the array is reached, or the last such node while there is no
+ *     connection
+ * @param trouble the reason for the reported state, or an empty string if there is no problem
  * @param reported the state that the process recorded last
- * @param since when that state began
+ * @param since the time at which that state began
  */
 public record AttachedArray(
     String name,
@@ -47,7 +49,10 @@ public record AttachedArray(
     String trouble,
     AttachmentStatus.State reported,
     Instant since) {
-  /** systemd's RUNTIME_DIRECTORY is ignored: it belongs to whichever service runs the command. */
+  /**
+   * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored,
+   * because it belongs to whichever service runs the command.
+   */
   private static final Path ALL =
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
           .resolve("attach");
@@ -57,25 +62,31 @@ public record AttachedArray(
   private static final Duration PATIENCE = Duration.ofSeconds(5);
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
-  /** Nobody else can make block devices, and see which there are. */
+  /**
+   * Throws an exception unless the user is root. Only root can create block devices and list the
+   * existing attachments.
+   */
   public static void requireRoot() throws CommandException {
     if (!"root".equals(System.getProperty("user.name"))) {
       throw new CommandException(
-          ExitCode.FAILED, "only root can attach arrays; run this as root, for instance by sudo");
+          ExitCode.FAILED, "only root can attach arrays; run this as root, for example with sudo");
     }
   }
 
-  /** Where an attachment has its files. */
+  /** Returns the directory that holds an attachment's files. */
   static Path directory(String name) {
     return ALL.resolve(name);
   }
 
-  /** Leads to the device, as long as it is there; for {@code fstab}. */
+  /**
+   * Returns the symbolic link that points to the device while the device exists, for use in {@code
+   * fstab}.
+   */
   static Path link(String name) {
     return directory(name).resolve("device");
   }
 
-  /** Those of this host, by name. */
+  /** Returns all arrays that are attached on this host, sorted by name. */
   public static List<AttachedArray> all() throws IOException {
     List<AttachedArray> all = new ArrayList<>();
     for (String name : names()) {
@@ -94,7 +105,7 @@ public record AttachedArray(
     }
   }
 
-  /** The array of this name, if it is attached. */
+  /** Returns the array with the given name, if it is attached. */
   public static Optional<AttachedArray> find(String name) throws IOException {
     Path file = directory(name).resolve(FILE);
     if (!Files.exists(file)) {
@@ -137,7 +148,10 @@ public record AttachedArray(
         : AttachmentStatus.State.WAITING_FOR_NODE;
   }
 
-  /** Drops a device that another program has disconnected; the kernel may have reassigned it. */
+  /**
+   * Returns a copy without the device if another program has disconnected it, because the kernel
+   * may have reassigned that device.
+   */
   AttachedArray withoutLostDevice() {
     Optional<Path> owned = device.filter(path -> via.owns(directory(name), path));
     return new AttachedArray(name, process, via, owned, node, trouble, reported, since);
@@ -161,32 +175,36 @@ public record AttachedArray(
   }
 
   /**
-   * Distinguishes a process from others with its number: by its start time, counted from the host's
-   * boot. A time of day would be another one after the host's clock was set.
+   * Returns a string that distinguishes a process from others with the same ID. It contains the
+   * start time relative to the host's boot, because a wall-clock time would change when the host's
+   * clock is set.
    */
   static String identity(long pid) {
     String fields;
     try {
       fields = Files.readString(Path.of("/proc", Long.toString(pid), "stat"), ISO_8859_1);
     } catch (IOException e) {
-      return ""; // it has ended
+      return ""; // The process has exited.
     }
     String behindName = fields.substring(fields.lastIndexOf(')') + 2);
     return pid + "@" + behindName.split(" ", 21)[19];
   }
 
-  /** The process that serves it, if it lives. */
+  /** Returns the process that serves the attachment, if it is running. */
   Optional<ProcessHandle> server() {
     return ProcessHandle.of(Long.parseLong(process.substring(0, process.indexOf('@'))))
         .filter(handle -> handle.isAlive() && identity(handle.pid()).equals(process));
   }
 
-  /** Only the holder of this lock may create and remove what the array has on this host. */
+  /**
+   * Tries to acquire the attachment's lock. Only the holder of this lock may create and remove the
+   * array's device and files on this host.
+   */
   static Optional<LockFile> lock(String name) throws IOException {
     return LockFile.take(directory(name).resolve("attachment"));
   }
 
-  /** Whether it can be used. */
+  /** Returns whether the attachment's process is running, so that the device can be used. */
   boolean isServed() {
     return server().isPresent();
   }
@@ -210,11 +228,11 @@ public record AttachedArray(
       case WAITING_FOR_NODE, WAITING_FOR_SPACE, RESTARTING -> "waits: " + trouble;
       case FAILED -> "fails: " + trouble;
       case DETACHING -> "is being detached";
-      case DEAD -> "its process has ended; detach it";
+      case DEAD -> "its process has exited; detach it";
     };
   }
 
-  /** Where it is mounted. */
+  /** Returns the directories at which the device is mounted. */
   public List<Path> mounts() throws IOException {
     return mountPoints().stream().map(MountPoint::path).toList();
   }
@@ -224,9 +242,10 @@ public record AttachedArray(
   }
 
   /**
-   * Unmounts it.
+   * Unmounts all file systems on the device.
    *
-   * @throws CommandException if somebody uses what is there, or the device in another way
+   * @throws CommandException if a process is using a file system on the device, or the device
+   *     itself
    */
   void unmount(Env env) throws IOException {
     if (device.isEmpty()) {
@@ -246,7 +265,7 @@ public record AttachedArray(
         throw new CommandException(
             ExitCode.FAILED,
             user.isPresent()
-                ? "%s: %s has files open in %s; end it first"
+                ? "%s: %s has files open in %s; stop it first"
                     .formatted(name, user.get(), mount.path())
                 : name + ": " + e.getMessage(),
             e);
@@ -264,7 +283,10 @@ public record AttachedArray(
     }
   }
 
-  /** Returns the refusal to open a device, if a file system or a driver has claimed it. */
+  /**
+   * Tries to open the device exclusively, and returns the error if a file system or a driver has
+   * claimed it.
+   */
   private static Optional<DeviceException> exclusiveClaim(Path disk) throws IOException {
     try {
       FileDevice.open(disk, new DeviceAccess.Exclusive()).close();
@@ -275,8 +297,8 @@ public record AttachedArray(
   }
 
   /**
-   * Makes everything durable that the kernel has cached for the device. Child processes do that,
-   * because a process that waits for its own device cannot be killed.
+   * Makes all data that the kernel has cached for the device durable. The work is done by child
+   * processes, because a process that waits for its own device cannot be killed.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {
@@ -302,15 +324,16 @@ public record AttachedArray(
   }
 
   /**
-   * Takes away the device.
+   * Removes the device.
    *
-   * @param force even if it is in use; its users get errors from then on
+   * @param force whether to remove the device even if it is in use, in which case its users receive
+   *     errors from then on
    */
   void disconnect(boolean force, Env env) throws IOException {
     via.disconnect(directory(name), device, force, env);
   }
 
-  /** All of the attachment but the lock and the log. */
+  /** Deletes all files of the attachment except the lock and the log. */
   void deleteFiles() throws IOException {
     for (String file :
         List.of(
@@ -326,15 +349,18 @@ public record AttachedArray(
     }
   }
 
-  /** Why the requests of an array wait now; empty if they do not. */
+  /**
+   * Reports why the requests of an array are currently waiting. The result is empty if they are
+   * not.
+   */
   interface Trouble {
     Optional<AttachmentStatus> now() throws IOException;
   }
 
   /**
-   * Returns when requests get answers.
+   * Waits until the array's requests are being served.
    *
-   * @throws CommandException if they still wait after the time that a failover takes
+   * @throws CommandException if they are still waiting after the time that a failover takes
    */
   static void awaitNode(String name, Trouble trouble, Env env)
       throws IOException, InterruptedException {
@@ -364,7 +390,10 @@ public record AttachedArray(
     return new AttachmentStatus(name, state(), since, trouble);
   }
 
-  /** Waits for the end of its process, which waits as long as the device is in use. */
+  /**
+   * Waits for the attachment's process to exit. That process does not exit while the device is in
+   * use.
+   */
   private void awaitEnd(ProcessHandle process, Consumer<String> notes)
       throws IOException, InterruptedException {
     String noted = "";
@@ -372,20 +401,20 @@ public record AttachedArray(
       Optional<Path> used = find(name).flatMap(AttachedArray::device);
       String why = used.isPresent() ? FileUsers.obstacle(used.get()).orElse("") : "";
       if (!why.isEmpty() && !why.equals(noted)) {
-        notes.accept("waits, as " + why);
+        notes.accept("waiting, because " + why);
         noted = why;
       }
     }
   }
 
   /**
-   * Unmounts and detaches it.
+   * Unmounts and detaches the array.
    *
-   * @param force also if its nodes do not answer or somebody uses it: what has not been written is
-   *     lost
-   * @param notes gets what it waits for, if it does for long
-   * @throws CommandException if it is still attached, or not all was written; the message says
-   *     which
+   * @param force whether to detach even if the nodes do not respond or the device is in use, in
+   *     which case unwritten data is lost
+   * @param notes receives the reason for a long wait
+   * @throws CommandException if the array is still attached, or if not all data was written; the
+   *     message says which
    */
   public void detach(boolean force, Consumer<String> notes, Env env)
       throws IOException, InterruptedException {
@@ -409,10 +438,10 @@ public record AttachedArray(
       awaitEnd(server.get(), notes);
     }
     Optional<LockFile> lock = lock(name);
-    if (lock.isPresent()) { // else it is being attached anew
+    if (lock.isPresent()) { // If the lock is taken, the array is being attached again.
       try (var _ = lock.get()) {
         Optional<AttachedArray> left = find(name);
-        if (left.isPresent()) { // its process was killed, now or before
+        if (left.isPresent()) { // The attachment's process was killed, either just now or earlier.
           if (force) {
             left.get().via.abort(directory(name), left.get().device, env);
           }

@@ -38,19 +38,19 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * An array as a block device of this host, for as long as this process lives.
+ * Provides an array as a block device on this host for as long as this process runs.
  *
  * <p>This process creates, mounts and removes the device ({@link HostDisk}). A worker process
- * serves its requests and can be replaced at any time ({@link Supervisor}).
+ * serves the device's requests and can be replaced at any time ({@link Supervisor}).
  *
  * <p>If this process is killed, the device fails, and a file system on it gets I/O errors.
- * Everything that was synced is on the array. The next attachment of the same name unmounts and
+ * Everything that was synced is on the array. The next attachment with the same name unmounts and
  * removes what is left.
  */
 public final class Attachment implements Closeable {
   private static final System.Logger LOG = System.getLogger(Attachment.class.getName());
 
-  /** Begins what it says while it can reach none. */
+  /** The beginning of the message that an attachment logs while it cannot reach any node. */
   static final String WAITS = "waits for a node";
 
   private static final String SEE_LIST = "see mirrorctl attach --list";
@@ -61,15 +61,16 @@ public final class Attachment implements Closeable {
   /** How long programs that use the device can delay a shutdown. systemd kills them after 90 s. */
   private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
 
-  /** How blkid ends if it knows nothing that is on the disk. */
+  /** The exit status of blkid when it recognizes nothing on the disk. */
   private static final int NOTHING_FOUND = 2;
 
   /**
-   * What is to be attached.
+   * The settings for an attachment.
    *
-   * @param nodes by which it can be reached, in the order in which they are tried
-   * @param at where it is to be mounted
-   * @param mountOptions for that, as {@code mount -o} takes them; may be empty
+   * @param nodes the nodes through which the array can be reached, in the order in which they are
+   *     tried
+   * @param at the directory at which to mount the device
+   * @param mountOptions the mount options, in the format of {@code mount -o}; may be empty
    * @param patient whether to wait for a node if none can be reached
    */
   public record Request(
@@ -84,7 +85,7 @@ public final class Attachment implements Closeable {
   private final Request request;
   private final LockFile lock;
 
-  /** Reserves the array until the first worker takes over. */
+  /** The connection that reserves the array until the first worker takes over. */
   private final NbdDevice firstConnection;
 
   private final Geometry geometry;
@@ -92,7 +93,7 @@ public final class Attachment implements Closeable {
   private final Supervisor supervisor;
   private final Env env;
 
-  /** Held while it is made, and while it is taken away. */
+  /** Held while the device is being created or removed. */
   private final ReentrantLock life = new ReentrantLock();
 
   private volatile boolean closed;
@@ -101,7 +102,7 @@ public final class Attachment implements Closeable {
   private List<Path> reportedSwap = List.of();
   private Optional<Future<?>> watch = Optional.empty();
 
-  /** To which the kernel did not let the device grow. */
+  /** The last size to which the kernel refused to grow the device. */
   private long refusedSize;
 
   private volatile WorkerState.Snapshot state =
@@ -111,10 +112,10 @@ public final class Attachment implements Closeable {
   private volatile boolean ending;
   private volatile boolean detachAnnounced;
 
-  /** Whether programs have kept the device from being detached for {@link #USERS_TIMEOUT}. */
+  /** Whether programs have prevented the device from being detached for {@link #USERS_TIMEOUT}. */
   private volatile boolean blockedByUsers;
 
-  /** Whether it is recorded in this host's list. */
+  /** Whether the attachment is recorded in this host's list of attachments. */
   private volatile boolean listed;
 
   private Attachment(Request request, LockFile lock, Env env) throws IOException {
@@ -170,11 +171,11 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Attaches an array, and mounts it if asked to.
+   * Attaches an array, and mounts it if the request says so.
    *
-   * @param begun gets it before anything is made that would need cleaning up; from then on it can
-   *     be closed, also from other threads, which waits until this has ended
-   * @throws CommandException if this host has it attached already, or another one has
+   * @param begun receives the attachment before anything is created that would need cleanup. From
+   *     then on, any thread may close the attachment; closing waits until the setup has finished
+   * @throws CommandException if the array is already attached on this host or another one
    */
   public static Attachment start(Request request, Consumer<Attachment> begun, Env env)
       throws IOException {
@@ -187,7 +188,7 @@ public final class Attachment implements Closeable {
     ReloadSignal.handle(() -> {}); // There is no worker to replace yet.
     try {
       Optional<AttachedArray> left = AttachedArray.find(name);
-      if (left.isPresent()) { // by a process that was killed
+      if (left.isPresent()) { // A process that was killed has left this attachment behind.
         left.get().unmount(env);
         left.get().disconnect(false, env);
         left.get().deleteFiles();
@@ -217,10 +218,11 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Checks that this host does not have an array attached.
+   * Verifies that the array is not attached on this host.
    *
-   * @param at where it is to be mounted, if it is
-   * @throws CommandException if it is attached already, with the command that mounts it there
+   * @param at the directory at which the array is to be mounted, if any
+   * @throws CommandException if the array is already attached; the message may include the command
+   *     that mounts it at that directory
    */
   public static void checkFree(String name, Optional<Path> at) throws IOException {
     Optional<AttachedArray> found = AttachedArray.find(name).filter(AttachedArray::isServed);
@@ -267,7 +269,10 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** The kernel waits for this process when it has to write to free memory. */
+  /**
+   * Exempts this process from the OOM killer. The kernel depends on this process when it must write
+   * back pages to free memory.
+   */
   private static void surviveShortage() {
     try {
       Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
@@ -276,7 +281,10 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Begins as all of this host do since it was started; their processes follow each other. */
+  /**
+   * Returns a new client ID. All attachments since this host booted share the first half of the ID,
+   * because their processes succeed one another.
+   */
   private UUID identity() throws IOException {
     UUID start = UUID.fromString(kernelSays("random/boot_id"));
     return new UUID(start.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
@@ -362,7 +370,7 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Makes stopping servers wait for the {@link #close} that follows. */
+  /** Makes servers that are stopping wait for the {@link #close} that follows. */
   public void announceDetach() {
     detachAnnounced = true;
   }
@@ -416,12 +424,12 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Has the device grow when the array has. It never shrinks: a file system would lose its end
-   * without a word, and so it gets errors there.
+   * Grows the device after the array has grown. The device never shrinks, because a file system
+   * would silently lose its end; the file system gets I/O errors there instead.
    */
   private void grow(long now) {
     if (!life.tryLock()) {
-      return; // it is being taken away
+      return; // The device is being removed.
     }
     try {
       if (device.isPresent() && !ending && now > HostDisk.bytes(device.get())) {
@@ -433,7 +441,7 @@ public final class Attachment implements Closeable {
         refusedSize = now;
         LOG.log(
             Level.WARNING,
-            "{0}: keeps its size until it is attached again: {1}",
+            "{0}: the device keeps its size until it is attached again: {1}",
             request.array(),
             e.getMessage());
       }
@@ -443,8 +451,9 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * What is there gives errors from now on, as if this process had been killed; and so it ends.
-   * Starting it again makes a new device.
+   * Handles the disconnection of the device by another program. The device returns errors from now
+   * on, as if this process had been killed, so this process exits. Starting it again creates a new
+   * device.
    */
   private void deviceEnded() {
     if (device.isPresent() && !ending) {
@@ -473,7 +482,10 @@ public final class Attachment implements Closeable {
     HostProgram.run("mount", "-o", options, disk, request.at().get().toString());
   }
 
-  /** Advises to make a file system only where nothing is. */
+  /**
+   * Verifies that the device contains a file system. The error suggests creating one only if blkid
+   * recognizes nothing on the device.
+   */
   private void checkFileSystem(String disk) throws IOException {
     HostProgram.End found = HostProgram.runToAnyEnd("blkid", "-p", "-o", "export", disk);
     String why;
@@ -484,7 +496,7 @@ public final class Attachment implements Closeable {
               + " it with mkfs.ext4, which destroys any existing data";
     } else if (found.status() != 0) {
       why =
-          "blkid cannot tell what is on it (%s); attach it without --at, and look"
+          "blkid cannot tell what is on it (%s); attach it without --at, and inspect the device"
               .formatted(found.said().isEmpty() ? "status " + found.status() : found.said());
     } else if (found.said().lines().noneMatch(line -> line.startsWith("TYPE="))) {
       why =
@@ -507,7 +519,11 @@ public final class Attachment implements Closeable {
     try {
       save();
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "{0}: attach --list shows an old state: {1}", request.array(), e);
+      LOG.log(
+          Level.WARNING,
+          "{0}: cannot save the state, so attach --list is out of date: {1}",
+          request.array(),
+          e);
     }
   }
 
@@ -517,7 +533,10 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Signals that nothing was lost. Later reports are not written to the file. */
+  /**
+   * Deletes the attachment's files, which signals that no data was lost. Later state changes are
+   * not written to the file.
+   */
   private synchronized void deleteFiles() throws IOException {
     listed = false;
     record().deleteFiles();
@@ -535,7 +554,9 @@ public final class Attachment implements Closeable {
         stateSince);
   }
 
-  /** Says that the device is there, for the user or program that started this process. */
+  /**
+   * Returns the line that announces the device to the user or program that started this process.
+   */
   public String readyLine() {
     return "ready name=%s device=%s%s"
         .formatted(
@@ -545,8 +566,8 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Unmounts and detaches it; all that was written is durable then. Waits as long as somebody uses
-   * what is there.
+   * Unmounts and detaches the array, after which all written data is durable. Waits for as long as
+   * the device is in use.
    */
   @Override
   public void close() throws IOException {
@@ -561,9 +582,9 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Whether nothing is left to be closed, as after a start that failed. */
+  /** Returns whether the attachment has been closed, for example after a failed start. */
   public boolean isClosed() {
-    life.lock(); // it may be in the middle of that
+    life.lock(); // Another thread may be closing the attachment.
     try {
       return closed;
     } finally {
@@ -579,7 +600,7 @@ public final class Attachment implements Closeable {
         ending = true;
         waitForUsers(() -> attached.disconnect(false, env));
         device = Optional.empty();
-        list(); // another array may get the device before this process ends
+        list(); // Another array may get the device before this process exits.
         if (!supervisor.detach()) {
           throw new IOException(
               request.array()
@@ -599,7 +620,7 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Something that is refused as long as somebody uses the device. */
+  /** An operation that fails for as long as the device is in use. */
   @FunctionalInterface
   private interface Step {
     void take() throws IOException;
@@ -616,7 +637,7 @@ public final class Attachment implements Closeable {
       } catch (CommandException e) {
         String reason = requireNonNull(e.getMessage());
         if (!reason.equals(told)) {
-          LOG.log(Level.WARNING, "waits to be detached: {0}", reason);
+          LOG.log(Level.WARNING, "waiting to detach: {0}", reason);
           told = reason;
         }
         sync(); // This process may be killed before the device is free.

@@ -19,36 +19,43 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
 /**
- * {@code mirrorctl attach --foreground} in the background, from the Java and classes of this
- * process.
+ * Runs {@code mirrorctl attach --foreground} as a background process, with the same Java runtime
+ * and classes as this process.
  */
 public final class AttachmentProcess {
   private static final String SAID = "mirrorctl: ";
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
-  /** By default, Java starts processes through a helper program that an upgrade may replace. */
+  /**
+   * The JVM options of the supervisor. They select FORK because, by default, Java starts processes
+   * through a helper program that an upgrade may replace.
+   */
   private static final List<String> SUPERVISOR_OPTIONS =
       List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");
 
   private AttachmentProcess() {}
 
   /**
-   * Starts it, and waits until the device is there. If this process is ended meanwhile, so is that.
+   * Starts the background process and waits until the device exists. If this process is terminated
+   * in the meantime, the background process is terminated too.
    *
-   * @param notes gets what it waits for, if it does
-   * @throws CommandException with what it says if it fails
+   * @param notes receives the reason if the background process has to wait
+   * @throws CommandException if the background process fails, with its error message
    */
   public static void start(Attachment.Request request, Consumer<String> notes)
       throws IOException, InterruptedException {
     String name = request.array();
     Path directory = Attachment.makeDirectory(name);
-    Path log = Files.createTempFile(directory, "log", ""); // others may start one at this moment
-    boolean _ = IoFlusher.become(); // so the new process is one
+    // Other commands may be starting an attachment at the same time.
+    Path log = Files.createTempFile(directory, "log", "");
+    boolean _ = IoFlusher.become(); // The new process inherits the mark.
     try {
       Process process =
           HostProgram.builder(command(request))
               .directory(
-                  new File("/")) // else it would keep where it was started from being unmounted
+                  new File(
+                      "/")) // Otherwise, the process would prevent the current directory from being
+                            // unmounted.
               .redirectErrorStream(false)
               .redirectError(log.toFile())
               .start();
@@ -57,7 +64,9 @@ public final class AttachmentProcess {
       Runtime.getRuntime().addShutdownHook(end);
       try (BufferedReader said = process.inputReader()) {
         tellWhatItWaitsFor(process, said, log, notes);
-        if (said.readLine() == null) { // that it is ready is all it says there
+        if (said.readLine()
+            == null) { // The ready line is the only thing that the process prints on standard
+                       // output.
           throw failure(name, process.waitFor(), log);
         }
       }
@@ -94,7 +103,10 @@ public final class AttachmentProcess {
     return options;
   }
 
-  /** In a session of its own, so that it outlives the terminal. */
+  /**
+   * Returns the command line, which starts the process in its own session so that it outlives the
+   * terminal.
+   */
   private static List<String> command(Attachment.Request request) {
     List<String> command =
         new ArrayList<>(
@@ -132,12 +144,14 @@ public final class AttachmentProcess {
             .reduce((_, last) -> last)
             .map(line -> line.substring(SAID.length()))
             .orElseGet(() ->
-                "%s: its process ended with status %d: %s"
+                "%s: its process exited with status %d: %s"
                     .formatted(
                         array,
                         status,
                         said.isEmpty()
-                            ? "it left no word; is there room in " + log.getParent() + "?"
+                            ? "it printed no message; is there free space in "
+                                + log.getParent()
+                                + "?"
                             : said));
     return new CommandException(code, why);
   }

@@ -18,27 +18,35 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 
-/** The processes of this host that use files and block devices. */
+/** Finds the processes on this host that use given files and block devices. */
 final class FileUsers {
-  /** For how long programs such as udev look at a device at most. */
+  /** The longest time for which programs such as udev keep a device open to probe it. */
   private static final Duration LOOK = Duration.ofSeconds(5);
 
   private static final Duration LOOK_AGAIN = Duration.ofMillis(50);
 
-  /** Holds the device that it serves. */
+  /**
+   * A program that keeps open the device that it serves, and is therefore not counted as a user.
+   */
   private static final String NBD_CLIENT = "nbd-client";
 
-  /** Where a line of {@code mountinfo} has the numbers of the device. */
+  /** The index of the field in a {@code mountinfo} line that contains the device numbers. */
   private static final int DEVICE = 2;
 
   private FileUsers() {}
 
-  /** One that has any of these files open, or something in these directories. */
+  /**
+   * Returns the description of one process that has any of the given files open, or anything inside
+   * the given directories.
+   */
   static Optional<String> first(List<Path> paths) {
     return all(paths).stream().findFirst().map(FileUsers::name);
   }
 
-  /** All of them. */
+  /**
+   * Returns all processes that have any of the given files open, or anything inside the given
+   * directories.
+   */
   static List<ProcessHandle> all(List<Path> paths) {
     return ProcessHandle.allProcesses()
         .filter(process -> uses(process.pid(), paths))
@@ -61,7 +69,7 @@ final class FileUsers {
       return Stream.concat(Stream.of(process.resolve("cwd"), process.resolve("root")), files)
           .anyMatch(link -> leadsTo(paths, link));
     } catch (IOException | UncheckedIOException e) {
-      return false; // it has ended
+      return false; // The process has exited.
     }
   }
 
@@ -73,7 +81,10 @@ final class FileUsers {
     }
   }
 
-  /** Which process keeps a block device in use, with the way out, if one can be found. */
+  /**
+   * Returns a message that names a process that is using the block device and gives the remedy, if
+   * such a process can be found.
+   */
   static Optional<String> obstacle(Path device) throws IOException {
     String numbers = Files.readString(HostDisk.sys(device, "dev")).strip();
     Optional<String> elsewhere =
@@ -81,7 +92,7 @@ final class FileUsers {
             .filter(process -> hasMounted(process.pid(), numbers))
             .findFirst()
             .map(process ->
-                "%s has %s mounted in a mount namespace of its own, as containers do; end it first"
+                "%s has %s mounted in a mount namespace of its own, as containers do; stop it first"
                     .formatted(name(process), device));
     return elsewhere.isPresent()
         ? elsewhere
@@ -89,10 +100,13 @@ final class FileUsers {
   }
 
   private static String isOpen(String user, Path device) {
-    return "%s has %s open; end it first".formatted(user, device);
+    return "%s has %s open; stop it first".formatted(user, device);
   }
 
-  /** Whether it has a device mounted that this process may not see. */
+  /**
+   * Returns whether the process has the device mounted in another mount namespace, where this
+   * process may not see the mount.
+   */
   private static boolean hasMounted(long pid, String numbers) {
     Path process = Path.of("/proc", Long.toString(pid));
     Path namespace = Path.of("ns", "mnt");
@@ -102,15 +116,16 @@ final class FileUsers {
           && !Files.readSymbolicLink(process.resolve(namespace))
               .equals(Files.readSymbolicLink(Path.of("/proc/self").resolve(namespace)));
     } catch (IOException | UncheckedIOException e) {
-      return false; // it has ended
+      return false; // The process has exited.
     }
   }
 
   /**
-   * Waits until certain processes have closed certain files. Others may have opened them since:
-   * udev and the like look at a disk again and again, each time for a moment.
+   * Waits until the given processes have closed the given files. Other processes may have opened
+   * the files since then, because udev and similar programs probe a disk repeatedly and briefly.
    *
-   * @throws CommandException naming the array and a process that keeps one open
+   * @throws CommandException if a process keeps a file open; the message names the array and the
+   *     process
    */
   static void awaitClosed(String array, List<Path> files, List<ProcessHandle> users, Env env)
       throws IOException {
@@ -126,9 +141,11 @@ final class FileUsers {
   }
 
   /**
-   * Waits until a device is not used any more, but not longer than programs look at it.
+   * Waits until a device is no longer in use, but no longer than a probe by a program such as udev
+   * takes.
    *
-   * @throws CommandException naming the array and a process that uses it, if one can be found
+   * @throws CommandException if the device is still in use; the message names the array and, if one
+   *     can be found, a process that uses the device
    */
   static void awaitFree(String array, Path device, BooleanSupplier used, Env env)
       throws IOException {
@@ -137,7 +154,8 @@ final class FileUsers {
         used,
         () -> {
           try {
-            return obstacle(device).orElse(device + " is in use, and it does not show by what");
+            return obstacle(device)
+                .orElse(device + " is in use, but the process that uses it cannot be found");
           } catch (IOException e) {
             return device + " was in use until now";
           }

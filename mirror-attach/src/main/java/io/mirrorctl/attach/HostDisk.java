@@ -18,11 +18,11 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * What makes a block device of this host from an array that this process reaches. Another process
- * can undo what one that died has left.
+ * The kernel mechanisms that expose an array as a block device on this host. Another process can
+ * clean up a device that a dead process has left behind.
  */
 public enum HostDisk {
-  /** The kernel's own client. */
+  /** The kernel's NBD client. */
   NBD {
     @Override
     Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
@@ -88,20 +88,21 @@ public enum HostDisk {
 
     @Override
     String needs() {
-      return "the program nbd-client (Debian: the package nbd-client) and the kernel's module nbd";
+      return "the nbd-client program (Debian package nbd-client) and the nbd kernel module";
     }
   },
 
-  /** A file that this process serves, and a loop device on that. */
+  /** A loop device backed by a FUSE file that this process serves. */
   FUSE {
     private static final String FILE = "disk";
 
-    // where the kernel says a file is whose file system was taken away
+    // The backing file that the kernel reports after the file's file system has been unmounted.
     private static final String NOWHERE = "/";
 
     @Override
     Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException {
-      disconnect(directory, Optional.empty(), true, env); // a process killed here leaves it
+      // Remove anything that a process killed at this point has left behind.
+      disconnect(directory, Optional.empty(), true, env);
       boolean done = false;
       try {
         Path file = directory.resolve(FILE);
@@ -140,17 +141,20 @@ public enum HostDisk {
           || backing.contains("/" + directory.getFileName() + "/" + FILE);
     }
 
-    // a loop device takes the size that the kernel has for the file, which asks for it only here
+    // A loop device uses the file size that the kernel has cached, and only a stat refreshes that
+    // size.
     private void learnSize(Path file) throws IOException {
       HostProgram.run("stat", file.toString());
     }
 
-    // the device is known by its file, also if nobody has written down which one it is
+    // The device is found through its backing file, even if no process has recorded which device it
+    // is.
     @Override
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
       Path file = directory.resolve(FILE);
-      Optional<Path> dead = device.filter(loop -> file(loop).equals(NOWHERE)); // it was unmounted
+      // The backing file has been unmounted.
+      Optional<Path> dead = device.filter(loop -> file(loop).equals(NOWHERE));
       for (Path loop : Iterables.concat(loops(file), dead.stream().toList())) {
         release(loop);
         if (!force) {
@@ -174,12 +178,13 @@ public enum HostDisk {
       }
     }
 
-    // while it is open, the kernel takes it away when the last program closes it
+    // If the loop device is open, the kernel removes it when the last program closes it.
     private void release(Path loop) throws IOException {
       try {
         HostProgram.run("losetup", "--detach", loop.toString());
       } catch (IOException e) {
-        if (!file(loop).isEmpty()) { // else that has just been so
+        if (!file(loop)
+            .isEmpty()) { // If there is no backing file, the kernel has just removed the device.
           throw e;
         }
       }
@@ -198,7 +203,8 @@ public enum HostDisk {
       return file(device).startsWith(file.toString());
     }
 
-    // what a loop device is over; empty if it is none, or not in use
+    // Returns the backing file of a loop device, or an empty string if the device is not a loop
+    // device or is unused.
     private String file(Path device) {
       try {
         return Files.readString(sys(device, "loop/backing_file")).strip();
@@ -250,18 +256,18 @@ public enum HostDisk {
   abstract Path make(Path directory, Geometry geometry, Server server, Env env) throws IOException;
 
   /**
-   * Gives the device the size that the array has got, also while it is mounted.
+   * Grows the device to the new size of the array, even while it is mounted.
    *
-   * @param bytes more than it has
+   * @param bytes the new size, which is larger than the current one
    */
   abstract void grow(Path directory, Path device, long bytes) throws IOException;
 
   /**
-   * Takes it away, as far as it is there.
+   * Removes whatever still exists of the device.
    *
-   * @param device empty if nobody knows which one it is
-   * @param force without waiting for its users
-   * @throws CommandException if somebody goes on using it
+   * @param device the device, or empty if it is unknown
+   * @param force whether to proceed without waiting for the device's users
+   * @throws CommandException if a process keeps using the device
    */
   abstract void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
       throws IOException;
@@ -272,12 +278,12 @@ public enum HostDisk {
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 
-  /** Whether this host has what it takes. */
+  /** Returns whether this host meets the requirements of this mechanism. */
   abstract boolean isPossible();
 
   abstract String needs();
 
-  /** A block device and its partitions, if it is there. */
+  /** Returns a block device and its partitions, or an empty list if the device does not exist. */
   static List<Path> parts(Path device) throws IOException {
     Path disk = sys(device, "");
     if (!Files.exists(disk)) {
@@ -307,17 +313,17 @@ public enum HostDisk {
     return found;
   }
 
-  /** The size that the kernel has for a block device. */
+  /** Returns the size of a block device as known to the kernel. */
   static long bytes(Path device) throws IOException {
     return Long.parseLong(Files.readString(sys(device, "size")).strip()) * SectorRange.SECTOR_BYTES;
   }
 
-  /** What the kernel reports about a disk or partition. */
+  /** Returns the sysfs path of an attribute of a disk or partition. */
   static Path sys(Path device, String attribute) {
     return Path.of("/sys/class/block", device.getFileName().toString(), attribute);
   }
 
-  /** The first that this host can do. */
+  /** Returns the first mechanism that is available on this host. */
   public static HostDisk best() throws CommandException {
     for (HostDisk way : values()) {
       if (way.isPossible()) {
@@ -326,16 +332,16 @@ public enum HostDisk {
     }
     throw new CommandException(
         ExitCode.FAILED,
-        "this host cannot make a disk of an array; install %s, or %s"
+        "this host cannot attach an array as a block device; install %s, or %s"
             .formatted(FUSE.needs(), NBD.needs()));
   }
 
-  /** This one, if the host can do it. */
+  /** Returns this mechanism, or throws an exception if it is not available on this host. */
   public HostDisk checked() throws CommandException {
     if (!isPossible()) {
       throw new CommandException(
           ExitCode.FAILED,
-          "--via %s: this host lacks something; it takes %s"
+          "--via %s is not available on this host; it requires %s"
               .formatted(name().toLowerCase(Locale.ROOT), needs()));
     }
     return this;

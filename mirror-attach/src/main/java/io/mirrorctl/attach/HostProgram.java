@@ -9,12 +9,18 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** Programs of this host that are run to their end. */
+/** Runs external programs on this host and waits for them to exit. */
 public final class HostProgram {
-  /** Where root's programs are, also for a shell that does not look there. */
+  /**
+   * The directories that contain root's programs. They are searched even if the caller's PATH omits
+   * them.
+   */
   private static final String ROOTS = "/usr/sbin:/usr/bin:/sbin:/bin";
 
-  /** A child that inherited these would report its own state as that of the calling service. */
+  /**
+   * The systemd variables that are removed from a child's environment. A child that inherited them
+   * would report its own state as that of the calling service.
+   */
   private static final List<String> SERVICE_VARIABLES =
       List.of("NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID");
 
@@ -26,7 +32,7 @@ public final class HostProgram {
         .anyMatch(directory -> Files.isExecutable(Path.of(directory, name)));
   }
 
-  /** How to start one. */
+  /** Returns a process builder for the command, with the environment prepared. */
   static ProcessBuilder builder(List<String> command) {
     var builder = new ProcessBuilder(command);
     builder.environment().merge("PATH", ROOTS, (own, more) -> own + ":" + more);
@@ -35,14 +41,14 @@ public final class HostProgram {
     return builder.redirectErrorStream(true);
   }
 
-  /** How one ended, and what it printed. */
+  /** The exit status and the output of a program. */
   public record End(int status, String said) {}
 
   /**
-   * Runs one.
+   * Runs a program and waits for it to exit.
    *
-   * @return what it printed
-   * @throws IOException with that, if it fails
+   * @return the program's output
+   * @throws IOException if the program fails; the message contains its output
    */
   public static String run(String... command) throws IOException {
     End end = runToAnyEnd(command);

@@ -29,19 +29,20 @@ public final class IoFlusher {
 
   private IoFlusher() {}
 
-  /** Makes this thread one; false if the kernel refuses that. */
+  /** Marks the current thread as an I/O flusher. Returns false if the kernel refuses. */
   static boolean become() {
     return prctl(PR_SET_IO_FLUSHER, 1) == 0;
   }
 
-  /** Whether this thread is one. */
+  /** Returns whether the current thread is marked as an I/O flusher. */
   static boolean isOne() {
     return prctl(PR_GET_IO_FLUSHER, 0) == 1;
   }
 
   /**
-   * Makes all threads of this process ones. Those of Java itself have begun already, so the process
-   * begins anew, by the same command line. Does nothing if that was done before, or is refused.
+   * Marks all threads of this process as I/O flushers. Because the JVM's own threads have already
+   * started, the process re-executes itself with the same command line. Does nothing if the process
+   * is already marked or the kernel refuses.
    */
   public static void becomeAsProcess() {
     if (!isOne() && become()) {
@@ -54,7 +55,7 @@ public final class IoFlusher {
     }
   }
 
-  /** Returns only by an exception. */
+  /** Re-executes this process with the same command line. This method never returns normally. */
   static void beginAnew() throws IOException {
     String program = Path.of("/proc/self/exe").toRealPath().toString();
     byte[] arguments = Files.readAllBytes(Path.of("/proc/self/cmdline"));
@@ -69,7 +70,8 @@ public final class IoFlusher {
           start = i + 1;
         }
       }
-      MemorySegment list = arena.allocate(C.POINTER, each.size() + 1L); // ends with a null
+      // The list is terminated by a null pointer.
+      MemorySegment list = arena.allocate(C.POINTER, each.size() + 1L);
       for (int i = 0; i < each.size(); i++) {
         list.setAtIndex(C.POINTER, i, each.get(i));
       }
@@ -117,7 +119,7 @@ public final class IoFlusher {
     }
   }
 
-  @SuppressWarnings("restricted") // calls C
+  @SuppressWarnings("restricted") // This class calls C functions.
   private static final class C {
     static final AddressLayout POINTER = ValueLayout.ADDRESS;
     private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;

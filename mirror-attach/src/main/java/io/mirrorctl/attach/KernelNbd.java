@@ -76,7 +76,7 @@ final class KernelNbd {
     return attribute(type, buffer(8).putLong(value).flip());
   }
 
-  /** Changes the size of a device, also while it is in use. */
+  /** Changes the size of a device, even while it is in use. */
   static void resize(Path device, long bytes) throws IOException {
     int index = Integer.parseInt(CharMatcher.inRange('0', '9').retainFrom(device.toString()));
     try (KernelFile socket = KernelFile.netlink(NETLINK_GENERIC)) {
@@ -94,13 +94,13 @@ final class KernelNbd {
     return ByteBuffer.allocate(bytes).order(ByteOrder.nativeOrder());
   }
 
-  /** The value has a length that is a multiple of four. */
+  /** Encodes a netlink attribute. The length of the value must be a multiple of four. */
   private static ByteBuffer attribute(short type, ByteBuffer value) {
     short length = (short) (4 + value.remaining());
     return buffer(length).putShort(length).putShort(type).put(value).flip();
   }
 
-  /** Returns the attributes of the reply. */
+  /** Sends a netlink request and returns the attributes of the reply. */
   private static ByteBuffer ask(
       KernelFile socket, short type, short flags, byte command, ByteBuffer attributes)
       throws IOException {
@@ -114,7 +114,7 @@ final class KernelNbd {
       int received = socket.receive(memory);
       int error = message.getShort(4) == ERROR ? -message.getInt(HEADER_BYTES) : 0;
       if (error != 0) {
-        throw new IOException("the kernel's NBD client refuses that with errno " + error);
+        throw new IOException("the kernel's NBD client rejected the request with errno " + error);
       }
       int start = HEADER_BYTES + GENERIC_HEADER_BYTES;
       byte[] rest = new byte[received - start];

@@ -15,16 +15,18 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 
 /**
- * A mount, as the kernel lists it.
+ * A mount as listed by the kernel.
  *
- * @param device numbers of the device, {@code major:minor}
- * @param type of the file system
- * @param source what was mounted
+ * @param device the device numbers, as {@code major:minor}
+ * @param type the type of the file system
+ * @param source the source of the mount
  */
 record MountPoint(Path path, String device, String type, String source) {
   private static final Pattern ESCAPED = Pattern.compile("\\\\([0-3][0-7]{2})");
 
-  /** All of this process's view, in the order in which they were made. */
+  /**
+   * Returns all mounts that are visible to this process, in the order in which they were mounted.
+   */
   static List<MountPoint> all() throws IOException {
     try (Stream<String> lines = Files.lines(Path.of("/proc/self/mountinfo"), ISO_8859_1)) {
       return lines.map(MountPoint::parse).toList();
@@ -38,7 +40,8 @@ record MountPoint(Path path, String device, String type, String source) {
   }
 
   /**
-   * Those of a block device and its partitions; the last one first, as they are to be taken away.
+   * Returns the mounts of a block device and its partitions, most recent first, which is the order
+   * in which they must be unmounted.
    */
   static List<MountPoint> of(Path device) throws IOException {
     Set<String> wanted = new HashSet<>();
@@ -52,12 +55,18 @@ record MountPoint(Path path, String device, String type, String source) {
         .reversed();
   }
 
-  /** Others have numbers of their own, also some that are on a disk, such as btrfs. */
+  /**
+   * Returns whether the mount shows the numbers of a block device. Other mounts have anonymous
+   * device numbers, including some that are on a disk, such as btrfs.
+   */
   private boolean isOfDisk() {
     return !device.startsWith("0:");
   }
 
-  /** Whether a program has the device open as long as it is mounted, as for NTFS. */
+  /**
+   * Returns whether a user-space program keeps the device open for as long as it is mounted, as
+   * with NTFS.
+   */
   boolean isOfProgram() {
     return type.startsWith("fuse");
   }
@@ -66,7 +75,10 @@ record MountPoint(Path path, String device, String type, String source) {
     return all().stream().anyMatch(mount -> mount.path.equals(path));
   }
 
-  /** Names of files are bytes, which need not be text; a URL can have all of them. */
+  /**
+   * Converts an escaped field to a path. File names are bytes that need not be valid text, so the
+   * conversion uses a URL, which can represent any byte.
+   */
   static Path path(String field) {
     String name =
         ESCAPED.matcher(field).replaceAll(match -> quoteReplacement(character(match.group(1))));

@@ -8,7 +8,10 @@ import java.time.Duration;
  * <p>Threading: any thread.
  */
 final class WritebackProgress {
-  /** A single flush shows no progress until it completes, so this timeout is generous. */
+  /**
+   * The time without progress after which a writeback counts as stalled. It is generous, because a
+   * single flush shows no progress until it completes.
+   */
   private static final Duration STALL_TIMEOUT = Duration.ofMinutes(2);
 
   private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(20);

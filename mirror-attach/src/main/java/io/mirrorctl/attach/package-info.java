@@ -1,5 +1,6 @@
 /**
- * An array as a block device of this host, which outlives the nodes that it is reached by.
+ * Attaches an array as a block device of this host. The device survives the loss of the nodes
+ * through which it is reached.
  *
  * <p>Not API: may change in any release.
  */

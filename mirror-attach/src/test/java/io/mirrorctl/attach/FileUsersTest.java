@@ -15,7 +15,7 @@ import org.junit.jupiter.api.io.TempDir;
 class FileUsersTest {
   @TempDir Path directory;
 
-  /** Returns when it has the file open. */
+  /** Starts a process that opens the file, and waits until it has done so. */
   private static ProcessHandle reader(Path file) throws IOException {
     Process reader = new ProcessBuilder("sleep", "1000").redirectInput(file.toFile()).start();
     Awaitility.await()

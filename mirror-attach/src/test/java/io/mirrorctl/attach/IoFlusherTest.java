@@ -16,14 +16,14 @@ import org.junit.jupiter.api.io.TempDir;
 
 @Tag("slow")
 class IoFlusherTest {
-  /** {@code PF_MEMALLOC_NOIO} among the kernel's flags of a task, which {@code /proc} shows. */
+  /** The bit {@code PF_MEMALLOC_NOIO} in the kernel's task flags, which {@code /proc} shows. */
   private static final long NO_IO = 0x80000;
 
   private static final int FLAGS = 9;
 
   @TempDir Path directory;
 
-  /** In a process of its own: begins anew once. */
+  /** A program that runs in its own process and re-executes itself once. */
   static final class Twice {
     public static void main(String[] arguments) throws IOException {
       Path file = Path.of(arguments[0]);

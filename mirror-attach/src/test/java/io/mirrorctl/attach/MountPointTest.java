@@ -10,7 +10,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What this host has mounted. */
+/** Tests the parsing of this host's mounts. */
 class MountPointTest {
   @TempDir Path directory;
 
@@ -38,7 +38,7 @@ class MountPointTest {
     }
   }
 
-  /** As btrfs does; a file system without a disk shows the same. */
+  /** Btrfs has its own device numbers. A file system without a disk behaves in the same way. */
   @Test
   void fileSystemsWithNumbersOfTheirOwnAreThoseOfTheirDisk() throws IOException {
     Path image = Files.write(directory.resolve("image"), new byte[1 << 20]);

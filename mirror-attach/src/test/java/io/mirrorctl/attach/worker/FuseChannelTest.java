@@ -42,7 +42,7 @@ class FuseChannelTest {
     mount(true);
   }
 
-  /** The worker is killed repeatedly during every test. */
+  /** Mounts the file. The worker is killed repeatedly during every test. */
   private void mount(boolean discards) throws IOException {
     KernelFile kernel = FuseChannel.mount(file);
     worker =
@@ -132,7 +132,7 @@ class FuseChannelTest {
     assertThat(nodes.durable()).startsWith(new byte[512]);
   }
 
-  /** Else fstrim would write zeroes to all that is free. */
+  /** Otherwise, fstrim would write zeros to all free space. */
   @Test
   void whatDisksCannotGiveBackIsNotDiscarded() throws IOException {
     unmount();

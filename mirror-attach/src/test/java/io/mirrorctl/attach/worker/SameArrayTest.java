@@ -13,7 +13,7 @@ class SameArrayTest {
   @Test
   void onlyTheFirstOneIsTakenWhateverItsNameIs() throws Exception {
     var array = new SameArray();
-    array.check("mirrorctl array vol"); // by a node of an earlier release
+    array.check("mirrorctl array vol"); // A node of an earlier release sends this description.
     array.check(ONE);
     array.check(ONE.replace("vol", "other"));
     assertThatCode(() -> array.check("mirrorctl array vol")).doesNotThrowAnyException();
