@@ -5,7 +5,7 @@ import io.mirrorctl.node.answer.ByteSize;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Progress of work that is measured in bytes, with speed and time left.
+ * Shows the progress of work that is measured in bytes, with the speed and the remaining time.
  *
  * <p>Threading: one thread at a time.
  */
@@ -17,7 +17,9 @@ public final class ByteProgress implements AutoCloseable {
   private final long startNanos;
 
   /**
-   * @param task names the work in one or two words
+   * Creates the progress display.
+   *
+   * @param task the name of the work in one or two words
    */
   ByteProgress(Progress progress, String task, long totalBytes, Ticker ticker) {
     this.progress = progress;
@@ -28,9 +30,9 @@ public final class ByteProgress implements AutoCloseable {
   }
 
   /**
-   * The work has come this far.
+   * Updates the progress.
    *
-   * @param bytes in all; never less than before
+   * @param bytes the total number of bytes processed; never less than in the previous call
    */
   public void at(long bytes) {
     if (totalBytes <= 0) {
@@ -45,7 +47,7 @@ public final class ByteProgress implements AutoCloseable {
         bytes == 0 ? speed : speed + ", " + timeLeft(Math.round((totalBytes - bytes) / perSecond)));
   }
 
-  /** A time for people, as in {@code 59 s left}. */
+  /** Formats a remaining time, as in {@code 59 s left}. */
   public static String timeLeft(long seconds) {
     return seconds < 60
         ? seconds + " s left"

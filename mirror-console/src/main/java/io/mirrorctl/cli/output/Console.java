@@ -15,25 +15,28 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Where a command says what it has to say: reports on standard output, everything else on standard
+ * The output streams of a command. Reports go to standard output, and everything else to standard
  * error.
  *
- * <p>Threading: safe from any thread.
+ * <p>Threading: thread-safe.
  *
- * @param format of the reports
- * @param terminal whether somebody watches standard error
- * @param colours whether standard output shows them
+ * @param format the format of the reports
+ * @param terminal whether standard error is a terminal
+ * @param colours whether standard output uses colours
  */
 public record Console(
     PrintWriter out, PrintWriter err, Format format, boolean terminal, boolean colours) {
   private static final String PREFIX = "mirrorctl: ";
 
-  /** Whether this process's standard error is a terminal. */
+  /** Returns whether this process's standard error is a terminal. */
   public static boolean standardErrorIsTerminal() {
     return isTerminal(2);
   }
 
-  /** Whether standard output is a terminal that has colours, and nobody minds them. */
+  /**
+   * Returns whether standard output is a terminal that supports colours, and the user has not
+   * disabled them.
+   */
   public static boolean standardOutputHasColours(Map<String, String> environment) {
     return environment.getOrDefault("NO_COLOR", "").isEmpty()
         && !environment.getOrDefault("TERM", "dumb").equals("dumb")
@@ -54,7 +57,7 @@ public record Console(
     print(List.of(report));
   }
 
-  /** Prints reports; as JSON one is an object, several are an array. */
+  /** Prints reports. In JSON, one report is an object and several are an array. */
   public void print(List<Report> reports) {
     out.print(
         colours && isForPeople() ? TextRenderer.render(reports, true) : format.render(reports));
@@ -62,9 +65,9 @@ public record Console(
   }
 
   /**
-   * Makes sure that what was printed has got out.
+   * Checks that the printed output was written successfully.
    *
-   * @throws CommandException if nobody reads it any more, or the disk that takes it is full
+   * @throws CommandException if the pipe is closed or the disk is full
    */
   public void checkOut() throws CommandException {
     if (out.checkError()) {
@@ -74,22 +77,22 @@ public record Console(
     }
   }
 
-  /** Whether reports are for people. */
+  /** Returns whether reports are printed in human-readable form. */
   public boolean isForPeople() {
     return format == Format.TEXT;
   }
 
-  /** Shows the user the progress of long work; close it when the work ends. */
+  /** Returns a progress display for a long operation. Close it when the operation ends. */
   public Progress progress(Env env) {
     return new Progress(err, terminal, env.ticker());
   }
 
-  /** The same for work that is measured in bytes. */
+  /** Returns a progress display for work that is measured in bytes. */
   public ByteProgress progress(String task, long totalBytes, Env env) {
     return new ByteProgress(progress(env), task, totalBytes, env.ticker());
   }
 
-  /** Shows the user something that is not a result. */
+  /** Prints a note, which is not part of the result, on standard error. */
   @FormatMethod
   public void note(@FormatString String text, Object... arguments) {
     err.println(PREFIX + "note: " + PlainText.of(text.formatted(arguments)));

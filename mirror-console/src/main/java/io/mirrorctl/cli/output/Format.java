@@ -2,16 +2,16 @@ package io.mirrorctl.cli.output;
 
 import java.util.List;
 
-/** How reports are printed. */
+/** The output format of reports. */
 public enum Format {
-  /** For people. */
+  /** Human-readable text. */
   TEXT,
-  /** For programs: one object, or an array if there is not exactly one report. */
+  /** JSON: one object, or an array if there is not exactly one report. */
   JSON,
-  /** For shells: {@code MD_KEY=value}, one a line, quoted so that {@code eval} takes it. */
+  /** Shell variables: one {@code MD_KEY=value} per line, quoted for use with {@code eval}. */
   EXPORT;
 
-  /** The text of the reports, ending with a line break unless it is empty. */
+  /** Returns the text of the reports, which ends with a line break unless it is empty. */
   public String render(List<Report> reports) {
     return switch (this) {
       case TEXT -> TextRenderer.render(reports, false);

@@ -18,7 +18,7 @@ final class JsonRenderer {
     return JsonMapper.shared().writerWithDefaultPrettyPrinter().writeValueAsString(node) + "\n";
   }
 
-  /** A report as a tree. */
+  /** Converts a report to a JSON object. */
   private static ObjectNode object(Report report) {
     ObjectNode node = NODES.objectNode();
     for (Report.Part part : report.parts()) {

@@ -2,16 +2,16 @@ package io.mirrorctl.cli.output;
 
 import com.google.common.base.Splitter;
 
-/** Text for people that is longer than a line. */
+/** Wraps human-readable text that is longer than one line. */
 public final class Paragraph {
-  /** What every terminal has. */
+  /** The width that fits every terminal. */
   private static final int COLUMNS = 79;
 
   private static final String INDENT = "    ";
 
   private Paragraph() {}
 
-  /** Breaks a text between words; a word that is too long for a line has one of its own. */
+  /** Wraps a text between words. A word that is too long for a line gets a line of its own. */
   public static String of(String text) {
     var paragraph = new StringBuilder();
     int column = 0;

@@ -6,13 +6,13 @@ import java.io.PrintWriter;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Shows the user the progress of long work: a bar that is drawn anew on one line of a terminal,
- * elsewhere one line for every tenth. Work that takes less than 2 s shows nothing.
+ * Shows the progress of a long operation. On a terminal it redraws a bar on one line; elsewhere it
+ * prints one line for every ten percent. Operations that take less than 2 s show nothing.
  *
  * <p>Threading: one thread at a time.
  */
 public final class Progress implements AutoCloseable {
-  /** What every terminal has; a longer line would go on in the next and be drawn many times. */
+  /** The width that fits every terminal. A longer line would wrap and be drawn many times. */
   private static final int COLUMNS = 79;
 
   private static final int BAR = 20;
@@ -31,7 +31,9 @@ public final class Progress implements AutoCloseable {
   private long shownAt;
 
   /**
-   * @param terminal whether somebody watches
+   * Creates the progress display.
+   *
+   * @param terminal whether the output is a terminal
    */
   public Progress(PrintWriter to, boolean terminal, Ticker ticker) {
     this.to = to;
@@ -40,18 +42,18 @@ public final class Progress implements AutoCloseable {
     this.quietUntil = ticker.read() + QUIET_NANOS;
   }
 
-  /** Shows short work too; returns this. */
+  /** Disables the initial delay, so that short operations are shown too. Returns this object. */
   public Progress atOnce() {
     quietUntil = ticker.read();
     return this;
   }
 
   /**
-   * The work has come this far. What is done with less than before has begun anew.
+   * Updates the progress. A lower percentage than before means that the work has restarted.
    *
-   * @param task names the work in one or two words
+   * @param task the name of the work in one or two words
    * @param percent 0 to 100
-   * @param more speed, time left and the like
+   * @param more further details, such as the speed and the remaining time
    */
   public void at(String task, double percent, String more) {
     if (ticker.read() - quietUntil < 0) {
@@ -89,7 +91,7 @@ public final class Progress implements AutoCloseable {
     shownAt = ticker.read();
   }
 
-  /** Ends the reporting, whether the end was reached or not. */
+  /** Ends the display, whether or not the work has completed. */
   @Override
   public void close() {
     if (!shown.equals(latest)) {

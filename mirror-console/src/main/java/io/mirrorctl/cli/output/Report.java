@@ -12,31 +12,34 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * What a command found out, independent of how it is printed. A part has a key for programs, a
- * label for people, or both; without the one or the other it is not shown to them.
+ * The result of a command, independent of its output format. Each part has a key for
+ * machine-readable output, a label for human-readable output, or both, and is omitted from the
+ * output for which it has neither.
  *
  * <p>Threading: immutable.
  *
- * @param parts in the order in which they are printed
+ * @param parts the parts in the order in which they are printed
  */
 public record Report(ImmutableList<Part> parts) {
 
-  /** A piece of a report. */
+  /** A part of a report. */
   public sealed interface Part {
-    /** The key under which programs find it; empty if it is not for them. */
+    /**
+     * Returns the key in machine-readable output, or an empty string if the part is omitted there.
+     */
     String key();
   }
 
   /**
-   * One fact.
+   * A single value.
    *
-   * @param label empty if it is not for people
-   * @param value null, Boolean, Integer, Long, Double, String, or a List of such
-   * @param text what people read
+   * @param label the label; empty if the field is omitted from human-readable output
+   * @param value null, a Boolean, Integer, Long, Double or String, or a List of these
+   * @param text the human-readable form of the value
    */
   public record Field(String key, String label, Object value, String text) implements Part {
     public Field {
-      checkArgument(isValue(value), "%s is no value: %s", key, value);
+      checkArgument(isValue(value), "%s has an unsupported value: %s", key, value);
     }
 
     private static boolean isValue(Object value) {
@@ -49,7 +52,7 @@ public record Report(ImmutableList<Part> parts) {
     }
   }
 
-  /** A line of text, for people only. */
+  /** A line of text that appears only in human-readable output. */
   public record Line(String text, Tone tone) implements Part {
     @Override
     public String key() {
@@ -58,16 +61,18 @@ public record Report(ImmutableList<Part> parts) {
   }
 
   /**
-   * A report inside the report.
+   * A nested report.
    *
-   * @param title stands above it, for people; if empty it is for programs only
+   * @param title the heading in human-readable output; if empty, the group appears only in
+   *     machine-readable output
    */
   public record Group(String key, String title, Report report) implements Part {}
 
   /**
-   * Reports of one kind.
+   * A list of reports of the same kind.
    *
-   * @param table whether people see one line for each, else one below the other
+   * @param table whether human-readable output shows one row for each report, instead of one report
+   *     below the other
    */
   public record Items(String key, ImmutableList<Report> reports, boolean table) implements Part {}
 
@@ -75,19 +80,22 @@ public record Report(ImmutableList<Part> parts) {
     return new Builder();
   }
 
-  /** Collects the parts of a {@link Report}. A value may be optional: an empty one is null. */
+  /**
+   * Collects the parts of a {@link Report}. A value may be an optional, which becomes null if it is
+   * empty.
+   */
   public static final class Builder {
     private final ImmutableList.Builder<Part> parts = ImmutableList.builder();
 
     private Builder() {}
 
-    /** A fact whose value people read as it is. */
+    /** Adds a field whose value is printed as it is. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value) {
       return field(key, label, value, Objects.toString(plain(value), "none"));
     }
 
-    /** A fact that people read in other words. */
+    /** Adds a field with a separate human-readable text. */
     @CanIgnoreReturnValue
     public Builder field(String key, String label, Object value, String text) {
       parts.add(new Field(key, label, plain(value), text));
@@ -104,65 +112,68 @@ public record Report(ImmutableList<Part> parts) {
       };
     }
 
-    /** A fact for programs only. */
+    /** Adds a field for machine-readable output only. */
     @CanIgnoreReturnValue
     public Builder data(String key, Object value) {
       return field(key, "", value, "");
     }
 
-    /** A fact for people only. */
+    /** Adds a field for human-readable output only. */
     @CanIgnoreReturnValue
     public Builder text(String label, String text) {
       return field("", label, null, text);
     }
 
-    /** A line for people only. */
+    /** Adds a line for human-readable output only. */
     @CanIgnoreReturnValue
     public Builder line(String text) {
       return line(text, Tone.PLAIN);
     }
 
-    /** The same in a colour, where there are colours. */
+    /** Adds a line that is coloured if the output supports colours. */
     @CanIgnoreReturnValue
     public Builder line(String text, Tone tone) {
       parts.add(new Line(text, tone));
       return this;
     }
 
-    /** A report inside this one. */
+    /** Adds a nested report. */
     @CanIgnoreReturnValue
     public Builder group(String key, String title, Report report) {
       parts.add(new Group(key, title, report));
       return this;
     }
 
-    /** A report inside this one, for programs only. */
+    /** Adds a nested report for machine-readable output only. */
     @CanIgnoreReturnValue
     public Builder group(String key, Report report) {
       return group(key, "", report);
     }
 
-    /** The same; null if there is none. */
+    /** Adds a nested report for machine-readable output only, or null if there is none. */
     @CanIgnoreReturnValue
     public Builder group(String key, Optional<Report> report) {
       return report.isPresent() ? group(key, report.get()) : data(key, null);
     }
 
-    /** Reports of one kind, people see them as a table: the labels of the first are its head. */
+    /**
+     * Adds reports of the same kind, which human-readable output shows as a table. The labels of
+     * the first report form its header.
+     */
     @CanIgnoreReturnValue
     public Builder table(String key, List<Report> rows) {
       parts.add(new Items(key, ImmutableList.copyOf(rows), true));
       return this;
     }
 
-    /** Reports of one kind, one below the other. */
+    /** Adds reports of the same kind, which are printed one below the other. */
     @CanIgnoreReturnValue
     public Builder items(String key, List<Report> reports) {
       parts.add(new Items(key, ImmutableList.copyOf(reports), false));
       return this;
     }
 
-    /** All parts of another report, as if they were this one's. */
+    /** Adds all parts of another report to this report. */
     @CanIgnoreReturnValue
     public Builder addAll(Report report) {
       parts.addAll(report.parts());

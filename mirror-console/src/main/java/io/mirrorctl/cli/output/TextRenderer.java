@@ -4,7 +4,7 @@ import io.mirrorctl.node.answer.PlainText;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Prints reports for people: labels right-aligned before a colon, as mdadm does. */
+/** Prints reports as human-readable text, with labels right-aligned before a colon as in mdadm. */
 final class TextRenderer {
   private static final String INDENT = "  ";
   private static final String GAP = "   ";
@@ -23,7 +23,9 @@ final class TextRenderer {
     return renderer.out.toString();
   }
 
-  /** One below the other, with a line between them unless both have but one. */
+  /**
+   * Prints reports one below the other, separated by a blank line unless both have only one line.
+   */
   private void below(List<Report> reports, String indent) {
     long linesBefore = 0;
     for (Report report : reports) {

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.output;
 
 import java.util.Locale;
 
-/** Spans of time for people. */
+/** Formats durations in human-readable form. */
 public final class TimeSpan {
   private static final long SECOND = 1000;
   private static final long MINUTE = 60 * SECOND;
@@ -11,7 +11,10 @@ public final class TimeSpan {
 
   private TimeSpan() {}
 
-  /** {@code 850 ms}, {@code 12.3 s}, {@code 4:05 min}, {@code 3:04 h} or {@code 2 d 3 h}. */
+  /**
+   * Formats a duration as {@code 850 ms}, {@code 12.3 s}, {@code 4:05 min}, {@code 3:04 h} or
+   * {@code 2 d 3 h}.
+   */
   public static String text(long millis) {
     if (millis < SECOND) {
       return millis + " ms";

@@ -1,12 +1,12 @@
 package io.mirrorctl.cli.output;
 
-/** How a line is to be taken; terminals show it as a colour. */
+/** The severity of a line of output, which terminals show as a color. */
 public enum Tone {
-  /** As any other. */
+  /** Normal output. */
   PLAIN(""),
-  /** Somebody should look. */
+  /** A condition that needs attention. */
   WARNING("\033[33m"),
-  /** Something is out of use. */
+  /** A failure that has made something unavailable. */
   BAD("\033[31m");
 
   private static final String END = "\033[0m";
@@ -17,7 +17,7 @@ public enum Tone {
     this.start = start;
   }
 
-  /** The text in this colour. */
+  /** Returns the text wrapped in the escape sequences for this color. */
   public String paint(String text) {
     return this == PLAIN ? text : start + text + END;
   }

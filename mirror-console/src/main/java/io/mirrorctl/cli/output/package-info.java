@@ -1,6 +1,6 @@
 /**
- * What commands say: reports and their renderings, errors and exit codes, sizes, progress. Knows
- * nothing of arrays.
+ * The output of commands: reports and their rendering, errors and exit statuses, sizes, and
+ * progress. This package does not depend on arrays.
  *
  * <p>Not API: may change in any release.
  */

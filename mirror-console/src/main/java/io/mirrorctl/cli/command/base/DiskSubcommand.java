@@ -7,7 +7,10 @@ import java.nio.file.Path;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
-/** A command that opens disks by itself: what it needs for those that are reached over TLS. */
+/**
+ * The base class of commands that open disks directly. It provides the options for disks that are
+ * accessed over TLS.
+ */
 public abstract class DiskSubcommand extends Subcommand {
   @Option(
       names = "--disk-tls-ca",
@@ -47,9 +50,9 @@ public abstract class DiskSubcommand extends Subcommand {
   }
 
   /**
-   * The certificates that were given.
+   * Returns the TLS settings from the command line.
    *
-   * @throws IOException naming the file that cannot be used
+   * @throws IOException if a file cannot be used; the message names the file
    */
   protected final NbdClientTls diskTls() throws IOException {
     if (certificates.isPresent() != key.isPresent()) {

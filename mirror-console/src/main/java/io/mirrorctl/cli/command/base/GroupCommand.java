@@ -9,7 +9,7 @@ import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.ParseResult;
 import picocli.CommandLine.Spec;
 
-/** A command that consists of others, all of which ask a node. */
+/** The base class of commands that group subcommands, all of which send requests to a node. */
 public abstract class GroupCommand implements Callable<Integer> {
   private static final String NAME = "--socket";
 
@@ -24,7 +24,9 @@ public abstract class GroupCommand implements Callable<Integer> {
   private final String subject;
 
   /**
-   * @param subject of its commands, such as "a target"
+   * Creates a group.
+   *
+   * @param subject what its subcommands act on, such as "a target"
    */
   protected GroupCommand(String subject) {
     this.subject = subject;
@@ -38,7 +40,7 @@ public abstract class GroupCommand implements Callable<Integer> {
             .formatted(subject, String.join(", ", spec.subcommands().keySet())));
   }
 
-  /** Gives the socket of a group to the command that follows it. */
+  /** Passes a group's socket option on to its subcommand. */
   public static void handDown(ParseResult all) {
     for (ParseResult group = all; group.hasSubcommand(); group = group.subcommand()) {
       ParseResult command = group.subcommand();

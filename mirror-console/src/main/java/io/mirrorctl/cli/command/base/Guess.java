@@ -4,12 +4,12 @@ import java.util.Collection;
 import java.util.Comparator;
 import java.util.Optional;
 
-/** What a user may have meant by a word that does not exist. */
+/** Suggests the word that a user may have meant by a misspelled word. */
 public final class Guess {
 
   private Guess() {}
 
-  /** The word that needs the fewest letters changed, unless they are too many. */
+  /** Returns the word with the smallest edit distance, or empty if that distance is too large. */
   public static Optional<String> of(String typed, Collection<String> words) {
     int most = Math.max(1, typed.length() / 3);
     return words.stream()
@@ -17,7 +17,10 @@ public final class Guess {
         .min(Comparator.comparingInt(word -> distance(typed, word)));
   }
 
-  /** Letters to be put in, left out, changed, or swapped with the next one. */
+  /**
+   * Returns the number of insertions, deletions, substitutions and adjacent transpositions that
+   * turn one word into the other.
+   */
   private static int distance(String from, String to) {
     int[][] changes = new int[from.length() + 1][to.length() + 1];
     for (int i = 0; i <= from.length(); i++) {

@@ -8,11 +8,14 @@ import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 
-/** Shows how far a node is with copying or comparing. */
+/** Shows the progress of a node's copy or check. */
 public final class NodeProgress {
   private NodeProgress() {}
 
-  /** Asks the node, and shows its progress until it answers; closes the progress then. */
+  /**
+   * Sends a request to the node and shows its progress until the response arrives. The progress
+   * display is then closed.
+   */
   public static <T> T follow(Progress progress, NodeClient node, NodeRequest<T> request)
       throws IOException, InterruptedException {
     try (progress) {
@@ -23,7 +26,7 @@ public final class NodeProgress {
     }
   }
 
-  /** How fast it goes, and how long it will. */
+  /** Returns the speed and the estimated remaining time as text. */
   public static String speed(SyncState sync) {
     if (sync.node().isPresent()) {
       return "run mirrorctl status on that node to see the progress";

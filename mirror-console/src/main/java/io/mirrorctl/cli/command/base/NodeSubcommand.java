@@ -15,7 +15,7 @@ import java.util.List;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
-/** A command that asks a node. */
+/** The base class of commands that send requests to a node. */
 public abstract class NodeSubcommand extends Subcommand {
   @Option(
       names = "--socket",
@@ -31,7 +31,7 @@ public abstract class NodeSubcommand extends Subcommand {
         socket.map(path -> path.toAbsolutePath().normalize()).orElseGet(ControlSocket::ofNode));
   }
 
-  /** Asks the node, and shows the user why if that takes long. */
+  /** Sends a request to the node and, if the response is slow, shows the user why. */
   protected final <A> A ask(Console console, NodeRequest<A> request)
       throws IOException, InterruptedException {
     NodeClient node = node();
@@ -40,7 +40,7 @@ public abstract class NodeSubcommand extends Subcommand {
     }
   }
 
-  /** What the node answers; empty if it is of a release that does not know the request. */
+  /** Returns the node's response, or empty if the node's release does not know the request. */
   protected final <A> Optional<A> askIfKnown(NodeRequest<A> request)
       throws IOException, InterruptedException {
     try {
@@ -53,12 +53,12 @@ public abstract class NodeSubcommand extends Subcommand {
     }
   }
 
-  /** The iSCSI targets of the node. */
+  /** Returns the iSCSI targets of the node. */
   protected final List<TargetStatus> targets() throws IOException, InterruptedException {
     return askIfKnown(new NodeRequest.Targets()).orElse(List.of());
   }
 
-  /** The name or number of a node from the command line. */
+  /** Validates the name or number of a node from the command line. */
   protected final String nodeName(String typed) {
     if (typed.isBlank()) {
       throw usage("the name of the node is empty");
@@ -66,7 +66,7 @@ public abstract class NodeSubcommand extends Subcommand {
     return typed;
   }
 
-  /** Has the node do something, and prints what it did. */
+  /** Sends a request to the node and prints what the node did. */
   protected final ExitCode order(Console console, NodeRequest<NodeRequest.Outcome> request)
       throws IOException, InterruptedException {
     String done = ask(console, request).text();
@@ -74,7 +74,7 @@ public abstract class NodeSubcommand extends Subcommand {
     return ExitCode.DONE;
   }
 
-  /** Prints what a change would do, or fails as it would. */
+  /** Performs a dry run: prints what the changes would do, or fails as they would. */
   protected final ExitCode tryOnly(Console console, NodeRequest<?>... requests)
       throws IOException, InterruptedException {
     List<String> effects = new ArrayList<>();

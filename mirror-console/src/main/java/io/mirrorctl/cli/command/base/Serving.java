@@ -12,13 +12,16 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.Future;
 import java.util.function.BooleanSupplier;
 
-/** A process that serves until a signal ends it. */
+/** The lifecycle of a server process, which runs until a signal terminates it. */
 public final class Serving {
   private static final Duration EXTENSION_INTERVAL = Duration.ofSeconds(5);
 
   private Serving() {}
 
-  /** Has this done when the process is to end, after its service manager was notified. */
+  /**
+   * Registers an action that runs when the process is about to exit, after its service manager has
+   * been notified.
+   */
   public static void onEnd(Runnable end) {
     Runtime.getRuntime()
         .addShutdownHook(
@@ -36,9 +39,9 @@ public final class Serving {
         .extendStopTimeout(EXTENSION_INTERVAL, advancing, Env.system());
   }
 
-  /** Says that this process serves, and lets it, until a signal ends it. */
+  /** Announces that this process is ready, and blocks until a signal terminates it. */
   public static void serve(String readyLine, Console console) throws InterruptedException {
-    String line = PlainText.of(readyLine); // a disk may have any name
+    String line = PlainText.of(readyLine); // A disk name may contain any characters.
     console.out().println(line);
     console.out().flush();
     ServiceNotice manager = ServiceNotice.ofEnvironment();
@@ -48,7 +51,7 @@ public final class Serving {
     new CountDownLatch(1).await();
   }
 
-  /** Closes what this process serves, and ends the process: by a shutdown hook. */
+  /** Closes the server and exits the process. A shutdown hook calls this method. */
   public static void end(Closeable served, Console console) {
     int status = 0;
     try {
@@ -60,16 +63,19 @@ public final class Serving {
     halt(status);
   }
 
-  /** A process that a signal ends has the signal's status otherwise, as if it had been killed. */
+  /**
+   * Exits with the given status. Otherwise a process that a signal terminates would have the
+   * signal's status, as if it had been killed.
+   */
   public static void halt(int status) {
     Runtime.getRuntime().halt(status);
   }
 
   /**
-   * Opens all files of a class loader, which then keeps them open. Java opens each only when it
-   * needs the first class of it, which can be after an upgrade has removed the file.
+   * Opens all files of a class loader, which then keeps them open. Java opens each file only when
+   * it first needs a class from it, which may be after an upgrade has removed the file.
    */
   static void openJars(ClassLoader classes) {
-    long _ = classes.resources("in none of them").count(); // looks into each
+    long _ = classes.resources("in none of them").count(); // The search opens every file.
   }
 }

@@ -1,11 +1,13 @@
 package io.mirrorctl.cli.command.base;
 
-/** Runs something if a signal ends this process before the hook is closed. */
+/** Runs an action if a signal terminates this process before the hook is closed. */
 public final class ShutdownHook implements AutoCloseable {
   private final Thread thread;
 
   /**
-   * @param name of its thread
+   * Registers the hook.
+   *
+   * @param name the name of its thread
    */
   public ShutdownHook(String name, Runnable action) {
     thread = new Thread(action, name);
@@ -17,7 +19,7 @@ public final class ShutdownHook implements AutoCloseable {
     try {
       Runtime.getRuntime().removeShutdownHook(thread);
     } catch (IllegalStateException e) {
-      // the process is ending already, and the action runs
+      // The process is already exiting, and the action is running.
     }
   }
 }

@@ -23,18 +23,18 @@ import picocli.CommandLine.Option;
 import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.Spec;
 
-/** A command below {@code mirrorctl}, or below one of its commands. */
+/** The base class of the subcommands of {@code mirrorctl}, including nested ones. */
 public abstract class Subcommand implements Callable<Integer> {
   @Spec private CommandSpec spec;
 
   private @Nullable DiskAliases aliases;
 
-  /** The command {@code mirrorctl}, as the commands below it know it. */
+  /** The top-level {@code mirrorctl} command, as seen by its subcommands. */
   public interface Root {
-    /** Where a command prints, in the format that the user has chosen. */
+    /** Returns the console on which a command prints, in the format that the user has chosen. */
     Console console(CommandLine command);
 
-    /** Another command line, which can parse these arguments. */
+    /** Returns a new command line that can parse the given arguments. */
     CommandLine parserOf(String... arguments);
   }
 
@@ -50,7 +50,7 @@ public abstract class Subcommand implements Callable<Integer> {
     return (Root) spec.root().userObject();
   }
 
-  /** The command as picocli knows it. */
+  /** Returns picocli's model of this command. */
   protected final CommandSpec spec() {
     return spec;
   }
@@ -67,23 +67,26 @@ public abstract class Subcommand implements Callable<Integer> {
     return aliases;
   }
 
-  /** Does the work. */
+  /** Executes the command. */
   protected abstract ExitCode run(Console console) throws IOException, InterruptedException;
 
-  /** Before the first logger is made; unless somebody has named another level. */
+  /**
+   * Restricts logging to errors, unless another level has been configured. Must be called before
+   * the first logger is created.
+   */
   protected static void logErrorsOnly() {
     if (System.getProperty("mirrorctl.log", "").isEmpty()) {
       System.setProperty("mirrorctl.log", "error");
     }
   }
 
-  /** What is wrong with the command line. */
+  /** Returns an exception that reports a usage error. */
   @FormatMethod
   protected final ParameterException usage(@FormatString String text, Object... arguments) {
     return new ParameterException(spec.commandLine(), text.formatted(arguments));
   }
 
-  /** Reads something that was typed; an {@link IllegalArgumentException} is an error of usage. */
+  /** Parses user input, and reports an {@link IllegalArgumentException} as a usage error. */
   protected final <T> T parsed(Supplier<T> parser) {
     try {
       return parser.get();
@@ -92,27 +95,30 @@ public abstract class Subcommand implements Callable<Integer> {
     }
   }
 
-  /** An array's name from the command line. */
+  /** Validates an array name from the command line. */
   protected final String array(String typed) {
     return parsed(() -> ArrayNames.check(typed));
   }
 
-  /** The value of an option that takes a time. */
+  /** Parses the value of an option that takes a duration. */
   protected final Duration time(String option, String typed) {
     return parsed(() -> TimeOption.parse(option, typed));
   }
 
-  /** The disk as every command and node names it. */
+  /** Returns the canonical name of a disk, which all commands and nodes use. */
   protected final String disk(String typed) {
     return parsed(() -> Disks.name(aliases().resolve(typed)));
   }
 
-  /** The disks as every command and node names them. */
+  /** Returns the canonical names of disks, which all commands and nodes use. */
   protected final List<String> disks(List<String> typed) {
     return typed.stream().map(this::disk).toList();
   }
 
-  /** As {@link #disks}; refuses a disk that is named twice, by whatever path. */
+  /**
+   * Works like {@link #disks}, but rejects a disk that is named twice, even through different
+   * paths.
+   */
   protected final List<String> distinctDisks(List<String> typed) {
     List<String> names = disks(typed);
     for (int i = 0; i < names.size(); i++) {
@@ -125,16 +131,16 @@ public abstract class Subcommand implements Callable<Integer> {
     return names;
   }
 
-  /** Whether two paths lead to one disk. */
+  /** Returns whether two paths refer to the same disk. */
   protected static boolean isSameDisk(String a, String b) {
     try {
       return a.equals(b) || Files.isSameFile(Path.of(a), Path.of(b));
     } catch (IOException | InvalidPathException e) {
-      return false; // opening them will show more
+      return false; // Opening the disks will report the problem in more detail.
     }
   }
 
-  /** Of commands that can say what they would do. */
+  /** The option of commands that support a dry run. */
   public static final class DryRunOption {
     @Option(
         names = "--dry-run",
@@ -143,7 +149,7 @@ public abstract class Subcommand implements Callable<Integer> {
                 + " If validation fails, the exit status is that of the real command.")
     private boolean given;
 
-    /** Whether nothing is to be changed. */
+    /** Returns whether a dry run was requested. */
     public boolean isGiven() {
       return given;
     }

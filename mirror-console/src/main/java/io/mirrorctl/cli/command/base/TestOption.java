@@ -8,8 +8,8 @@ import java.io.IOException;
 import picocli.CommandLine.Option;
 
 /**
- * Of commands that look how something is. Without it they end with 1 also when they could not look,
- * as in the first release.
+ * The {@code --test} option of commands that check a state. Without it, they also exit with status
+ * 1 if the check could not be performed, as in the first release.
  */
 public final class TestOption {
   @Option(
@@ -19,18 +19,18 @@ public final class TestOption {
               + " state cannot be determined.")
   private boolean given;
 
-  /** The work of a command. */
+  /** The check that a command performs. */
   @FunctionalInterface
   public interface Look {
     ExitCode look(Console console) throws IOException, InterruptedException;
   }
 
-  /** Whether the exit code has to distinguish a problem from a failure to check. */
+  /** Returns whether the exit status must distinguish a problem from a failure to check. */
   public boolean isGiven() {
     return given;
   }
 
-  /** Looks; a failure to do so has its own exit code if that is wanted. */
+  /** Runs the check. If the option is given, a failure to check gets its own exit status. */
   public ExitCode run(Look look, Console console) throws IOException, InterruptedException {
     try {
       return look.look(console);

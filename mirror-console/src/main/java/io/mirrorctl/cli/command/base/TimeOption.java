@@ -5,17 +5,17 @@ import java.util.Locale;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** A span of time as people write it: {@code 30s}, {@code 5m}, {@code 2h}, {@code 500ms}. */
+/** Parses durations on the command line: {@code 30s}, {@code 5m}, {@code 2h}, {@code 500ms}. */
 public final class TimeOption {
   private static final Pattern TIME = Pattern.compile("([0-9]{1,9})(ms|s|m|h)?");
 
   private TimeOption() {}
 
   /**
-   * The time; without a unit it is seconds.
+   * Parses a duration. A number without a unit means seconds.
    *
-   * @param option for the message
-   * @throws IllegalArgumentException if it is none
+   * @param option the name of the option, for the error message
+   * @throws IllegalArgumentException if the text is not a valid duration
    */
   public static Duration parse(String option, String text) {
     Matcher time = TIME.matcher(text.toLowerCase(Locale.ROOT));

@@ -14,13 +14,13 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * While a node runs a command, shows the waiting user what the node waits for: after two seconds,
- * and whenever that changes. Closed when the node has answered.
+ * Shows the user what a node is waiting for while it runs a command: first after two seconds, and
+ * again whenever the reason changes. Close it when the node has responded.
  */
 public final class WaitingNotes implements AutoCloseable {
   private static final int SECONDS = 2;
 
-  /** A live node has reported what it knows by then. */
+  /** The time within which a working node responds to the query. */
   private static final int SILENT_SECONDS = 5;
 
   private final Console console;
@@ -33,7 +33,8 @@ public final class WaitingNotes implements AutoCloseable {
   }
 
   /**
-   * Begins to wait. Notes are shown only to a user at a terminal: scripts may read standard error.
+   * Starts monitoring the wait. Notes are shown only to a user at a terminal, because scripts may
+   * read standard error.
    */
   public static WaitingNotes with(Console console, NodeClient node) {
     var patience = new WaitingNotes(console, node);
@@ -58,7 +59,10 @@ public final class WaitingNotes implements AutoCloseable {
     }
   }
 
-  /** What keeps the latest command from its end; a node that says nothing is a reason itself. */
+  /**
+   * Returns what blocks the most recent command. An unresponsive node is itself reported as the
+   * reason.
+   */
   private Optional<Waiter> reason() throws InterruptedException {
     var asked = new Question();
     Thread.ofPlatform().daemon().start(asked);
@@ -73,7 +77,7 @@ public final class WaitingNotes implements AutoCloseable {
         .map(WaitingNotes::first);
   }
 
-  /** Where the chain begins. */
+  /** Returns the root cause in a chain of waits. */
   private static Waiter first(Waiter waiter) {
     return waiter.because().isEmpty() ? waiter : first(waiter.because().getFirst());
   }
@@ -87,7 +91,7 @@ public final class WaitingNotes implements AutoCloseable {
       try {
         waiters = node.ask(new NodeRequest.Why(Optional.empty()));
       } catch (IOException e) {
-        // the command itself hears of that
+        // The command itself reports this failure.
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
       } finally {
@@ -101,7 +105,7 @@ public final class WaitingNotes implements AutoCloseable {
     answered.countDown();
   }
 
-  /** What is waiting, for what, and for how long. */
+  /** Returns a sentence that says what is waiting, for what, and for how long. */
   public static String sentence(Waiter waiter) {
     String by =
         waiter

@@ -1,5 +1,5 @@
 /**
- * What commands share: their base classes, options that many have, and how they wait for a node.
+ * The code that commands share: base classes, common options, and waiting for a node.
  *
  * <p>Not API: may change in any release.
  */

@@ -24,10 +24,10 @@ class OwnJarsTest {
   private URL program;
   private Path library;
 
-  /** Needed when the files are gone. */
+  /** A class that is first needed after the files have been removed. */
   private static final class Late {}
 
-  /** A program that has a class in another file, as its manifest says. */
+  /** Creates a program whose manifest refers to a class in another jar. */
   @BeforeEach
   void makeJars() throws IOException {
     library = directory.resolve("library.jar");

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node that takes its time, and knows why. */
+/** Tests the notes that a command prints while a slow node reports what it is waiting for. */
 class WaitingNotesTest {
   private static final String WAITER =
       "{\"array\":\"m\",\"who\":\"%s\",\"what\":\"%s\",\"by\":null,\"millis\":2500,\"atLeast\":false,\"advice\":%s,\"because\":[%s]}";
@@ -65,7 +65,7 @@ class WaitingNotesTest {
         Thread.ofVirtual().start(() -> answer(client));
       }
     } catch (IOException e) {
-      // the test is over
+      // The test has finished.
     }
   }
 
