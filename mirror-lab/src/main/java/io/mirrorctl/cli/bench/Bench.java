@@ -20,8 +20,9 @@ import java.util.random.RandomGenerator;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * Compares a mirror of two files with one plain file beside them: the same requests, in turn, in
- * this process and with direct I/O. What a host does besides slows down both.
+ * A benchmark that compares a mirror of two files with a plain file in the same directory. Both
+ * receive the same requests, alternately, in this process and with direct I/O. Other activity on
+ * the host therefore slows down both.
  */
 public final class Bench {
   private static final int ROUNDS = 5;
@@ -29,12 +30,12 @@ public final class Bench {
   private static final long METADATA_ROOM = 32L << 20;
 
   /**
-   * Some requests of one kind, at places by chance.
+   * A workload of requests of one kind at random offsets.
    *
-   * @param atOnce how many are under way
+   * @param atOnce the number of requests in flight
    */
   public record Load(Kind kind, int bytes, int atOnce) {
-    /** What is asked for. */
+    /** The kind of request. */
     public enum Kind {
       READ,
       WRITE,
@@ -44,10 +45,10 @@ public final class Bench {
   }
 
   /**
-   * Requests a second.
+   * The result for one workload, in requests per second.
    *
-   * @param plain of the file
-   * @param ratio of the mirror's rate to the file's in the same round
+   * @param plain the rate of the plain file
+   * @param ratio the ratio of the mirror's rate to the plain file's rate in the same round
    */
   public record Result(Load load, double plain, double mirror, double ratio) {}
 
@@ -73,10 +74,10 @@ public final class Bench {
   }
 
   /**
-   * Makes the files, measures, and leaves the files where they are.
+   * Creates the files and runs the measurements. The files are not removed.
    *
-   * @param directory for the three files, each of that many bytes and some more
-   * @param turn for how long each of the two is given each load, five times
+   * @param directory the directory for the three files, each of which has at least the given size
+   * @param turn the duration of each of the five measurements per workload on each device
    */
   public List<Result> run(Path directory, long bytes, Duration turn)
       throws IOException, InterruptedException {
@@ -117,7 +118,7 @@ public final class Bench {
     return values[values.length / 2];
   }
 
-  /** Allocates what a sparse file does not have yet. */
+  /** Writes the whole device, so that its sparse files are fully allocated. */
   private static void fill(BlockDevice device, long bytes, RandomGenerator random)
       throws IOException {
     ByteBuffer data = buffer(FILL_BYTES, random);
@@ -131,7 +132,7 @@ public final class Bench {
     }
   }
 
-  /** One full of chance; to be released. */
+  /** Returns a buffer filled with random data, which the caller must release. */
   static ByteBuffer buffer(int bytes, RandomGenerator random) {
     ByteBuffer buffer = AlignedBuffers.shared().acquire(bytes);
     while (buffer.remaining() >= Long.BYTES) {
@@ -140,7 +141,10 @@ public final class Bench {
     return buffer.clear().limit(bytes);
   }
 
-  /** How many requests a second a device does, of which so many bytes are used. */
+  /**
+   * Measures how many requests per second a device completes, using the given number of bytes of
+   * the device.
+   */
   public double rate(
       BlockDevice device, long bytes, Load load, Duration turn, SplittableGenerator random)
       throws IOException {

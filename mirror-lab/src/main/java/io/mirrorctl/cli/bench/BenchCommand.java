@@ -80,7 +80,7 @@ public final class BenchCommand extends Subcommand {
         MoreFiles.deleteRecursively(files, RecursiveDeleteOption.ALLOW_INSECURE);
       }
     } catch (IOException e) {
-      // it says in its name whose it is
+      // The name of the leftover directory shows where it came from.
     }
   }
 

@@ -18,8 +18,9 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 
 /**
- * Keeps requests of one load under way on a device, as a node does for its clients: those that can
- * begin without waiting begin together, the others run on threads.
+ * A load generator that keeps the requests of one workload in flight on a device, as a node does
+ * for its clients. Requests that can start without blocking are submitted together, and the others
+ * run on threads.
  *
  * <p>Threading: one thread calls {@link #run}, once.
  */
@@ -32,21 +33,26 @@ final class Requests {
   private final Thread caller = Thread.currentThread();
   private final Runnable wakingUp;
 
-  /** Buffers whose request has ended. */
+  /** The buffers whose requests have completed. */
   private final Queue<ByteBuffer> free = new ConcurrentLinkedQueue<>();
 
   private final AtomicReference<IOException> failure = new AtomicReference<>();
   private final Batch batch =
       Submissions.ofProcess().map(Submissions::batchThatMayWait).orElseGet(Batch::withoutFiles);
 
-  /** Few requests take longer; another thread waits for those. */
+  /**
+   * How long this thread waits for completions. Few requests take longer, and another thread waits
+   * for those.
+   */
   private static final long PATIENCE_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /** Whether the batch has completions left to report. */
   private boolean telling;
 
   /**
-   * @param bytes of the device that are used
+   * Creates the generator.
+   *
+   * @param bytes the number of bytes of the device that are used
    */
   Requests(BlockDevice device, long bytes, Bench.Load load, RandomGenerator random, Env env) {
     this.device = device;
@@ -57,7 +63,10 @@ final class Requests {
     this.wakingUp = () -> LockSupport.unpark(caller);
   }
 
-  /** Returns how many have begun by this time, at least one, when all of them have ended. */
+  /**
+   * Issues requests until the given time, and waits for all of them to complete. Returns the number
+   * of requests, which is at least one.
+   */
   long run(long untilMillis) throws IOException {
     for (int i = 0; i < load.atOnce(); i++) {
       free.add(Bench.buffer(load.bytes(), random));
@@ -78,14 +87,18 @@ final class Requests {
     return begun;
   }
 
-  /** Begins a request with each free buffer, as soon as there is one; returns how many. */
+  /**
+   * Waits for a free buffer, starts a request with each free buffer, and returns the number of
+   * requests started.
+   */
   private int begin() {
     int begun = 0;
     ByteBuffer data = awaitFree();
     while (data != null) {
       long at = random.nextLong(bytes / load.bytes()) * load.bytes();
       begin(at, data.clear().limit(load.bytes()));
-      data = ++begun < load.atOnce() ? free.poll() : null; // some may have ended already
+      // Some requests may already have completed.
+      data = ++begun < load.atOnce() ? free.poll() : null;
     }
     telling = batch.submitAndTellSome(PATIENCE_NANOS);
     return begun;
@@ -97,7 +110,8 @@ final class Requests {
           if (outcome.equals(Transfer.Outcome.DONE)) {
             ended(data);
           } else {
-            env.io().execute(() -> execute(at, data)); // or it says why not
+            // The blocking call either succeeds or reports the error.
+            env.io().execute(() -> execute(at, data));
           }
         };
     boolean started =
@@ -144,7 +158,7 @@ final class Requests {
         telling = batch.submitAndTellSome(PATIENCE_NANOS);
       } else {
         LockSupport.park(this);
-        interrupted |= Thread.interrupted(); // else it would not wait any more
+        interrupted |= Thread.interrupted(); // Otherwise park would no longer block.
       }
       data = free.poll();
     }

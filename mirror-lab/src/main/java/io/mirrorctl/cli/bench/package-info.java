@@ -1,5 +1,5 @@
 /**
- * Measures what mirroring costs on a host.
+ * Measures the overhead of mirroring on a host.
  *
  * <p>Not API: may change in any release.
  */

@@ -16,7 +16,10 @@ import java.util.List;
 import java.util.OptionalLong;
 import java.util.stream.LongStream;
 
-/** Bytes of one disk change; the client reads the right ones, and the disk is mended. */
+/**
+ * The checksum demo. It corrupts bytes of one disk, and shows that the client reads the correct
+ * data and that the disk is repaired.
+ */
 record ChecksumsStory(DemoInput input, DemoScenes scenes) {
 
   Report tell() throws IOException, InterruptedException {
@@ -76,7 +79,7 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
         disks.files().getFirst().getFileName(), differing);
   }
 
-  /** Returns how many blocks that has mended. */
+  /** Reads all data back, and returns the number of blocks that the reads have repaired. */
   private long read(DemoNode node, NbdDevice mirror, String wanted, long changed)
       throws IOException, InterruptedException {
     DemoText text = mirror::read;
@@ -101,7 +104,7 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     return mended;
   }
 
-  /** Returns how many blocks that has mended. */
+  /** Runs a repairing check, and returns the number of blocks that it has repaired. */
   private long mend(DemoNode node, long changed, long before)
       throws IOException, InterruptedException {
     ScrubResult result = node.client().ask(NodeRequest.Scrub.checking(ARRAY).withMend(true));
@@ -115,7 +118,10 @@ record ChecksumsStory(DemoInput input, DemoScenes scenes) {
     return all - before;
   }
 
-  /** Of the disk that was changed; the other one must have none. */
+  /**
+   * Returns the number of corrupt blocks found on the corrupted disk. The other disk must have
+   * none.
+   */
   private static long wrongBlocks(DemoNode node) throws IOException, InterruptedException {
     List<ArrayDetail.Member> disks = node.client().ask(new NodeRequest.Detail(ARRAY)).members();
     require(

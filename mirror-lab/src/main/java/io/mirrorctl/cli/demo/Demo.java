@@ -23,30 +23,31 @@ import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 
 /**
- * Gives a story its disks and nodes, and removes them afterwards. What does not hold in the story
- * is an exception.
+ * The runner that provides a demo scenario with its disks and nodes, and removes them afterwards. A
+ * failed check in the scenario causes an exception.
  *
- * @param keep directory for the disks and the nodes' logs, which stay there; else they are
+ * @param keep the directory in which the disks and the nodes' logs are kept; if empty, they are
  *     temporary
  */
 record Demo(DemoInput input, Optional<Path> keep, Console console) {
   private static final long MIB = 1 << 20;
 
-  /** So that nodes start quickly. */
+  /** JVM options that make the nodes start quickly. */
   private static final List<String> JAVA_OPTIONS =
       List.of("-XX:TieredStopAtLevel=1", OwnJava.SERIAL);
 
-  /** A story of a mirror. */
+  /** A demo scenario. */
   @FunctionalInterface
   interface Story {
-    /** Returns what it has shown, for programs. */
+    /** Runs the scenario, and returns a machine-readable report of its results. */
     Report tell(DemoScenes scenes) throws IOException, InterruptedException;
   }
 
   /**
-   * Runs a story; no process and no file remains except those to be kept.
+   * Runs a scenario. Afterwards, no process and no file remains, except for the files that are to
+   * be kept.
    *
-   * @param nodes how many use the mirror
+   * @param nodes the number of nodes that use the mirror
    */
   Report run(int nodes, Story story) throws IOException, InterruptedException {
     Path scratch = Files.createTempDirectory("mirrorctl-demo-");
@@ -66,7 +67,8 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
       return story.tell(new DemoScenes(disks, servers, place, console, Env.system()));
     } catch (IOException | RuntimeException | Error e) {
       if (servers.isClosed()) {
-        new CountDownLatch(1).await(); // a signal ends this process; what fails by that is no news
+        // A signal is terminating this process, so the resulting failures are not reported.
+        new CountDownLatch(1).await();
       }
       throw e;
     } finally {
@@ -88,7 +90,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
   }
 
   private static void checkRoom(Path place, long bytes) throws IOException {
-    long room = place.toFile().getUsableSpace(); // a file store cannot be had in a chroot
+    long room = place.toFile().getUsableSpace(); // A FileStore is not available in a chroot.
     long needed = 2 * bytes + 16 * MIB;
     if (room < needed) {
       throw new CommandException(

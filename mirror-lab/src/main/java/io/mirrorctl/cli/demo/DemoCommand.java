@@ -74,7 +74,7 @@ public final class DemoCommand extends Subcommand {
     if (ha && checksums) {
       throw usage("--ha and --checksums select different demos; choose one");
     }
-    logErrorsOnly(); // that a killed node is gone is no news here
+    logErrorsOnly(); // Warnings about the killed node are expected here.
     Path file = input.orElseGet(() -> Path.of(System.getProperty("java.home"), "lib", "modules"));
     Report report;
     try (DemoInput text = DemoInput.open(file.toAbsolutePath().normalize(), size.bytes())) {

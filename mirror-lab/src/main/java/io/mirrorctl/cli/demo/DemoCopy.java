@@ -12,8 +12,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Writes a text to the mirror, several blocks at a time, and keeps account of which blocks were
- * sent and which of these the mirror has acknowledged.
+ * A writer that copies data to the mirror, several blocks at a time, and tracks which blocks have
+ * been sent and which of those the mirror has acknowledged.
  */
 final class DemoCopy {
   static final int BLOCK = 256 << 10;
@@ -25,11 +25,13 @@ final class DemoCopy {
   private final BitSet sent = new BitSet();
   private final BitSet acknowledged = new BitSet();
 
-  /** Of all these blocks. */
+  /** The total size of the acknowledged blocks. */
   private long acknowledgedBytes;
 
   /**
-   * @param bytes how much of the text is to be written
+   * Creates the writer.
+   *
+   * @param bytes the number of bytes to write
    */
   DemoCopy(DemoText text, long bytes, Env env) {
     this.text = text;
@@ -37,22 +39,22 @@ final class DemoCopy {
     this.env = env;
   }
 
-  /** Where the text goes. */
+  /** The destination of the data. */
   @FunctionalInterface
   interface Sink {
-    /** Returns when the bytes are acknowledged. */
+    /** Writes the bytes, and returns when they are acknowledged. */
     void write(long offset, ByteBuffer from) throws IOException;
   }
 
-  /** Writes what is not acknowledged yet. */
+  /** Writes all blocks that have not been acknowledged yet. */
   void finish(Sink mirror) throws IOException {
     write(mirror, () -> {});
   }
 
   /**
-   * The same; the killer strikes meanwhile, while other writes are under way.
+   * Writes all unacknowledged blocks, and runs the killer while other writes are in flight.
    *
-   * @param killAt when so many bytes are acknowledged
+   * @param killAt the number of acknowledged bytes at which the killer runs
    */
   void finish(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();
@@ -65,7 +67,10 @@ final class DemoCopy {
         });
   }
 
-  /** The same, of a mirror that does not outlive the killer: ends when writes fail by that. */
+  /**
+   * Writes to a mirror that does not survive the killer, and returns when the writes fail as a
+   * result.
+   */
   void writeUntilKilled(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();
     try {
@@ -83,22 +88,22 @@ final class DemoCopy {
     }
   }
 
-  /** How much the mirror has said is written. */
+  /** Returns the number of bytes that the mirror has acknowledged. */
   synchronized long acknowledgedBytes() {
     return acknowledgedBytes;
   }
 
-  /** How much was sent and never answered. */
+  /** Returns the number of bytes that were sent and never acknowledged. */
   synchronized long unansweredBytes() {
     return sent.stream().filter(block -> !acknowledged.get(block)).mapToLong(this::length).sum();
   }
 
-  /** Whether what is at this offset has been sent. */
+  /** Returns whether the data at this offset has been sent. */
   synchronized boolean isSent(long offset) {
     return sent.get((int) (offset / BLOCK));
   }
 
-  /** Whether the mirror has said that what is at this offset is written. */
+  /** Returns whether the mirror has acknowledged the data at this offset. */
   synchronized boolean isAcknowledged(long offset) {
     return acknowledged.get((int) (offset / BLOCK));
   }
@@ -107,7 +112,7 @@ final class DemoCopy {
     return Math.min(BLOCK, bytes - (long) block * BLOCK);
   }
 
-  /** The next block to be sent, which counts as sent from here on; -1 if there is none. */
+  /** Returns the next block to send and marks it as sent, or returns -1 if there is none. */
   private synchronized int next() {
     int block = sent.nextClearBit(0);
     if ((long) block * BLOCK >= bytes) {

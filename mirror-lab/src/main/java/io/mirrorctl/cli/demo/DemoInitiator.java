@@ -12,19 +12,21 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 
 /**
- * An iSCSI session with LUN 0 of a target, without CHAP and digests.
+ * A minimal iSCSI initiator: one session with LUN 0 of a target, without CHAP or digests.
  *
- * <p>Threading: one thread at a time. After an {@link IOException} the session is of no more use.
+ * <p>Threading: may be used by one thread at a time. After an {@link IOException} the session is
+ * unusable.
  */
 final class DemoInitiator implements Closeable {
-  /** The LUN has blocks of so many bytes. */
+  /** The block size of the LUN, in bytes. */
   static final int BLOCK = DemoText.UNIT;
 
-  /** No write is longer. */
+  /** The maximum size of a write. */
   static final int LONGEST_WRITE = 256 << 10;
 
   /**
-   * The target pings while a command is under way, so that only a dead one says nothing so long.
+   * The socket timeout. The target sends pings while a command is in flight, so only a dead target
+   * is silent for this long.
    */
   private static final Duration SILENCE = Duration.ofSeconds(30);
 
@@ -52,16 +54,17 @@ final class DemoInitiator implements Closeable {
   private final DataInputStream in;
   private int commandNumber = 1;
 
-  /** Bytes that may go along with a command. */
+  /** The maximum number of bytes that may be sent with a command as immediate data. */
   private int mostAlong;
 
   private int expectedStatus;
 
   /**
-   * How a command ended.
+   * The result of a command.
    *
-   * @param status 0 is good
-   * @param sense key, code and qualifier, as in {@code 2/040a}; empty if there are none
+   * @param status the SCSI status, where 0 means GOOD
+   * @param sense the sense key, code and qualifier, as in {@code 2/040a}; empty if there is no
+   *     sense data
    */
   record Answer(int status, String sense) {
     boolean isGood() {
@@ -92,7 +95,7 @@ final class DemoInitiator implements Closeable {
   /**
    * Logs in.
    *
-   * @param path distinguishes the sessions of one initiator
+   * @param path a number that distinguishes the sessions of one initiator
    */
   static DemoInitiator login(InetSocketAddress portal, String target, String initiator, int path)
       throws IOException {
@@ -123,7 +126,8 @@ final class DemoInitiator implements Closeable {
             "MaxBurstLength=" + LONGEST_WRITE,
             "MaxRecvDataSegmentLength=" + LONGEST_WRITE,
             "");
-    // from the operational stage to the full feature phase at once; the session's name is by chance
+    // Go directly from the operational stage to the full feature phase. The ISID is of the random
+    // type.
     ByteBuffer header = header(IMMEDIATE | LOGIN, 0x87, 0);
     header.put(8, (byte) 0x80).put(13, (byte) path).putInt(24, commandNumber);
     send(header, ByteBuffer.wrap(keys.getBytes(UTF_8)));
@@ -137,17 +141,17 @@ final class DemoInitiator implements Closeable {
     mostAlong = Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
   }
 
-  /** TEST UNIT READY. */
+  /** Sends TEST UNIT READY. */
   Answer testReady() throws IOException {
     return command(ByteBuffer.allocate(16), NOTHING, NOTHING);
   }
 
-  /** READ(16): fills the buffer, if the answer is good. */
+  /** Sends READ(16), which fills the buffer if the status is GOOD. */
   Answer read(long offset, ByteBuffer into) throws IOException {
     return command(blocks(0x88, offset, into.remaining()), NOTHING, into);
   }
 
-  /** WRITE(16) of what the buffer has. */
+  /** Sends WRITE(16) with the content of the buffer. */
   Answer write(long offset, ByteBuffer from) throws IOException {
     return command(blocks(0x8a, offset, from.remaining()), from, NOTHING);
   }
@@ -159,7 +163,7 @@ final class DemoInitiator implements Closeable {
         .putInt(10, length / BLOCK);
   }
 
-  /** The positions of the buffers stay. */
+  /** Executes a command. The positions of the buffers are not changed. */
   private Answer command(ByteBuffer cdb, ByteBuffer out, ByteBuffer into) throws IOException {
     int tag = commandNumber++;
     int direction = into.hasRemaining() ? READS : out.hasRemaining() ? WRITES : 0;
@@ -187,7 +191,7 @@ final class DemoInitiator implements Closeable {
     }
   }
 
-  /** What did not go along with the command; the target asks for all of it at once. */
+  /** Sends the data that was not sent with the command. The target requests all of it at once. */
   private void sendRest(ByteBuffer ready, ByteBuffer out) throws IOException {
     int offset = ready.getInt(40);
     ByteBuffer header = header(DATA_OUT, FINAL, ready.getInt(16));
@@ -200,12 +204,12 @@ final class DemoInitiator implements Closeable {
     return new Answer(Byte.toUnsignedInt(header.get(3)), sense);
   }
 
-  /** Of fixed format, after its length. */
+  /** Decodes sense data in fixed format, which follows its length field. */
   private static String sense(ByteBuffer data) {
     return data.remaining() < 16 ? "" : "%x/%04x".formatted(data.get(4) & 0xf, data.getShort(14));
   }
 
-  /** A target that is not answered lets no writes begin. */
+  /** Answers a ping. A target whose pings are not answered starts no writes. */
   private void answerPing(ByteBuffer ping) throws IOException {
     int tag = ping.getInt(20);
     if (tag != NO_TAG) {

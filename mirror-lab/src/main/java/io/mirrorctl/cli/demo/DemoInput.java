@@ -11,9 +11,9 @@ import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
 /**
- * The file whose first bytes are written to the mirror.
+ * The input file, whose first bytes are written to the mirror.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 final class DemoInput implements DemoText, Closeable {
   private final Path path;
@@ -26,7 +26,7 @@ final class DemoInput implements DemoText, Closeable {
     this.bytes = bytes;
   }
 
-  /** Opens a file, of which at most so many bytes are to be used. */
+  /** Opens a file, of which at most the given number of bytes is used. */
   static DemoInput open(Path path, long most) throws IOException {
     if (!Files.isRegularFile(path)) {
       throw new CommandException(ExitCode.FAILED, path + ": the input must be a readable file");
@@ -44,12 +44,12 @@ final class DemoInput implements DemoText, Closeable {
     return path;
   }
 
-  /** How much of the file is used. */
+  /** Returns the number of bytes of the file that are used. */
   long bytes() {
     return bytes;
   }
 
-  /** Fills the buffer from this offset; with zeroes past the end. */
+  /** Fills the buffer from the given offset, with zeroes past the end of the input. */
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
     long at = offset;

@@ -6,20 +6,20 @@ import java.security.MessageDigest;
 import java.util.HexFormat;
 
 /**
- * What a mirror gives back of a text that was being written over another one when the writer's node
- * died: every acknowledged byte is new, every byte that was never sent is old, and each unit that
- * was on its way is one or the other as a whole.
+ * The result of verifying a mirror whose data was being overwritten when the writer's node died.
+ * Every acknowledged byte must be new, every byte that was never sent must be old, and each unit
+ * that was in flight must be entirely old or entirely new.
  *
- * @param sha256 of all that was read
- * @param wrongAt offset of the first unit that is neither, or -1
- * @param unansweredNew bytes that were on their way and are new
+ * @param sha256 the hash of all data that was read
+ * @param wrongAt the offset of the first unit that violates these rules, or -1
+ * @param unansweredNew the number of bytes that were in flight and are new
  */
 record DemoLook(String sha256, long wrongAt, long unansweredNew) {
 
   /**
-   * Looks at all of it.
+   * Verifies all data.
    *
-   * @param after the account of the writer
+   * @param after the writer's record of sent and acknowledged blocks
    */
   static DemoLook at(DemoText mirror, long bytes, DemoText before, DemoText then, DemoCopy after)
       throws IOException {

@@ -13,15 +13,16 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A LUN with several paths, used as multipath does: a command goes through the path that has the
- * fewest. What a path has not answered when it breaks goes by another one, as often as it takes.
+ * A multipath client for a LUN. Each command uses the path with the fewest commands in flight. A
+ * command that is unanswered when its path breaks is retried on another path, as often as
+ * necessary.
  *
- * <p>Threading: any thread; each path carries out one command at a time.
+ * <p>Threading: safe to call from any thread. Each path executes one command at a time.
  */
 final class DemoMultipath implements Closeable {
   /**
-   * From the break of a connection until its command goes by another path: what the manual asks of
-   * initiators.
+   * The delay between a broken connection and the retry of its command on another path, as the
+   * manual requires of initiators.
    */
   private static final Duration RECOVERY = Duration.ofSeconds(5);
 
@@ -36,23 +37,23 @@ final class DemoMultipath implements Closeable {
   private final List<Path> paths = new ArrayList<>();
   private final Env env;
 
-  /** What is to be done in a session. */
+  /** A command to execute in a session. */
   @FunctionalInterface
   private interface Command {
     DemoInitiator.Answer in(DemoInitiator session) throws IOException;
   }
 
-  /** One way to the LUN. */
+  /** One path to the LUN. */
   private static final class Path {
     private final InetSocketAddress portal;
     private final String target;
     private final String initiator;
     private final int number;
 
-    /** Changes under the lock of the path; anybody may look. */
+    /** Changed under the lock of the path, but readable by any thread. */
     private volatile Optional<DemoInitiator> session = Optional.empty();
 
-    /** Guarded by the disk. */
+    /** Guarded by the enclosing multipath client. */
     private int commands;
 
     Path(InetSocketAddress portal, String target, String initiator, int number) {
@@ -62,19 +63,21 @@ final class DemoMultipath implements Closeable {
       this.number = number;
     }
 
-    /** Whether it has a session now. */
+    /** Logs in if necessary, and returns whether the path has a session. */
     synchronized boolean open() {
       if (session.isEmpty()) {
         try {
           session = Optional.of(DemoInitiator.login(portal, target, initiator, number));
         } catch (IOException e) {
-          return false; // its head does not serve now
+          return false; // The path's head is not serving now.
         }
       }
       return true;
     }
 
-    /** Empty if it had broken before the command was sent. */
+    /**
+     * Sends a command. Returns an empty result if the path had broken before the command was sent.
+     */
     synchronized Optional<DemoInitiator.Answer> send(Command command) throws IOException {
       if (session.isEmpty()) {
         return Optional.empty();
@@ -99,7 +102,7 @@ final class DemoMultipath implements Closeable {
     this.env = env;
   }
 
-  /** Logs in at all portals, and waits until the LUN is ready by each. */
+  /** Logs in at all portals, and waits until the LUN is ready on each path. */
   static DemoMultipath connect(
       List<InetSocketAddress> portals, String target, String initiator, Env env)
       throws IOException {
@@ -133,13 +136,13 @@ final class DemoMultipath implements Closeable {
     }
   }
 
-  /** Fills the buffer. */
+  /** Fills the buffer from the given offset. */
   void read(long offset, ByteBuffer into) throws IOException {
     carryOut(session -> session.read(offset, into));
     into.position(into.limit());
   }
 
-  /** Writes the buffer; acknowledged when this returns. */
+  /** Writes the buffer. The write is acknowledged when this method returns. */
   void write(long offset, ByteBuffer from) throws IOException {
     carryOut(session -> session.write(offset, from));
     from.position(from.limit());
@@ -163,7 +166,7 @@ final class DemoMultipath implements Closeable {
     }
   }
 
-  /** Empty if the command has to go by another path. */
+  /** Makes one attempt. Returns an empty result if the command must be retried on another path. */
   private Optional<DemoInitiator.Answer> tryOnce(Command command) throws IOException {
     Optional<Path> path = take();
     if (path.isEmpty()) {
@@ -192,7 +195,7 @@ final class DemoMultipath implements Closeable {
     path.commands--;
   }
 
-  /** Logs in anew if all paths have broken; false if no head lets it. */
+  /** Logs in again if all paths have broken. Returns false if no head accepts the login. */
   private boolean hasPath() {
     boolean isThere = paths.stream().anyMatch(path -> path.session.isPresent());
     if (!isThere) {

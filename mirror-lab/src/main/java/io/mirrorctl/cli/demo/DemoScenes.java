@@ -33,7 +33,10 @@ import java.util.OptionalLong;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
-/** What stories have in common: a mirror, and nodes of which the last one outlives the others. */
+/**
+ * The steps that the demo scenarios share. They set up a mirror and nodes, of which the last
+ * survives the others.
+ */
 final class DemoScenes {
   static final List<String> NODES = List.of("n1", "n2");
   static final String ARRAY = "demo";
@@ -50,16 +53,20 @@ final class DemoScenes {
   private final Env env;
   private final List<DemoNode> nodes = new ArrayList<>();
   private final long began;
-  private volatile FutureTask<Long> takeover; // null before the kill
+  private volatile FutureTask<Long> takeover; // Null until the node is killed.
   private int steps;
 
   /**
-   * @param nbd the socket at which it offers the mirror
+   * A running node of the demo.
+   *
+   * @param nbd the socket at which the node exports the mirror
    */
   record DemoNode(String name, ServerProcess process, NodeClient client, Path nbd) {}
 
   /**
-   * @param logs directory for what the nodes say
+   * Creates the steps.
+   *
+   * @param logs the directory for the nodes' logs
    */
   DemoScenes(TwoDisks disks, TrialServers servers, Path logs, Console console, Env env) {
     this.disks = disks;
@@ -86,7 +93,7 @@ final class DemoScenes {
     return nodes.getLast();
   }
 
-  /** Makes a mirror with room for twice so many bytes: half of it stays untouched. */
+  /** Creates a mirror of twice the given size, so that half of it stays untouched. */
   void createDisks(long bytes) throws IOException {
     long arrayBytes = 2 * Math.ceilDiv(bytes, MIB) * MIB;
     disks.create(ARRAY, CLUSTER, arrayBytes, env);
@@ -95,16 +102,16 @@ final class DemoScenes {
         disks.files().getFirst(), disks.files().getLast(), ByteSize.text(arrayBytes));
   }
 
-  /** The options of a node besides those that all have. */
+  /** A supplier of a node's options in addition to the common ones. */
   @FunctionalInterface
   interface Options {
     List<String> of(String node) throws IOException;
   }
 
   /**
-   * Starts the nodes, which take the mirror into use.
+   * Starts the nodes, which assemble the mirror.
    *
-   * @param coherent whether they order what clients of different nodes write
+   * @param coherent whether the nodes order the writes of clients of different nodes
    */
   void startNodes(Options options, boolean coherent) throws IOException, InterruptedException {
     String zookeeper = servers.startZooKeeper();
@@ -119,7 +126,7 @@ final class DemoScenes {
         nodes.getFirst().process().pid(), nodes.getLast().process().pid(), zookeeper);
   }
 
-  /** Starts one node without a cluster, which takes the mirror into use. */
+  /** Starts one standalone node, which assembles the mirror. */
   DemoNode startAlone() throws IOException, InterruptedException {
     start(NODES.getFirst(), List.of());
     assemble(false);
@@ -144,13 +151,13 @@ final class DemoScenes {
     }
   }
 
-  /** The mirror through a node; requests that the node does not serve fail. */
+  /** Connects to the mirror through a node. Requests that the node does not serve fail. */
   NbdDevice connect(DemoNode node) throws IOException {
     var uri = new NbdUri(false, new Endpoint.Unix(node.nbd()), ARRAY, Optional.empty());
     return NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO), env);
   }
 
-  /** SIGKILL for the first node; the takeover is timed from now on, whatever else happens. */
+  /** Kills the first node with SIGKILL, and starts timing the takeover in the background. */
   void killFirst() {
     long killed = env.millis();
     first().process().kill();
@@ -170,8 +177,8 @@ final class DemoScenes {
   }
 
   /**
-   * Returns how long it took from the kill until the second node had taken over what the first
-   * left.
+   * Waits for the takeover, and returns the time from the kill until the second node had taken over
+   * from the first.
    */
   long awaitTakeover() throws IOException, InterruptedException {
     long took;
@@ -194,7 +201,7 @@ final class DemoScenes {
         .noneMatch(slot -> slot.node().equals(dead.name()));
   }
 
-  /** Waits until the disks are equal, and looks whether they are. */
+  /** Waits until the disks are in sync, and verifies that they are identical. */
   void awaitEqualDisks() throws IOException, InterruptedException {
     NodeRequest<ArrayDetail> wait =
         new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
@@ -208,7 +215,7 @@ final class DemoScenes {
     require(left.differing().isEmpty(), "the disks still differ in chunks %s", left.differing());
   }
 
-  /** Stops the last node, looks at what is left, and ends the story. */
+  /** Stops the last node, verifies the disks, and ends the scenario. */
   void end() throws IOException, InterruptedException {
     int status = second().process().terminate(LONGEST_END).orElse(-1);
     require(status == 0, "node %s exited with status %d", second().name(), status);
@@ -229,21 +236,24 @@ final class DemoScenes {
     return String.format(Locale.ROOT, "%.1f s", millis / 1000.0);
   }
 
-  /** Shows what has been proved now. */
+  /** Prints a numbered step that describes what has just been shown. */
   @FormatMethod
   void step(@FormatString String text, Object... arguments) {
     steps++;
     tell(console, "%2d. ".formatted(steps) + text.formatted(arguments));
   }
 
-  /** The story goes to standard output for people, else to standard error. */
+  /**
+   * Prints a line of the narration: to standard output if the output is human-readable, and to
+   * standard error otherwise.
+   */
   static void tell(Console console, String line) {
     PrintWriter to = console.isForPeople() ? console.out() : console.err();
     to.println(Paragraph.of(PlainText.of(line)));
     to.flush();
   }
 
-  /** Ends the story with an exception if something does not hold. */
+  /** Ends the scenario with an exception if a condition does not hold. */
   @FormatMethod
   static void require(boolean holds, @FormatString String text, Object... arguments)
       throws CommandException {

@@ -15,12 +15,18 @@ import java.io.IOException;
 import java.util.List;
 import java.util.OptionalLong;
 
-/** One run of the story, with its characters; each step says what it has proved. */
+/**
+ * The default demo scenario, in which one of two nodes is killed during writes. Each step prints
+ * what it has shown.
+ */
 final class DemoStory {
-  /** So long a recovery takes that somebody watches. */
+  /** The target duration of the resync, so that a viewer can watch it. */
   private static final int SECONDS_TO_WATCH = 2;
 
-  /** Above what an array keeps at least beside its clients. */
+  /**
+   * The minimum speed limit, which is above the minimum resync speed that an array maintains while
+   * clients are active.
+   */
   private static final long LEAST_SPEED = 16L << 20;
 
   private final DemoInput input;
@@ -123,7 +129,7 @@ final class DemoStory {
         ByteSize.text(acknowledged), ByteSize.text(unanswered));
   }
 
-  /** So that the recovery can be watched. */
+  /** Throttles the resync, so that its progress is visible. */
   private void slowDown(DemoNode node, TwoDisks.Traces traces)
       throws IOException, InterruptedException {
     long bytes = (long) traces.dirty().cardinality() * TwoDisks.CHUNK_BYTES;

@@ -7,21 +7,21 @@ import java.security.NoSuchAlgorithmException;
 import java.util.HexFormat;
 
 /**
- * Something to be on the mirror, known by offset.
+ * A source of data for the mirror, addressed by offset.
  *
- * <p>Threading: any thread.
+ * <p>Threading: safe to call from any thread.
  */
 @FunctionalInterface
 interface DemoText {
-  /** Requests are multiples of so many bytes, which is what a mirror of any disks takes. */
+  /** The granularity of requests in bytes, which a mirror of any disks accepts. */
   int UNIT = 4096;
 
   int PIECE = 1 << 20;
 
-  /** Fills the buffer from this offset. */
+  /** Fills the buffer from the given offset. */
   void read(long offset, ByteBuffer into) throws IOException;
 
-  /** The same with every bit turned over. */
+  /** Returns this data with every bit inverted. */
   default DemoText inverted() {
     return (offset, into) -> {
       int start = into.position();
@@ -36,18 +36,21 @@ interface DemoText {
     };
   }
 
-  /** Takes the pieces of a text. */
+  /** A consumer of the pieces of the data. */
   @FunctionalInterface
   interface Pieces {
     /**
-     * Takes one.
+     * Accepts one piece.
      *
-     * @param piece to be read from its position to its limit
+     * @param piece the piece, from its position to its limit
      */
     void take(long offset, ByteBuffer piece) throws IOException;
   }
 
-  /** Reads a text in whole units and hands out its first {@code length} bytes in order. */
+  /**
+   * Reads the data in whole units, and passes its first {@code length} bytes to the consumer in
+   * order.
+   */
   default void each(long length, Pieces pieces) throws IOException {
     ByteBuffer block = ByteBuffer.allocateDirect(PIECE);
     for (long at = 0; at < length; at += PIECE) {
@@ -59,7 +62,7 @@ interface DemoText {
     }
   }
 
-  /** SHA-256 of the first {@code length} bytes. */
+  /** Returns the SHA-256 of the first {@code length} bytes. */
   default String sha256(long length) throws IOException {
     MessageDigest digest = sha256();
     each(length, (_, piece) -> digest.update(piece));

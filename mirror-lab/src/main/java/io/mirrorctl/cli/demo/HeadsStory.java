@@ -18,7 +18,10 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.atomic.AtomicLong;
 
-/** Two nodes serve the mirror as one disk with two paths, and the disk outlives one of them. */
+/**
+ * The iSCSI failover demo. Two nodes serve the mirror as one disk with two paths, and the disk
+ * survives the loss of one node.
+ */
 final class HeadsStory {
   private static final String TARGET = "iqn.2026-01.com.example:demo";
   private static final String INITIATOR = "iqn.2026-01.com.example:demo-writer";
@@ -64,8 +67,8 @@ final class HeadsStory {
   }
 
   /**
-   * A free port, at an address of this host that nobody else thinks of: so nobody takes the port
-   * before the node does, which opens it when there is a target.
+   * Returns a free port at a random loopback address. No other process is likely to use that
+   * address, so none takes the port before the node opens it, which happens once there is a target.
    */
   private String portal() throws IOException {
     byte[] address = {127, part(), part(), part()};

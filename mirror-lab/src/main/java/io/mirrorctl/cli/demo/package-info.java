@@ -1,5 +1,6 @@
 /**
- * The demonstration: two nodes on one mirror, a death in mid-write, and proof that nothing is lost.
+ * The demo: two nodes share a mirror, one is killed during writes, and the demo verifies that no
+ * data is lost.
  *
  * <p>Not API: may change in any release.
  */

@@ -9,7 +9,10 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 
-/** Lives from one seed to another, on all processors, up to the first finding. */
+/**
+ * A runner for the simulations of a range of seeds. It uses all processors and stops at the first
+ * finding.
+ */
 final class SeedRange {
   private final Optional<Profile> profile;
   private final long end;
@@ -22,9 +25,9 @@ final class SeedRange {
   private Optional<Life> finding = Optional.empty();
 
   /**
-   * Begins.
+   * Starts the simulations.
    *
-   * @param profile that of each seed if empty
+   * @param profile the profile for all runs; if empty, each seed selects its own
    */
   SeedRange(Optional<Profile> profile, long first, long count) {
     this.profile = profile;
@@ -61,7 +64,7 @@ final class SeedRange {
     }
   }
 
-  /** Whether all have ended within this time. */
+  /** Waits for at most the given time, and returns whether all runs have ended. */
   boolean awaitEnd(Duration limit) throws InterruptedException {
     return threads.awaitTermination(limit.toMillis(), TimeUnit.MILLISECONDS);
   }
@@ -78,7 +81,7 @@ final class SeedRange {
     return faults;
   }
 
-  /** Virtual time of all of them. */
+  /** Returns the total virtual time of all runs. */
   synchronized Duration time() {
     return time;
   }

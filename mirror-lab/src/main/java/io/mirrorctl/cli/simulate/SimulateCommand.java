@@ -56,7 +56,7 @@ public final class SimulateCommand extends Subcommand {
   @Override
   protected ExitCode run(Console console) throws CommandException, InterruptedException {
     if (System.getProperty(LOG_LEVEL, "").isEmpty()) {
-      System.setProperty(LOG_LEVEL, "off"); // what simulated nodes complain of is no news
+      System.setProperty(LOG_LEVEL, "off"); // The warnings of simulated nodes are expected.
     }
     long first = seed.orElse(1L);
     long count = seeds.orElse(seed.isPresent() || trace ? 1L : 1000L);

@@ -20,13 +20,13 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Nodes {@code n1} and so on that share an array, as their clients see them: by the sockets at
- * which they answer. Nodes are numbered from 0 here.
+ * The nodes {@code n1}, {@code n2} and so on that share an array, accessed as their clients access
+ * them: through their sockets. Nodes are numbered from 0 in this class.
  *
- * <p>Threading: questions may come from any thread.
+ * <p>Threading: queries may come from any thread.
  */
 public abstract class ArrayNodes implements AutoCloseable {
-  /** Only what hangs takes so long, however busy the machine is. */
+  /** A timeout that only a hang exceeds, however busy the machine is. */
   public static final Duration PATIENCE = Duration.ofMinutes(5);
 
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
@@ -35,36 +35,38 @@ public abstract class ArrayNodes implements AutoCloseable {
   private final String array;
   private final Env env;
 
-  /** One life of a node in the cluster. */
+  /** One incarnation of a node in the cluster. */
   public record Incarnation(int node, long number) {}
 
-  /** Something to wait for. */
+  /** A condition to wait for. */
   @FunctionalInterface
   public interface Condition {
     boolean holds() throws InterruptedException;
   }
 
   /**
-   * @param array its name on all nodes
+   * Creates the view of the nodes.
+   *
+   * @param array the name of the array on all nodes
    */
   protected ArrayNodes(String array, Env env) {
     this.array = array;
     this.env = env;
   }
 
-  /** How many nodes there are, dead ones included. */
+  /** Returns the number of nodes, including dead ones. */
   public abstract int count();
 
-  /** The control socket of a node. */
+  /** Returns the control socket of a node. */
   protected abstract Path control(int node);
 
-  /** The Unix socket at which a node offers the array. */
+  /** Returns the Unix socket at which a node exports the array. */
   protected abstract Path nbd(int node);
 
   @Override
   public abstract void close();
 
-  /** The name of a node in the cluster. */
+  /** Returns the name of a node in the cluster. */
   public static String name(int node) {
     return "n" + (node + 1);
   }
@@ -73,12 +75,12 @@ public abstract class ArrayNodes implements AutoCloseable {
     return env;
   }
 
-  /** The NBD URI of the array at a node. */
+  /** Returns the NBD URI of the array at a node. */
   public final String uri(int node) {
     return "nbd+unix:///%s?socket=%s".formatted(array, nbd(node));
   }
 
-  /** Connects to the array through a node; requests that the node does not serve fail. */
+  /** Connects to the array through a node. Requests that the node does not serve fail. */
   public final NbdDevice open(int node) throws IOException {
     return NbdDevice.connect(
         NbdUri.parse(uri(node)),
@@ -88,10 +90,13 @@ public abstract class ArrayNodes implements AutoCloseable {
         env);
   }
 
-  /** Asks a node; an {@link IOException} if it is not there, stands still or refuses. */
+  /**
+   * Sends a query to a node. Throws an {@link IOException} if the node is down, is stalled or
+   * refuses the query.
+   */
   public final <T> T ask(int node, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    // a node that stands still does not even close its socket
+    // A stalled node does not even close its socket.
     var asking = new FutureTask<>(() -> new NodeClient(control(node)).ask(request));
     Thread.ofVirtual().start(asking);
     try {
@@ -102,18 +107,21 @@ public abstract class ArrayNodes implements AutoCloseable {
     }
   }
 
-  /** Has a node change the array or the cluster; takes as long as it takes. */
+  /** Makes a node change the array or the cluster, without a timeout. */
   public final <T> T change(int node, NodeRequest<T> request)
       throws IOException, InterruptedException {
     return new NodeClient(control(node)).ask(request);
   }
 
-  /** The array as a node sees it. */
+  /** Returns the array's details as a node sees them. */
   public final ArrayDetail detail(int node) throws IOException, InterruptedException {
     return ask(node, new NodeRequest.Detail(array));
   }
 
-  /** As which incarnation a node is in the cluster, by its own words; empty if it is in none. */
+  /**
+   * Returns the incarnation that a node reports for itself, or an empty result if it is not in the
+   * cluster.
+   */
   public final Optional<Incarnation> incarnation(int node) throws InterruptedException {
     try {
       ClusterMembers members = ask(node, new NodeRequest.Members());
@@ -127,8 +135,8 @@ public abstract class ArrayNodes implements AutoCloseable {
   }
 
   /**
-   * Whether another node says that this incarnation does nothing more to the array: it is no member
-   * of the cluster any more, or has given the array up.
+   * Returns whether another node reports that this incarnation no longer accesses the array,
+   * because it is no longer a member of the cluster or has abandoned the array.
    */
   public final boolean isOut(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {
@@ -151,12 +159,13 @@ public abstract class ArrayNodes implements AutoCloseable {
                   member.name().equals(name) && member.incarnation() == incarnation.number)
           || detail(asked).slots().stream().noneMatch(slot -> slot.node().equals(name));
     } catch (IOException e) {
-      return false; // unknown
+      return false; // The state is unknown.
     }
   }
 
   /**
-   * Whether a node has the array in use with this many, itself among them, and nobody's bits wait.
+   * Returns whether a node shares the array among the given number of nodes, including itself, and
+   * no slot is waiting for a takeover.
    */
   public final boolean sharesWith(int node, int count) throws InterruptedException {
     try {
@@ -168,12 +177,15 @@ public abstract class ArrayNodes implements AutoCloseable {
     }
   }
 
-  /** Returns when all nodes serve the array and no dead node's bits wait. */
+  /** Waits until all nodes serve the array and no dead node's slot is waiting for a takeover. */
   public final void awaitAll() throws InterruptedException {
     await("all nodes share the array", this::isSharedByAll);
   }
 
-  /** A node that was cut off may report stale state for a while, but then the others do not. */
+  /**
+   * Returns whether every node reports that all nodes share the array. A node that was cut off may
+   * report stale state for a while, but the other nodes then do not.
+   */
   private boolean isSharedByAll() throws InterruptedException {
     for (int node = 0; node < count(); node++) {
       if (!sharesWith(node, count()) || !isServedBy(node)) {
@@ -183,7 +195,10 @@ public abstract class ArrayNodes implements AutoCloseable {
     return true;
   }
 
-  /** A node reports an array a moment before clients can connect to it. */
+  /**
+   * Returns whether a client can connect through a node. A node reports an array a moment before
+   * clients can connect to it.
+   */
   private boolean isServedBy(int node) {
     try (NbdDevice _ = open(node)) {
       return true;
@@ -192,7 +207,7 @@ public abstract class ArrayNodes implements AutoCloseable {
     }
   }
 
-  /** Returns when nothing is left to copy, as this node sees it. */
+  /** Waits until nothing is left to copy, according to the given node. */
   public final void awaitInSync(int node) throws IOException, InterruptedException {
     change(
         node,
@@ -201,9 +216,9 @@ public abstract class ArrayNodes implements AutoCloseable {
   }
 
   /**
-   * Waits for something that has to come.
+   * Waits for a condition that must eventually hold.
    *
-   * @throws Violation if it does not
+   * @throws Violation if it does not hold within the timeout
    */
   public final void await(String what, Condition condition) throws InterruptedException {
     long since = env.millis();

@@ -6,21 +6,21 @@ import java.util.HexFormat;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * What one client wrote, block by block, and what it may read: every write of a block carries a
- * higher number than the one before, and one write of a block is on its way at a time. Whatever
- * node it is read through, a sector holds the last acknowledged number or a newer one that was
- * sent, and never an older one than somebody has read there before.
+ * A record of what one client wrote to each block, and of what a read may return. Every write of a
+ * block carries a higher sequence number than the previous one, and only one write of a block is in
+ * flight at a time. Through any node, a sector must hold the last acknowledged number or a newer
+ * one that was sent, and never an older number than an earlier read returned.
  *
- * <p>Blocks are spread over the array in stripes, so that each chunk of the bitmap has blocks of
+ * <p>The blocks are striped across the array, so that each chunk of the bitmap contains blocks of
  * several clients.
  *
  * <p>Threading: any thread.
  */
 public final class BlockLedger {
-  /** Bytes of a block. */
+  /** The size of a block in bytes. */
   public static final int BLOCK = 4096;
 
-  /** Blocks of one client that lie side by side. */
+  /** The number of adjacent blocks that belong to one client. */
   public static final int STRIPE_BLOCKS = 16;
 
   private static final int SECTOR = 512;
@@ -35,12 +35,15 @@ public final class BlockLedger {
   private final AtomicLongArray seen;
 
   /**
-   * @param client whose blocks these are, from 0
-   * @param clients how many have stripes in the array
+   * Creates an empty ledger.
+   *
+   * @param client the index of the client that owns the blocks, counted from 0
+   * @param clients the number of clients that have stripes in the array
    */
   public BlockLedger(int client, int clients, int blocks) {
     if (blocks % STRIPE_BLOCKS != 0) {
-      throw new IllegalArgumentException("no whole stripes: " + blocks);
+      throw new IllegalArgumentException(
+          "the block count is not a multiple of the stripe size: " + blocks);
     }
     this.client = client;
     this.clients = clients;
@@ -49,21 +52,21 @@ public final class BlockLedger {
     seen = new AtomicLongArray(blocks * SECTORS);
   }
 
-  /** How many blocks the client has. */
+  /** Returns the number of blocks that the client owns. */
   public int blocks() {
     return sent.length();
   }
 
-  /** Where a block lies in the array, in bytes. */
+  /** Returns the byte offset of a block in the array. */
   public long offset(int block) {
     long stripe = (long) (block / STRIPE_BLOCKS) * clients + client;
     return (stripe * STRIPE_BLOCKS + block % STRIPE_BLOCKS) * BLOCK;
   }
 
-  /** Some blocks of one stripe with the numbers that they are to hold. */
+  /** A write of some blocks of one stripe, with the sequence number for each block. */
   public record Write(int first, ImmutableLongArray numbers) {}
 
-  /** To be called before a write is sent. */
+  /** Assigns the sequence numbers for a write. Must be called before the write is sent. */
   public Write write(int first, int count) {
     long[] numbers = new long[count];
     for (int i = 0; i < count; i++) {
@@ -72,7 +75,10 @@ public final class BlockLedger {
     return new Write(first, ImmutableLongArray.copyOf(numbers));
   }
 
-  /** What to send: every sector names itself and the number, many times over. */
+  /**
+   * Returns the data to send. Each sector is filled with repetitions of its sector number and the
+   * sequence number.
+   */
   public byte[] data(Write write) {
     ByteBuffer data = ByteBuffer.allocate(write.numbers.length() * BLOCK);
     long start = offset(write.first) / SECTOR;
@@ -84,14 +90,14 @@ public final class BlockLedger {
     return data.array();
   }
 
-  /** To be called when a node has said that the write is done. */
+  /** Records that a node has acknowledged the write. */
   public void acknowledged(Write write) {
     for (int i = 0; i < write.numbers.length(); i++) {
       acknowledged.accumulateAndGet(write.first + i, write.numbers.get(i), Math::max);
     }
   }
 
-  /** What a read that begins now may not be older than. */
+  /** Returns the oldest sequence numbers that a read that starts now may return. */
   public Floor floor(int first, int count) {
     long[] numbers = new long[count * SECTORS];
     for (int i = 0; i < numbers.length; i++) {
@@ -100,14 +106,14 @@ public final class BlockLedger {
     return new Floor(first, ImmutableLongArray.copyOf(numbers));
   }
 
-  /** The oldest number that each sector may hold. */
+  /** The oldest sequence number that each sector may hold. */
   public record Floor(int first, ImmutableLongArray numbers) {}
 
   /**
-   * Judges what a read returned that began after the floor was taken.
+   * Verifies the data from a read that started after the floor was taken.
    *
-   * @param through where it was read, for the message
-   * @throws Violation if it is not what it has to be
+   * @param through the node through which the data was read, for the error message
+   * @throws Violation if the data is incorrect
    */
   public void check(Floor floor, byte[] found, String through) {
     ByteBuffer data = ByteBuffer.wrap(found);
@@ -117,7 +123,8 @@ public final class BlockLedger {
       long number = number(data.slice(i * SECTOR, SECTOR), sector, through);
       if (number < floor.numbers.get(i) || number > sent.get(block)) {
         throw new Violation(
-            "%s: sector %d holds write %d of block %d; %d was acknowledged or read before, %d sent",
+            "%s: sector %d holds write %d of block %d; write %d was already"
+                + " acknowledged or read, and write %d was the last one sent",
             through, sector, number, block, floor.numbers.get(i), sent.get(block));
       }
       seen.accumulateAndGet(floor.first * SECTORS + i, number, Math::max);
@@ -141,7 +148,7 @@ public final class BlockLedger {
         byte[] bytes = new byte[TAG_BYTES];
         data.get(at, bytes);
         throw new Violation(
-            "%s: sector %d holds no whole write; at byte %d %s",
+            "%s: sector %d does not hold a complete write; at byte %d %s",
             through, sector, at, HexFormat.of().formatHex(bytes));
       }
     }

@@ -13,9 +13,9 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * Writes its blocks by several threads over one connection, and keeps account of what was
- * acknowledged: plain and durable writes, and flushes. After each stay all its blocks are read
- * through another node.
+ * A client that writes its blocks from several threads over one connection, and records which
+ * writes were acknowledged. It sends plain writes, durable writes and flushes. After each visit to
+ * a node, it reads all its blocks through another node.
  */
 public final class LedgerClient extends RovingClient {
   private static final int THREADS = 4;
@@ -27,7 +27,7 @@ public final class LedgerClient extends RovingClient {
   private final AtomicLong writes = new AtomicLong();
   private final AtomicLong reads = new AtomicLong();
 
-  /** Starts to write. */
+  /** Creates the client and starts writing. */
   public LedgerClient(
       ArrayNodes nodes, String name, BlockLedger ledger, SplittableGenerator random) {
     super(nodes, name, random);
@@ -39,12 +39,12 @@ public final class LedgerClient extends RovingClient {
     return ledger;
   }
 
-  /** How many writes were acknowledged. */
+  /** Returns the number of acknowledged writes. */
   public long writes() {
     return writes.get();
   }
 
-  /** How many stripes of blocks were read and found right. */
+  /** Returns the number of stripes that were read and verified. */
   public long reads() {
     return reads.get();
   }
@@ -59,7 +59,7 @@ public final class LedgerClient extends RovingClient {
     private final SplittableGenerator chance;
     private final long end;
 
-    /** Between two requests; one stay in four is as fast as it can be. */
+    /** The pause between two requests. One visit in four has no pause. */
     private final int restMillis;
 
     private volatile boolean failed;
@@ -87,7 +87,10 @@ public final class LedgerClient extends RovingClient {
       return !failed;
     }
 
-    /** Each thread has stripes of its own, so one write of a block is on its way at a time. */
+    /**
+     * Writes random blocks. Each thread has its own stripes, so only one write of a block is in
+     * flight at a time.
+     */
     private void write(int thread, SplittableGenerator ownChance) {
       int stripes = ledger.blocks() / BlockLedger.STRIPE_BLOCKS / THREADS;
       try {
@@ -118,8 +121,8 @@ public final class LedgerClient extends RovingClient {
     }
 
     /**
-     * The connection stays until the node has gone on or died: what it finds in its socket then
-     * must not be carried out.
+     * Stops writing, but keeps the connection open until the node has resumed or died. The node
+     * must not execute the requests that it then finds in its socket.
      */
     @Override
     public void abandon() {
@@ -143,7 +146,7 @@ public final class LedgerClient extends RovingClient {
     }
   }
 
-  /** Reads and judges one stripe. */
+  /** Reads and verifies one stripe. */
   void readStripe(NbdDevice connection, int first, String through) throws IOException {
     byte[] found = new byte[BlockLedger.STRIPE_BLOCKS * BlockLedger.BLOCK];
     BlockLedger.Floor floor = ledger.floor(first, BlockLedger.STRIPE_BLOCKS);

@@ -7,7 +7,10 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
-/** Reads what others write, through one node after the other, and judges all it gets. */
+/**
+ * A client that reads the blocks that other clients write, through one node after another, and
+ * verifies all data.
+ */
 public final class LedgerReader {
   private static final int STAY = 200;
   private static final Duration LOOK_AGAIN = Duration.ofMillis(50);
@@ -19,7 +22,7 @@ public final class LedgerReader {
   private final CompletableFuture<Void> ended = new CompletableFuture<>();
   private volatile boolean stopped;
 
-  /** Starts to read. */
+  /** Creates the reader and starts reading. */
   public LedgerReader(ArrayNodes nodes, List<LedgerClient> writers, SplittableGenerator random) {
     this.nodes = nodes;
     this.writers = List.copyOf(writers);
@@ -49,18 +52,18 @@ public final class LedgerReader {
         nodes.env().sleep(REST);
       }
     } catch (IOException e) {
-      nodes.env().sleep(LOOK_AGAIN); // the node is away
+      nodes.env().sleep(LOOK_AGAIN); // The node is unreachable.
     }
   }
 
-  /** Throws what it found wrong, if it did. */
+  /** Throws the reader's failure, if it has failed. */
   public void assertWell() {
     if (ended.isCompletedExceptionally()) {
       RovingClient.rethrow(ended);
     }
   }
 
-  /** Lets it end what it is doing. */
+  /** Stops the reader and waits until it has finished. */
   public void stop() throws InterruptedException {
     stopped = true;
     nodes.await("the reader has ended", ended::isDone);

@@ -10,17 +10,20 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A client that moves from node to node. It leaves a node that fails it for another one, but only
- * once the others say that the incarnation that served it is out of the cluster: until then its
- * last requests may still be carried out.
+ * A test client that moves from node to node. If a node fails its requests, the client switches to
+ * another node, but only after the other nodes report that the incarnation that served it has left
+ * the cluster. Until then, its last requests may still be executed.
  */
 public abstract class RovingClient implements AutoCloseable {
   private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
 
-  /** Nobody stays so long while all is well. */
+  /**
+   * The duration of a visit after which the client starts checking whether the node has left the
+   * cluster.
+   */
   private static final long LONG_MILLIS = 5_000;
 
-  /** Where it goes. */
+  /** The nodes that the client visits. */
   protected final ArrayNodes nodes;
 
   private final Env env;
@@ -38,7 +41,7 @@ public abstract class RovingClient implements AutoCloseable {
     this.random = random;
   }
 
-  /** Begins to move; to be called once. */
+  /** Starts the client's thread. Must be called only once. */
   protected final void start() {
     Thread.ofPlatform()
         .daemon()
@@ -53,26 +56,37 @@ public abstract class RovingClient implements AutoCloseable {
         });
   }
 
-  /** A connection to a node as this incarnation, or what stands for one. */
+  /** A connection to one incarnation of a node, or the equivalent of such a connection. */
   public interface Visit extends AutoCloseable {
-    /** Does the client's work; false if the node failed, true if it is done. Ends when closed. */
+    /**
+     * Runs the client's workload. Returns false if the node failed, and true if the work is
+     * complete. Closing the visit ends the work.
+     */
     boolean work() throws IOException, InterruptedException;
 
-    /** Ends the work at once, although the node does not answer. */
+    /** Ends the work immediately, even though the node is not responding. */
     void abandon();
 
     @Override
     void close() throws IOException;
   }
 
-  /** Goes to a node; an {@link IOException} if it is not to be had. */
+  /**
+   * Connects to a node.
+   *
+   * @throws IOException if the node is unavailable
+   */
   protected abstract Visit visit(int node, SplittableGenerator chance)
       throws IOException, InterruptedException;
 
-  /** Checks, through a node, what was acknowledged by now; an {@link IOException} if it fails. */
+  /**
+   * Verifies through a node all data that has been acknowledged so far.
+   *
+   * @throws IOException if the node fails
+   */
   public abstract void check(int node) throws IOException, InterruptedException;
 
-  /** What it did, for people. */
+  /** Returns a human-readable summary of the client's work. */
   public abstract String account();
 
   private void moveAround() throws IOException, InterruptedException {
@@ -92,12 +106,13 @@ public abstract class RovingClient implements AutoCloseable {
     try {
       visit = visit(host.node(), random.split());
     } catch (IOException e) {
-      env.sleep(LOOK_AGAIN); // it has gone, or has not got the array yet
+      env.sleep(LOOK_AGAIN); // The node is down, or has not assembled the array yet.
       return;
     }
     try (visit) {
       if (!nodes.incarnation(host.node()).equals(Optional.of(host))) {
-        return; // unknown which incarnation this connection belongs to; nothing was sent
+        // It is unknown which incarnation this connection belongs to. Nothing has been sent.
+        return;
       }
       var working = CompletableFuture.supplyAsync(() -> work(visit), env.io());
       long since = env.millis();
@@ -112,7 +127,7 @@ public abstract class RovingClient implements AutoCloseable {
       } else if (!working.join()) {
         losses++;
         nodes.await(
-            "%s is out, as it failed the requests of %s".formatted(host, name),
+            "%s is out of the cluster, because it failed the requests of %s".formatted(host, name),
             () -> stopped || nodes.isOut(host));
       }
     }
@@ -144,33 +159,36 @@ public abstract class RovingClient implements AutoCloseable {
       checks++;
       return true;
     } catch (IOException e) {
-      return false; // it is not there, or died meanwhile
+      return false; // The node is unreachable, or died during the check.
     }
   }
 
-  /** How often a node was lost to it; to be asked once it has stopped. */
+  /** Returns how often the client lost a node. Must be called only after the client has stopped. */
   public final int losses() {
     return losses;
   }
 
-  /** How often all that was acknowledged was read through another node; to be asked as that. */
+  /**
+   * Returns how often all acknowledged data was verified through another node. Must be called only
+   * after the client has stopped.
+   */
   public final int checks() {
     return checks;
   }
 
-  /** Whether it is to end what it does. */
+  /** Returns whether the client has been asked to stop. */
   protected final boolean isStopped() {
     return stopped;
   }
 
-  /** Throws what went wrong, if something did. */
+  /** Throws the client's failure, if it has failed. */
   public final void assertWell() {
     if (ended.isCompletedExceptionally()) {
       rethrow(ended);
     }
   }
 
-  /** Lets it end what it is doing. */
+  /** Stops the client and waits until it has finished. */
   public final void stop() throws InterruptedException {
     stopped = true;
     nodes.await(name + " has ended", ended::isDone);

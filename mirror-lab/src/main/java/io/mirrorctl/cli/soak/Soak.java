@@ -13,8 +13,9 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * Runs three nodes that share an array under load and faults, and judges: what was acknowledged is
- * returned by every node, nothing hangs, and the disks are equal at the end.
+ * A soak test that runs three nodes on a shared array under load and injected faults. It verifies
+ * that every node returns all acknowledged data, that nothing hangs, and that the disks are
+ * identical at the end.
  */
 final class Soak {
   private static final int CLIENTS = 3;
@@ -26,22 +27,22 @@ final class Soak {
   private final Consumer<String> teller;
 
   /**
-   * What is to be done.
+   * The parameters of a run.
    *
-   * @param length for how long faults are made; what comes after them takes a minute more
-   * @param seed of the choice of faults
-   * @param directory for disks, sockets and logs; exists and is empty
+   * @param length how long faults are injected; the final verification takes about one more minute
+   * @param seed the seed for the choice of faults
+   * @param directory an existing, empty directory for disks, sockets and logs
    */
   record Wish(Duration length, long seed, Path directory) {}
 
   /**
-   * What came of it.
+   * The result of a run.
    *
-   * @param violation what was wrong; empty if nothing was
-   * @param faults how often which was made
-   * @param writes that were acknowledged
-   * @param reads of 64 KiB that were compared with what was written
-   * @param takeovers how often a node's work was taken over and the node came back
+   * @param violation the violation that was detected; empty if there was none
+   * @param faults how often each fault was injected
+   * @param writes the number of acknowledged writes
+   * @param reads the number of 64 KiB reads that were compared with the written data
+   * @param takeovers how often a node was taken over and then rejoined
    */
   record Outcome(
       Optional<String> violation,
@@ -51,14 +52,19 @@ final class Soak {
       int takeovers) {}
 
   /**
-   * @param teller gets a line for each fault
+   * Creates the test.
+   *
+   * @param teller receives a line for each fault
    */
   Soak(Consumer<String> teller, Env env) {
     this.teller = teller;
     this.env = env;
   }
 
-  /** Runs to the end, or to the first violation; all processes are gone when this returns. */
+  /**
+   * Runs the test to the end or to the first violation. All processes have exited when this method
+   * returns.
+   */
   Outcome run(Wish wish) throws IOException, InterruptedException {
     var cluster = new SoakCluster(wish.directory(), env);
     try (var _ = new ShutdownHook("soak-cleaner", cluster::close);

@@ -10,11 +10,11 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Three nodes that share an array of two disks, each a process; so is the server of each disk.
- * ZooKeeper runs in this process.
+ * A test cluster of three nodes that share an array of two disks. Each node and each disk server is
+ * a separate process, and ZooKeeper runs in this process.
  *
- * <p>Threading: one thread starts and ends things; questions may come from any. {@link #close} may
- * come from any thread, and ends all for good.
+ * <p>Threading: one thread starts and stops the processes, and any thread may query the cluster.
+ * Any thread may call {@link #close}, which stops everything permanently.
  */
 final class SoakCluster extends ArrayNodes {
   static final String ARRAY = "soak";
@@ -30,7 +30,10 @@ final class SoakCluster extends ArrayNodes {
   private final TrialServers servers;
 
   /**
-   * @param directory for all files and sockets; its path must be short enough for a socket
+   * Creates the cluster without starting it.
+   *
+   * @param directory the directory for all files and sockets; its path must be short enough for a
+   *     socket
    */
   SoakCluster(Path directory, Env env) {
     super(ARRAY, env);
@@ -39,7 +42,7 @@ final class SoakCluster extends ArrayNodes {
     this.servers = new TrialServers(directory, JAVA_OPTIONS);
   }
 
-  /** Makes the array, of at least so many bytes, and starts all. */
+  /** Creates an array of at least the given size, and starts all servers. */
   void start(long bytes) throws IOException, InterruptedException {
     disks.create(ARRAY, ARRAY, bytes, env());
     servers.startZooKeeper();
@@ -61,14 +64,14 @@ final class SoakCluster extends ArrayNodes {
     return disk + ".sock";
   }
 
-  /** The disks as the nodes name them. */
+  /** Returns the URLs by which the nodes refer to the disks. */
   List<String> disks() {
     return disks.files().stream()
         .map(disk -> "nbd+unix:///%s?socket=%s".formatted(disk.getFileName(), socket(disk)))
         .toList();
   }
 
-  /** The disks themselves, for when no node uses them. */
+  /** Returns the disk files, for direct access while no node uses them. */
   TwoDisks files() {
     return disks;
   }
@@ -97,9 +100,9 @@ final class SoakCluster extends ArrayNodes {
   }
 
   /**
-   * Starts a process again that has ended, and waits until it serves.
+   * Restarts a process that has exited, and waits until it is serving.
    *
-   * @throws Violation if it does not come to that
+   * @throws Violation if the process does not start serving
    */
   void restart(ServerProcess process) throws IOException, InterruptedException {
     servers.restart(process);
@@ -113,14 +116,14 @@ final class SoakCluster extends ArrayNodes {
     }
   }
 
-  /** ZooKeeper is away for so long, and then back with what it knew. */
+  /** Stops ZooKeeper for the given time, and then restarts it with its data. */
   void interruptZooKeeper(Duration time) throws IOException, InterruptedException {
     servers.stopZooKeeper();
     env().sleep(time);
     servers.startZooKeeper();
   }
 
-  /** Has all processes write into their logs where their threads are. */
+  /** Makes all processes write a thread dump to their logs. */
   void dumpThreads() throws IOException, InterruptedException {
     for (ServerProcess process : Iterables.concat(nodes, diskServers)) {
       process.dumpThreads();
@@ -128,7 +131,7 @@ final class SoakCluster extends ArrayNodes {
     env().sleep(Duration.ofSeconds(1));
   }
 
-  /** Ends all processes as they should end: they hand over what they have. */
+  /** Shuts down all processes gracefully, so that they hand over their work. */
   void endCleanly() throws InterruptedException {
     for (List<ServerProcess> some : List.of(nodes, diskServers)) {
       for (ServerProcess process : some) {
@@ -141,7 +144,7 @@ final class SoakCluster extends ArrayNodes {
     }
   }
 
-  /** Kills what runs. */
+  /** Kills all running processes. */
   @Override
   public void close() {
     servers.close();

@@ -45,9 +45,9 @@ public final class SoakCommand extends Subcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     if (minutes < 1) {
-      throw usage("--minutes %d: at least one is needed", minutes);
+      throw usage("--minutes %d: the value must be at least 1", minutes);
     }
-    logErrorsOnly(); // that a connection is lost is no news here
+    logErrorsOnly(); // Lost connections are expected in this test.
     Env env = Env.system();
     long start = env.millis();
     long chosen = seed.orElseGet(() -> (long) env.random().nextInt(1_000_000_000));

@@ -17,7 +17,10 @@ import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.random.RandomGenerator;
 
-/** Does to a cluster what happens to clusters: one fault after the other, by chance. */
+/**
+ * The fault injector of the soak test, which applies realistic faults to a cluster, one at a time
+ * and in random order.
+ */
 final class SoakFaults {
   private static final int SESSION_MILLIS = (int) TrialServers.SESSION.toMillis();
 
@@ -28,7 +31,7 @@ final class SoakFaults {
   private final Map<Integer, Incarnation> lives = new HashMap<>();
   private int takeovers;
 
-  /** What happens, as it is reported. */
+  /** The faults, under the names with which they are reported. */
   enum Fault {
     NODE_KILLED,
     TWO_NODES_KILLED,
@@ -44,14 +47,16 @@ final class SoakFaults {
     DISK_TAKEN_OUT,
     SCRUB;
 
-    /** In words. */
+    /** Returns the human-readable name of the fault. */
     String text() {
       return name().toLowerCase(Locale.ROOT).replace('_', ' ');
     }
   }
 
   /**
-   * @param teller gets a line for each fault
+   * Creates the injector.
+   *
+   * @param teller receives a line for each fault
    */
   SoakFaults(SoakCluster cluster, RandomGenerator random, Consumer<String> teller) {
     this.cluster = cluster;
@@ -60,8 +65,9 @@ final class SoakFaults {
   }
 
   /**
-   * One fault, and the end of it; what it has left is not mended yet when this returns. Both disks
-   * are good before one is taken away, as the last good one is never given up.
+   * Injects one fault and then removes it. The cluster may not have recovered when this method
+   * returns. Both disks are brought in sync before a disk fault, because the last in-sync disk is
+   * never failed.
    */
   void strike() throws IOException, InterruptedException {
     Fault fault = Fault.values()[random.nextInt(Fault.values().length)];
@@ -105,7 +111,7 @@ final class SoakFaults {
     cluster.env().sleep(Duration.ofMillis(millis));
   }
 
-  /** They come back before or after their sessions are over. */
+  /** Kills nodes and restarts them, either before or after their sessions have expired. */
   private void kill(int millis, int... victims) throws IOException, InterruptedException {
     for (int victim : victims) {
       cluster.node(victim).kill();
@@ -123,19 +129,21 @@ final class SoakFaults {
   }
 
   private void leave(int node) throws IOException, InterruptedException {
-    countTakeover(node); // of its last life
+    countTakeover(node); // Count a takeover of the node's previous incarnation.
     ServerProcess process = cluster.node(node);
     Optional<Integer> status = process.terminate(ArrayNodes.PATIENCE);
     if (status.isEmpty()) {
       throw new Violation("process %d did not exit after SIGTERM", process.pid());
     }
-    if (status.get() == 0) { // one that has lost ZooKeeper cannot leave, and says so
+    if (status.get()
+        == 0) { // A node that has lost ZooKeeper cannot leave cleanly, and reports that in its exit
+                // status.
       lives.remove(node);
     }
     cluster.restart(process);
   }
 
-  /** The server of a disk dies and comes back before anybody gives the disk up. */
+  /** Kills a disk server and restarts it before any node fails the disk. */
   private void blink(int disk, int millis) throws IOException, InterruptedException {
     mend();
     cluster.diskServer(disk).kill();
@@ -144,8 +152,8 @@ final class SoakFaults {
   }
 
   /**
-   * The server of a disk dies and comes back when nobody uses the disk any more. If all nodes lose
-   * the array at that time, as they lose ZooKeeper, it waits for all its disks.
+   * Kills a disk server and restarts it after all nodes have stopped using the disk. If all nodes
+   * lose the array at that time because they lose ZooKeeper, the array waits for all its disks.
    */
   private void fail(int node, int disk) throws IOException, InterruptedException {
     mend();
@@ -162,7 +170,7 @@ final class SoakFaults {
         ArrayDetail _ = cluster.detail(node);
         return true;
       } catch (IOException e) {
-        // not here
+        // The array is not running on this node.
       }
     }
     return false;
@@ -173,7 +181,7 @@ final class SoakFaults {
       return cluster.detail(node).members().stream()
           .anyMatch(member -> member.path().equals(disk) && member.state().equals("in-sync"));
     } catch (IOException e) {
-      return true; // unknown
+      return true; // The state is unknown.
     }
   }
 
@@ -185,7 +193,10 @@ final class SoakFaults {
     }
   }
 
-  /** Commands may be refused, as the cluster is in trouble; what they leave is looked at. */
+  /**
+   * Sends a command that may be refused because of the injected faults. Its effects are verified
+   * later.
+   */
   private <T> Optional<T> command(int node, NodeRequest<T> request) throws InterruptedException {
     try {
       return Optional.of(cluster.change(node, request));
@@ -196,10 +207,9 @@ final class SoakFaults {
   }
 
   /**
-   * Returns when all nodes share the array and all disks are in sync; takes back those that were
-   * given up.
+   * Waits until all nodes share the array and all disks are in sync, and re-adds failed disks.
    *
-   * @throws Violation if it does not come to that
+   * @throws Violation if the cluster does not reach that state
    */
   void mend() throws InterruptedException {
     cluster.await("all nodes share the array, and its disks are in sync", this::isMended);
@@ -219,7 +229,7 @@ final class SoakFaults {
       }
       return true;
     } catch (IOException e) {
-      return false; // a node that was just ejected may have learned of it only now
+      return false; // A node that was just ejected may have noticed that only now.
     }
   }
 
@@ -248,14 +258,14 @@ final class SoakFaults {
         || command(0, new NodeRequest.ReAdd(SoakCluster.ARRAY, disk)).isPresent();
   }
 
-  /** How often what happened. */
+  /** Returns how often each fault was injected. */
   ImmutableMap<String, Integer> count() {
     var told = ImmutableMap.<String, Integer>builder();
     count.forEach((fault, times) -> told.put(fault.text(), times));
     return told.buildOrThrow();
   }
 
-  /** How often a node came back in another life, after its work was taken over. */
+  /** Returns how often a node rejoined as a new incarnation after a takeover. */
   int takeovers() {
     return takeovers;
   }

@@ -13,10 +13,10 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Nodes and disk servers as processes of their own, for a trial on this host. Their ZooKeeper runs
- * in this process, so that no node takes it along when it dies.
+ * A set of nodes and disk servers that run as separate processes on this host, for a test or
+ * demonstration. Their ZooKeeper runs in this process, so that it survives the death of any node.
  *
- * <p>Threading: any thread; once closed, nothing starts any more.
+ * <p>Threading: any thread. Nothing can be started after the set is closed.
  */
 public final class TrialServers implements AutoCloseable {
   public static final Duration SESSION = Duration.ofSeconds(5);
@@ -26,7 +26,7 @@ public final class TrialServers implements AutoCloseable {
   private final List<String> javaOptions;
   private final List<ServerProcess> processes = new ArrayList<>();
 
-  /** Null while it is away. */
+  /** The ZooKeeper server, or null while it is stopped. */
   private @Nullable EmbeddedZooKeeper zookeeper;
 
   private int port;
@@ -34,15 +34,17 @@ public final class TrialServers implements AutoCloseable {
   private boolean closed;
 
   /**
-   * @param directory for sockets and for what the servers keep; its path must be short enough for a
-   *     socket
+   * Creates an empty set.
+   *
+   * @param directory the directory for sockets and the servers' state; its path must be short
+   *     enough for a socket
    */
   public TrialServers(Path directory, List<String> javaOptions) {
     this.directory = directory;
     this.javaOptions = javaOptions;
   }
 
-  /** Starts ZooKeeper, also again with what it knew and where it was; returns where it listens. */
+  /** Starts ZooKeeper and returns its connect string. A restart keeps the data and the port. */
   @CanIgnoreReturnValue
   public synchronized String startZooKeeper() throws IOException {
     checkOpen();
@@ -67,7 +69,7 @@ public final class TrialServers implements AutoCloseable {
     }
   }
 
-  /** The options that make a node one of a cluster, once ZooKeeper was started. */
+  /** Returns the options with which a node joins a cluster. ZooKeeper must have been started. */
   public synchronized List<String> joining(String cluster) {
     return List.of(
         "--cluster",
@@ -78,17 +80,17 @@ public final class TrialServers implements AutoCloseable {
         SESSION.toSeconds() + "s");
   }
 
-  /** The control socket of a node. */
+  /** Returns the control socket of a node. */
   public Path control(String node) {
     return directory.resolve(node + ".sock");
   }
 
-  /** The Unix socket at which a node offers its arrays. */
+  /** Returns the Unix domain socket at which a node serves its arrays. */
   public Path nbd(String node) {
     return directory.resolve(node + ".nbd");
   }
 
-  /** Starts a node, which may not serve yet when this returns. */
+  /** Starts a node, which may not be serving yet when this method returns. */
   public ServerProcess startNode(String name, Iterable<String> options, Path log)
       throws IOException {
     return start(
@@ -101,14 +103,14 @@ public final class TrialServers implements AutoCloseable {
         log);
   }
 
-  /** Starts any command that serves. */
+  /** Starts any server command. */
   synchronized ServerProcess start(List<String> command, Path log) throws IOException {
     checkOpen();
     processes.add(new ServerProcess(javaOptions, command, log, directory.resolve("state")));
     return processes.getLast();
   }
 
-  /** Starts a process again that has ended. */
+  /** Restarts a process that has exited. */
   synchronized void restart(ServerProcess process) throws IOException {
     checkOpen();
     process.restart();
@@ -124,7 +126,7 @@ public final class TrialServers implements AutoCloseable {
     }
   }
 
-  /** Kills what runs, the last one first. */
+  /** Kills all running processes, in the reverse order of their start. */
   @Override
   public synchronized void close() {
     closed = true;

@@ -21,9 +21,12 @@ import java.nio.file.Path;
 import java.util.BitSet;
 import java.util.List;
 
-/** The two member files of an array, looked at past the nodes. */
+/**
+ * The two member files of a test array, which this class accesses directly instead of through the
+ * nodes.
+ */
 public final class TwoDisks {
-  /** Of the bitmap. */
+  /** The chunk size of the bitmap. */
   public static final int CHUNK_BYTES = 1 << 20;
 
   private static final long METADATA_ROOM = 32L << 20;
@@ -32,25 +35,27 @@ public final class TwoDisks {
   private final int nodes;
 
   /**
-   * @param nodes how many can use the array at once
+   * Creates the object without creating the files.
+   *
+   * @param nodes the number of nodes that can use the array concurrently
    */
   public TwoDisks(Path directory, int nodes) {
     this.nodes = nodes;
     this.files = List.of(directory.resolve("disk-a"), directory.resolve("disk-b"));
   }
 
-  /** The files, in the order of their roles. */
+  /** Returns the files, in the order of their roles. */
   public List<Path> files() {
     return files;
   }
 
-  /** Makes the files, sparse, and an array of so many bytes on them. */
+  /** Creates the sparse files, and a clustered array of the given size on them. */
   public void create(String array, String cluster, long arrayBytes, Env env) throws IOException {
     new NewFiles(files, arrayBytes + METADATA_ROOM, arrayBytes, CHUNK_BYTES)
         .make(array, BitmapKind.CLUSTERED, cluster, nodes, env);
   }
 
-  /** The same for one node, with checksums. */
+  /** Creates the files, and an array with checksums for a single node. */
   public void createWithChecksums(String array, long arrayBytes) throws IOException {
     for (Path path : files) {
       try (var file = new RandomAccessFile(path.toFile(), "rw")) {
@@ -65,7 +70,7 @@ public final class TwoDisks {
     LocalMirror.create(wanted).close();
   }
 
-  /** Turns over the bits of these bytes of the array on the first disk, as a faulty disk might. */
+  /** Inverts the bits of the given array bytes on the first disk, to simulate silent corruption. */
   public void spoilFirst(long... offsets) throws IOException {
     long start;
     try (BlockDevice disk = FileDevice.open(files.getFirst(), new DeviceAccess.ReadOnly())) {
@@ -83,14 +88,16 @@ public final class TwoDisks {
   }
 
   /**
-   * What the disks show; true of a moment in which no client writes.
+   * The state of the disks, which is valid only if no client was writing.
    *
-   * @param chunks of the bitmap in all
-   * @param dirty those the bitmaps on the disks call written to
-   * @param differing those in which the disks differ
+   * @param chunks the total number of chunks in the bitmap
+   * @param dirty the chunks that the on-disk bitmaps mark as dirty
+   * @param differing the chunks in which the disks differ
    */
   public record Traces(long chunks, BitSet dirty, BitSet differing) {
-    /** Chunks that differ although all bitmaps call them clean: there must be none. */
+    /**
+     * Returns the chunks that differ although all bitmaps mark them as clean. There must be none.
+     */
     public BitSet forgotten() {
       BitSet forgotten = (BitSet) differing.clone();
       forgotten.andNot(dirty);
@@ -98,7 +105,10 @@ public final class TwoDisks {
     }
   }
 
-  /** Reads the bits of all nodes first, then compares: so what is copied meanwhile does no harm. */
+  /**
+   * Reads the bitmaps of all nodes and then compares the disks. In this order, a concurrent resync
+   * cannot cause a false alarm.
+   */
   public Traces inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());
         BlockDevice b = FileDevice.open(files.get(1), new DeviceAccess.ReadOnly())) {

@@ -3,7 +3,7 @@ package io.mirrorctl.cli.soak;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 
-/** What must never happen has happened: a promise is broken, or something hangs. */
+/** Thrown when a test detects that a guarantee was violated or that something hangs. */
 public final class Violation extends RuntimeException {
   private static final long serialVersionUID = 1L;
 

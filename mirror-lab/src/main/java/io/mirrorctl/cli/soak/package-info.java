@@ -1,5 +1,6 @@
 /**
- * A cluster of processes under load and faults, and the account of every block that it was given.
+ * The soak test: a cluster of processes under load and injected faults, and a ledger of every block
+ * that was written to it.
  *
  * <p>Not API: may change in any release.
  */

@@ -52,8 +52,9 @@ class BlockLedgerTest {
     torn[4095] ^= 1;
     byte[] elsewhere = ledger.data(ledger.write(17, 1));
 
-    assertThatThrownBy(() -> read(16, torn)).hasMessageContaining("no whole write");
-    assertThatThrownBy(() -> read(16, elsewhere)).hasMessageContaining("no whole write");
+    assertThatThrownBy(() -> read(16, torn)).hasMessageContaining("does not hold a complete write");
+    assertThatThrownBy(() -> read(16, elsewhere))
+        .hasMessageContaining("does not hold a complete write");
   }
 
   @Test

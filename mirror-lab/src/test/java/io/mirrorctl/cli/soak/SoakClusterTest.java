@@ -14,7 +14,7 @@ import org.junit.jupiter.api.io.TempDir;
 class SoakClusterTest {
   @TempDir Path directory;
 
-  /** That is what a soak looks for, not trouble of its own. */
+  /** This is a failure that the soak test exists to find, not an error of the test itself. */
   @Tag("slow")
   @Test
   void aNodeThatDoesNotStartAgainIsAViolation() throws IOException {
