@@ -9,15 +9,15 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.jdk.platform.logging.SLF4JSystemLoggerFinder;
 
 /**
- * Loggers of the Java platform that wake SLF4J and Logback with the first message that may have to
- * be logged. Most commands have none, and to wake both takes a tenth of their time; the Java
- * machine itself asks for a logger whenever a process ends.
+ * A provider of Java platform loggers that initializes SLF4J and Logback lazily, at the first
+ * message that may have to be logged. Most commands log nothing, and the initialization takes a
+ * tenth of their run time. The JVM itself requests a logger whenever a process exits.
  *
- * <p>Found by Java as a service, before the one of SLF4J that it hands all messages to: this
- * program's jar is the first on the class path.
+ * <p>Java finds this class as a service before the provider of SLF4J, to which it forwards all
+ * messages, because this program's jar is first on the class path.
  */
 public final class LateLoggers extends System.LoggerFinder {
-  /** Levels in {@link LogSetup#LEVEL_PROPERTY} at which nothing below a warning is logged. */
+  /** The values of {@link LogSetup#LEVEL_PROPERTY} at which nothing below a warning is logged. */
   private static final Set<String> QUIET = Set.of("", "warn", "error", "off");
 
   private static final Supplier<System.LoggerFinder> SLF4J =

@@ -11,20 +11,22 @@ import ch.qos.logback.core.spi.ContextAwareBase;
 import io.mirrorctl.node.daemon.events.EventFeed;
 
 /**
- * The log goes to standard error, from the level on that the system property {@value
- * #LEVEL_PROPERTY} names when the first logger is made; {@link Main} sets it. Without it the
- * process is somebody else's, and so is its log.
+ * The Logback configuration of mirrorctl. The log goes to standard error. Its minimum level is the
+ * value that the system property {@value #LEVEL_PROPERTY} has when the first logger is created, and
+ * {@link Main} sets that property. If the property is not set, the process belongs to another
+ * application, whose logging is left alone.
  *
- * <p>Found by Logback as a service; in code, because parsing a file costs every short command some
- * 40 ms.
+ * <p>Logback finds this class as a service. The configuration is in code because parsing a file
+ * would add about 40 ms to every short command.
  */
 public final class LogSetup extends ContextAwareBase implements Configurator {
   /**
-   * Names the lowest level that is logged: error, warn, info, debug, trace or off; warn if empty.
+   * The system property for the lowest level that is logged: error, warn, info, debug, trace or
+   * off. An empty value means warn.
    */
   public static final String LEVEL_PROPERTY = "mirrorctl.log";
 
-  /** The log is this program's. */
+  /** Declares that mirrorctl controls the logging of this process. */
   static void takeOver() {
     System.setProperty(LEVEL_PROPERTY, System.getProperty(LEVEL_PROPERTY, ""));
   }
@@ -56,12 +58,14 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
       context.getLogger("io.mirrorctl.dlm.cluster.Takeover").setLevel(Level.INFO);
     }
     if (root.getLevel() == Level.WARN) {
-      // we report what they warn of, such as a lost connection, in our own words
+      // mirrorctl has its own messages for what these libraries warn about, such as a lost
+      // connection.
       context.getLogger("org.apache.curator").setLevel(Level.ERROR);
       context.getLogger("org.apache.zookeeper").setLevel(Level.ERROR);
-      // prints a stack trace at each attempt to connect by TLS that fails
+      // This logger prints a stack trace for each failed TLS connection attempt.
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNetty").setLevel(Level.OFF);
-      // log each attempt to reach a server whose name does not resolve, every second or more often
+      // These loggers report each attempt to reach a server whose name does not resolve, at least
+      // once per second.
       context.getLogger("org.apache.zookeeper.ClientCnxnSocketNIO").setLevel(Level.OFF);
       context.getLogger("org.apache.zookeeper.client.StaticHostProvider").setLevel(Level.OFF);
     }

@@ -9,7 +9,7 @@ import java.nio.file.Path;
 import java.util.List;
 import picocli.CommandLine;
 
-/** The command {@code mirrorctl}. */
+/** The entry point of the {@code mirrorctl} command. */
 public final class Main {
   private Main() {}
 
@@ -23,8 +23,9 @@ public final class Main {
       Worker.run(Path.of(args[1]));
     }
     CommandLine commandLine = Mirrorctl.commandLineFor(args);
-    // what scripts read is the command's alone; ZooKeeper's server would print there, too
-    // made of the stream itself, the writer knows whether that fails
+    // Standard output, which scripts read, is reserved for the command; ZooKeeper's server would
+    // otherwise print there too. The writer wraps the stream directly, so that it detects write
+    // errors.
     commandLine.setOut(new PrintWriter(System.out, true, System.out.charset()));
     System.setOut(System.err);
     System.exit(execute(commandLine, args));

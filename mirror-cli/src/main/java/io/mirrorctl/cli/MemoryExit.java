@@ -7,18 +7,21 @@ import java.lang.foreign.SymbolLookup;
 import java.lang.foreign.ValueLayout;
 
 /**
- * Gives a process that runs out of memory an exit status of its own. No Java code can be relied on
- * then, and the JVM's own way ends with 3, which says something else here. So the launcher has the
- * JVM send a signal to itself, and the signal's handler is the C function {@code _exit}: called
- * with the signal's number, it ends the process with that as its status.
+ * A signal handler that gives a process that runs out of memory a distinct exit status. No Java
+ * code is reliable at that point, and the JVM's own mechanism exits with status 3, which has
+ * another meaning in mirrorctl. The launcher therefore makes the JVM send a signal to itself. The
+ * handler of that signal is the C function {@code _exit}, which receives the signal number and uses
+ * it as the exit status.
  */
 final class MemoryExit {
-  /** Names the signal, if the launcher has one sent. */
+  /**
+   * The system property that contains the signal number, if the launcher has configured a signal.
+   */
   private static final String SIGNAL_PROPERTY = "mirrorctl.memory-signal";
 
   private MemoryExit() {}
 
-  @SuppressWarnings("restricted") // calling C is what this class is for
+  @SuppressWarnings("restricted") // The purpose of this class is to call a C function.
   static void prepare() {
     Integer signal = Integer.getInteger(SIGNAL_PROPERTY);
     if (signal == null) {

@@ -10,8 +10,9 @@ import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
 
 /**
- * One line for each message, whatever names of disks, arrays and nodes are in it: what could begin
- * another line, or speak to a terminal, is written out. Stack traces follow on lines of their own.
+ * A log layout that prints each message on one line, whatever the names of disks, arrays and nodes
+ * in it contain. Characters that could start a new line or control a terminal are escaped. Stack
+ * traces follow on separate lines.
  */
 final class PlainLog extends LayoutBase<ILoggingEvent> {
   private static final DateTimeFormatter TIME =

@@ -14,9 +14,9 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * Starts a node of a cluster and asks it what people ask, all in this process, so that the Java
- * machine can note which classes that takes: {@code mirrorctl archive-classes} runs it. Nobody else
- * can reach what it starts but by the loopback address.
+ * A training run that lets the JVM record which classes mirrorctl loads. It starts a cluster node
+ * and runs common commands against it, all in this process. {@code mirrorctl archive-classes} runs
+ * it. The servers that it starts are reachable over the network only at the loopback address.
  */
 final class Rehearsal {
   private static final long DISK_BYTES = 16 << 20;
@@ -27,7 +27,10 @@ final class Rehearsal {
     this.scratch = scratch;
   }
 
-  /** Takes one argument, a directory for all that it writes; ends with 0 if all went well. */
+  /**
+   * Performs the training run. The only argument is a directory for all files that the run writes.
+   * Exits with status 0 on success.
+   */
   public static void main(String[] args) {
     MemoryExit.prepare();
     LogSetup.takeOver();
@@ -37,7 +40,7 @@ final class Rehearsal {
       e.printStackTrace();
       Runtime.getRuntime().halt(1);
     }
-    System.exit(0); // as a signal does, it stops the node, and ZooKeeper is there until then
+    System.exit(0); // Like a signal, this stops the node, and ZooKeeper keeps running until then.
   }
 
   private void run() throws IOException, StoreException {
@@ -82,7 +85,7 @@ final class Rehearsal {
     return path(name);
   }
 
-  /** Returns when the node serves. */
+  /** Starts the node, and returns when it is serving. */
   private static void start(String... arguments) throws IOException {
     var said = new PipedReader();
     var out = new PrintWriter(new PipedWriter(said), true);

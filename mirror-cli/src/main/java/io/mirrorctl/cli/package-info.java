@@ -1,5 +1,5 @@
 /**
- * The program {@code mirrorctl}.
+ * The entry point and the logging setup of the {@code mirrorctl} program.
  *
  * <p>Not API: may change in any release.
  */

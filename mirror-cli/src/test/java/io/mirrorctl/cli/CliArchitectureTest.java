@@ -59,7 +59,8 @@ class CliArchitectureTest {
   }
 
   /**
-   * A name means one thing in the whole product; the deprecated names of the first release stay.
+   * Each class name is unique in the whole product, except for the deprecated names of the first
+   * release.
    */
   @Test
   void noTwoClassesShareASimpleName() {

@@ -17,7 +17,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-/** What documents refer to exists: classes, their members, pages and headings. */
+/** Verifies that the classes, members, pages and headings to which documents refer exist. */
 class DocumentReferencesTest {
   private static final Path PROJECT = Path.of("..").toAbsolutePath().normalize();
   private static final Pattern BLOCK = Pattern.compile("(?ms)^```.*?^```$");
@@ -27,7 +27,7 @@ class DocumentReferencesTest {
   private static final Pattern PAGE = Pattern.compile("\\bdocs/[\\w/-]+\\.md");
   private static final Pattern HEADING = Pattern.compile("(?m)^#+ (.*)$");
 
-  /** Names that stand between backquotes and are none of the project's classes. */
+  /** Names that appear in backquotes but are not classes of this project. */
   private static final Set<String> OTHERS =
       Set.of(
           "FileChannel",
@@ -118,7 +118,7 @@ class DocumentReferencesTest {
       String prose = CODE.matcher(BLOCK.matcher(text(page)).replaceAll("")).replaceAll("");
       for (MatchResult link : matches(LINK, prose)) {
         if (link.group(1).contains(":")) {
-          continue; // another site's
+          continue; // The link points to another site.
         }
         Path target = link.group(1).isEmpty() ? page : page.resolveSibling(link.group(1));
         if (Files.exists(target) && (link.group(2) == null || hasHeading(target, link.group(2)))) {
@@ -148,7 +148,7 @@ class DocumentReferencesTest {
     assertThat(missing).isEmpty();
   }
 
-  /** As GitHub makes anchors of headings. */
+  /** Returns whether the page has a heading with the anchor, using GitHub's rules for anchors. */
   private static boolean hasHeading(Path page, String anchor) {
     return matches(HEADING, text(page)).stream()
         .map(heading -> heading.group(1).toLowerCase(Locale.ROOT))

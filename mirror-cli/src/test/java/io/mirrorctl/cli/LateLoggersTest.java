@@ -27,7 +27,7 @@ class LateLoggersTest {
     assertThat(classesOf("--debug", "help", "slots")).contains(LOGBACK);
   }
 
-  /** What a process of its own loads until its end. */
+  /** Returns the classes that a separate process loads before it exits. */
   private String classesOf(String... arguments) throws IOException, InterruptedException {
     Path classes = directory.resolve("classes");
     var command =

@@ -36,7 +36,10 @@ class LogSetupTest {
     assertThat(logger.isLoggable(System.Logger.Level.INFO)).isFalse();
   }
 
-  /** In an outage these would log at each attempt to connect, most with a stack trace. */
+  /**
+   * During an outage, these loggers would log every connection attempt, most of them with a stack
+   * trace.
+   */
   @ParameterizedTest
   @CsvSource({
     "org.apache.curator.ConnectionState, WARNING",
@@ -52,7 +55,7 @@ class LogSetupTest {
     assertThat(System.getLogger(logger).isLoggable(level)).isFalse();
   }
 
-  /** A disk may be called anything, and its name comes into messages and what was thrown. */
+  /** A disk can have any name, and that name appears in messages and exceptions. */
   @Test
   void noNameBeginsALineOfItsOwn() {
     var context = (LoggerContext) LoggerFactory.getILoggerFactory();

@@ -16,7 +16,7 @@ class MemoryExitTest {
   private static final Pattern LAUNCHER_OPTION =
       Pattern.compile("-XX:OnOutOfMemoryError=[^']+|-Dmirrorctl\\.memory-signal=\\d+");
 
-  /** A server that needs more than it has, on a thread that catches whatever is thrown. */
+  /** A server that runs out of memory on a thread that catches every throwable. */
   static final class Hungry {
     private Hungry() {}
 

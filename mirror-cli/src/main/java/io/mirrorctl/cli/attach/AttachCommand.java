@@ -213,7 +213,9 @@ public final class AttachCommand extends DiskSubcommand {
   private static void end(Attachment attachment, Console console) {
     attachment.announceDetach();
     var _ = Serving.extendStopTimeout(attachment.watchProgress());
-    if (!attachment.isClosed()) { // else it was not made, and the process ends with that status
+    if (!attachment
+        .isClosed()) { // Otherwise the attachment failed, and the process exits with the status of
+                       // that failure.
       Serving.end(attachment, console);
     }
   }
@@ -225,13 +227,13 @@ public final class AttachCommand extends DiskSubcommand {
     if (!Files.isDirectory(directory)) {
       throw new CommandException(
           ExitCode.FAILED,
-          "--at %s: this is not a directory; name an empty or new one".formatted(directory));
+          "--at %s: this is not a directory; specify an empty or new one".formatted(directory));
     }
     try (Stream<Path> entries = Files.list(directory)) {
       if (entries.findAny().isPresent()) {
         throw new CommandException(
             ExitCode.FAILED,
-            "--at %s: the directory is not empty, and what is in it would be hidden; name an empty one"
+            "--at %s: the directory is not empty, and its contents would be hidden; specify an empty one"
                 .formatted(directory));
       }
     }

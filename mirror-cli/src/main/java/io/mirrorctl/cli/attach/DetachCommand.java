@@ -44,7 +44,8 @@ public final class DetachCommand extends Subcommand {
     } else if (!removesUnits) {
       throw new CommandException(
           ExitCode.FAILED,
-          name + ": this host has not attached it; mirrorctl attach --list shows what it has");
+          name
+              + ": this host has not attached it; mirrorctl attach --list shows the attached arrays");
     }
     if (removesUnits) {
       boot.remove(notes);

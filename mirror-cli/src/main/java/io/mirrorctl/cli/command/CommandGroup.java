@@ -38,7 +38,7 @@ import java.util.List;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Help;
 
-/** All commands, in the groups in which {@code --help} lists them. */
+/** The groups in which {@code --help} lists the commands. */
 public enum CommandGroup {
   TRY("Try it", DemoCommand.class),
   ARRAYS(
@@ -100,24 +100,24 @@ public enum CommandGroup {
     this.commands = ImmutableList.copyOf(commands);
   }
 
-  /** All commands of all groups. */
+  /** Returns the commands of all groups. */
   static ImmutableList<Class<?>> all() {
     return Arrays.stream(values())
         .flatMap(group -> group.commands.stream())
         .collect(ImmutableList.toImmutableList());
   }
 
-  /** What its commands are for. */
+  /** Returns the heading that describes the group's commands. */
   public String heading() {
     return heading;
   }
 
-  /** The names of its commands that people use. */
+  /** Returns the names of the group's commands that are not hidden. */
   public ImmutableSet<String> ownNames() {
     return names(commands);
   }
 
-  /** The names of all commands that people use. */
+  /** Returns the names of all commands that are not hidden. */
   static ImmutableSet<String> names() {
     return names(all());
   }
@@ -130,7 +130,7 @@ public enum CommandGroup {
         .collect(ImmutableSet.toImmutableSet());
   }
 
-  /** All groups, with a line for each command: the first of its description. */
+  /** Formats all groups, with the first description line of each command. */
   static String list(Help help) {
     var text = new StringBuilder();
     for (CommandGroup group : values()) {

@@ -27,7 +27,7 @@ import picocli.CommandLine.Parameters;
       "zsh:  source <(mirrorctl completion zsh)"
     })
 final class CompletionCommand extends Subcommand {
-  /** The shells there is a script for. */
+  /** The shells for which a script is available. */
   enum Shell {
     bash,
     zsh
@@ -51,7 +51,7 @@ final class CompletionCommand extends Subcommand {
       hidden = true,
       description = "Print the names that the node knows, one per line, for the completion script.")
   static final class Words extends NodeSubcommand {
-    /** What there are names of. */
+    /** The kinds of names that can be completed. */
     enum Kind {
       arrays,
       disks,

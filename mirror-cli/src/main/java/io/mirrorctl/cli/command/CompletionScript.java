@@ -20,19 +20,20 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.Model.PositionalParamSpec;
 
 /**
- * The script that completes command lines: picocli's for commands and options, followed by code
- * that asks the node for names. The labels of the parameters determine which word names what.
+ * The generator of the shell completion script. The script consists of picocli's completion for
+ * commands and options, followed by code that queries the node for names. The label of a parameter
+ * determines which kind of name it takes.
  */
 final class CompletionScript {
   private static final ImmutableSet<String> ARRAYS = ImmutableSet.of("NAME", "ARRAY");
   private static final ImmutableSet<String> MEMBERS = ImmutableSet.of("DISK", "OLD", "NEW");
   private static final String NODE = "NODE";
 
-  /** Their disks are not in the array yet. */
+  /** The commands whose disk arguments are not members of the array yet. */
   private static final ImmutableSet<String> OF_NEW_DISKS =
       ImmutableSet.of("add", "assemble", "confirm");
 
-  /** Its array is not there yet. */
+  /** The command whose array is not running yet. */
   private static final String OF_NEW_ARRAYS = "assemble";
 
   private final CommandLine all;
@@ -41,7 +42,7 @@ final class CompletionScript {
     this.all = all;
   }
 
-  /** The text, for bash, and for zsh with its emulation of bash's completion. */
+  /** Returns the script, which works in bash, and in zsh with its emulation of bash completion. */
   String text() throws IOException {
     return AutoComplete.bash("mirrorctl", all)
         + Resources.toString(Resources.getResource(getClass(), "live-completion.sh"), UTF_8)
@@ -64,8 +65,8 @@ final class CompletionScript {
   }
 
   /**
-   * Parameters of commands that ask a node, as {@code command:place} or {@code command:--option}.
-   * One command of a group is {@code group/command}.
+   * Returns the matching parameters of commands that query a node, as {@code command:position} or
+   * {@code command:--option}. A subcommand of a group is written {@code group/command}.
    */
   private Collection<String> places(BiPredicate<CommandSpec, ArgSpec> wanted) {
     var places = new TreeSet<String>();
@@ -92,7 +93,7 @@ final class CompletionScript {
     }
   }
 
-  /** The commands that consist of others. */
+  /** Returns the commands that have subcommands. */
   private Collection<String> groups() {
     return all.getSubcommands().values().stream()
         .filter(command -> !command.getSubcommands().isEmpty())
@@ -108,7 +109,7 @@ final class CompletionScript {
     };
   }
 
-  /** The options that are followed by a value. */
+  /** Returns the options that take a value. */
   private Collection<String> valueOptions() {
     var options = new TreeSet<String>();
     all.getSubcommands().values().stream()
@@ -117,7 +118,7 @@ final class CompletionScript {
         .flatMap(command -> command.getCommandSpec().options().stream())
         .filter(option -> option.arity().min() > 0)
         .forEach(option -> options.addAll(List.of(option.names())));
-    options.remove("--socket"); // the script looks at that itself
+    options.remove("--socket"); // The script handles this option itself.
     return options;
   }
 

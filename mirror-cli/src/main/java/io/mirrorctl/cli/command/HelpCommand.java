@@ -39,9 +39,9 @@ final class HelpCommand extends Subcommand {
   }
 
   /**
-   * Prints what is said of a word, which may be a topic, a command, or both.
+   * Prints the help for a word, which may be a topic, a command, or both.
    *
-   * @param command null if there is none of this name
+   * @param command the command of this name, or null if there is none
    */
   private void explain(String word, @Nullable CommandLine command, PrintWriter out)
       throws IOException {

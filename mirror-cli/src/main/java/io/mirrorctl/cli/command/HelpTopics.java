@@ -13,7 +13,7 @@ import java.util.Optional;
 
 /** The texts of {@code mirrorctl help TOPIC}. */
 public final class HelpTopics implements Iterable<String> {
-  /** All topics. */
+  /** The names of all topics. */
   public static final ImmutableList<String> NAMES =
       ImmutableList.of(
           "bitmap",
@@ -34,7 +34,10 @@ public final class HelpTopics implements Iterable<String> {
           "slots",
           "trim");
 
-  /** The text about a topic, if it is one; its first line says in one what it is about. */
+  /**
+   * Returns the text of a topic, or empty if there is no such topic. The first line of the text is
+   * a summary.
+   */
   public static Optional<String> text(String topic) throws IOException {
     return NAMES.contains(topic)
         ? Optional.of(
@@ -48,14 +51,14 @@ public final class HelpTopics implements Iterable<String> {
     return Arrays.stream(ExitCode.values()).map(HelpTopics::lines).collect(joining());
   }
 
-  /** Lines that fit on a terminal, the first with the number. */
+  /** Formats an exit status as lines that fit on a terminal, with the number on the first line. */
   private static String lines(ExitCode code) {
     String text = "%s. %s".formatted(code.meaning(), code.advice()).strip();
     return "  %d  %s"
         .formatted(code.code(), text.replaceAll("(.{1,73})(?: |$)", "     $1\n").strip() + "\n");
   }
 
-  /** What completion offers. */
+  /** Returns the candidates for shell completion. */
   @Override
   public Iterator<String> iterator() {
     return NAMES.iterator();

@@ -23,7 +23,10 @@ import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.ScopeType;
 import picocli.CommandLine.Spec;
 
-/** The command {@code mirrorctl}: options of all commands, and what happens when one fails. */
+/**
+ * The top-level {@code mirrorctl} command, which defines the global options and handles the
+ * failures of all commands.
+ */
 @Command(
     name = "mirrorctl",
     description = "A RAID1 mirror in user space, on disks that Linux md can read.",
@@ -60,21 +63,22 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
 
   private Mirrorctl() {}
 
-  /** The command line with all commands, ready to be executed. */
+  /** Returns the command line with all commands, ready to be executed. */
   public static CommandLine commandLine() {
     return commandLine(COMMANDS);
   }
 
   /**
-   * The command line for these arguments alone, because to read the options of all commands takes
-   * longer than most commands do. If the arguments begin with a command that is all it has; else it
-   * has the commands that they name, and of the others what help and errors say of them.
+   * Returns a command line that is only sufficient for these arguments, because loading the options
+   * of all commands takes longer than most commands do. If the arguments begin with a command, the
+   * result contains only that command. Otherwise it contains the commands that the arguments name,
+   * and only as much of the others as help and error messages need.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);
     for (String word : words) {
       if (word.startsWith("@")) {
-        return commandLine(); // a file has more words
+        return commandLine(); // An argument file contains further arguments.
       }
     }
     List<Class<?>> named = new ArrayList<>();
@@ -116,7 +120,8 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
     commandLine.setExecutionExceptionHandler((e, failed, _) -> root.failed(e, failed));
     commandLine.setExecutionStrategy(parsed -> {
       if (root.debug) {
-        System.setProperty("mirrorctl.log", "debug"); // before the first logger is made
+        // This must be set before the first logger is created.
+        System.setProperty("mirrorctl.log", "debug");
       }
       GroupCommand.handDown(parsed);
       return new CommandLine.RunLast().execute(parsed);

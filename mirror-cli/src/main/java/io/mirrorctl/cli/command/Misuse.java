@@ -13,9 +13,12 @@ import picocli.CommandLine.ParameterException;
 import picocli.CommandLine.TypeConversionException;
 import picocli.CommandLine.UnmatchedArgumentException;
 
-/** What is wrong with a command line, and what to do, for people. */
+/**
+ * Builds human-readable messages that explain what is wrong with a command line and how to correct
+ * it.
+ */
 final class Misuse {
-  /** What other programs call a command. */
+  /** The names that other programs use for commands, mapped to the mirrorctl names. */
   private static final ImmutableMap<String, String> ELSEWHERE =
       ImmutableMap.of(
           "list", "status",
@@ -32,7 +35,7 @@ final class Misuse {
 
   private Misuse() {}
 
-  /** Has values of the wrong kind named without the words of Java. */
+  /** Registers converters that report invalid values without Java terminology. */
   static void nameValuesPlainly(CommandLine commandLine) {
     commandLine.registerConverter(ByteSize.class, plainly(ByteSize::parse));
     ITypeConverter<Integer> number =
@@ -86,7 +89,10 @@ final class Misuse {
         : "unexpected argument \"%s\"".formatted(typed);
   }
 
-  /** A command or an option. mdadm's commands are options. */
+  /**
+   * Guesses the intended command or option. mdadm's commands are options, so an option may be meant
+   * as a command.
+   */
   private static Optional<String> guess(UnmatchedArgumentException e) {
     String typed = e.getUnmatched().getFirst();
     CommandLine at = e.getCommandLine();

@@ -1,7 +1,8 @@
 /**
- * The command line as a whole, its help, and the pages that are made of it. {@link CommandGroup}
- * lists all commands. Each is a class in a package below this one, or beside the code that only it
- * uses. It parses, asks the engine or a node, and builds a report.
+ * The top level of the command line, its help, and the pages that are generated from it. {@link
+ * CommandGroup} lists all commands. Each command is a class in a subpackage of this one, or next to
+ * the code that only it uses. A command parses its arguments, calls the engine or a node, and
+ * builds a report.
  *
  * <p>Not API: may change in any release.
  */

@@ -21,9 +21,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What messages tell people to type gets them out of the trouble. */
+/** Verifies that the commands that messages suggest resolve the problem. */
 class AdviceTest {
-  /** Any note except the one that all disks get if the temporary directory is a tmpfs. */
+  /** Matches any note except the one that all disks get if the temporary directory is a tmpfs. */
   private static final String NOTE = "Note(?!.*is stored in memory)";
 
   private static final Pattern COMMAND =
@@ -54,7 +54,7 @@ class AdviceTest {
     return run.err();
   }
 
-  /** Types what stands in the message, as far as it is a command line. */
+  /** Runs the command line that the message contains. */
   private void follow(String message, String disk) {
     Matcher command = COMMAND.matcher(message);
     assertThat(command.find()).as(message).isTrue();
@@ -216,10 +216,10 @@ class AdviceTest {
   void whatWasDoneToADiskIsTold() throws IOException {
     Path b = rig.mirror().get(1);
 
-    assertThat(done("fail", "m", b).out()).startsWith(b + " is not used any more; ");
+    assertThat(done("fail", "m", b).out()).startsWith(b + " is no longer used; ");
     assertThat(done("re-add", "m", b, "--wait").out()).startsWith(b + " holds all data\nm: ");
     done("fail", "m", b);
-    assertThat(done("remove", "m", b).out()).startsWith(b + " is closed, and no longer part");
+    assertThat(done("remove", "m", b).out()).startsWith(b + " is closed and is no longer part");
     assertThat(done("add", "m", b, "--json").json().get("name").asString()).isEqualTo("m");
   }
 }

@@ -10,7 +10,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Alarms and the Grafana board ask for metrics that there are. */
+/** Verifies that the alerts and the Grafana dashboard query only metrics that exist. */
 class AlarmMetricsTest {
   private static final Pattern NAME = Pattern.compile("mirrorctl_[a-z_]+");
 
@@ -23,7 +23,7 @@ class AlarmMetricsTest {
         .isSubsetOf(Http.documented("mirrorctl_"));
   }
 
-  /** {@code InsightCommandsTest} asks the same of a running node. */
+  /** {@code InsightCommandsTest} performs the same check against a running node. */
   @Test
   void whatANodeDoesNotTellIsMissed() throws IOException {
     String metrics = "mirrorctl_array_state{array=\"m\",state=\"failed\"} 1.0\n";

@@ -17,7 +17,10 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 
-/** Two nodes that have lost each other, and commands that decide which of them goes on. */
+/**
+ * Tests two nodes that cannot reach each other, with arbiter commands that decide which of them
+ * keeps running.
+ */
 class ArbiterTest {
   @TempDir Path directory;
 
@@ -56,9 +59,9 @@ class ArbiterTest {
       assertThat(nodes(one).get("quorum").get("arbiters").toString()).isEqualTo("[\"n1\",\"n2\"]");
 
       assertThat(two.done("regroup", "--unreachable", "n1").out())
-          .contains("node n1 has to show whether it keeps up");
+          .contains("node n1 must now show that it still responds");
 
-      soon().until(() -> nodes(two).get("state").asString().contains("arbitration went against"));
+      soon().until(() -> nodes(two).get("state").asString().contains("lost the arbitration"));
       soon().until(() -> nodes(one).get("nodes").size() == 1);
       assertThat(nodes(one).get("quorum").get("arbitrationWinner").asString()).isEqualTo("n1");
       assertThat(one.done("status").out()).contains("m : clean");

@@ -10,11 +10,11 @@ import picocli.CommandLine;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** Runs a command in this process as the launcher would in another. */
+/** Runs a command in this process, as the launcher would run it in a separate one. */
 public final class Cli {
   private Cli() {}
 
-  /** What a command left behind. */
+  /** The exit status and output of a command. */
   public record Run(int code, String out, String err) {
     public JsonNode json() {
       return JsonMapper.shared().readTree(out);
@@ -25,12 +25,12 @@ public final class Cli {
     return run(new StringWriter(), arguments);
   }
 
-  /** The same at the node with this control socket. */
+  /** Runs a command against the node with the given control socket. */
   public static Run at(Path socket, Object... arguments) {
     return run(ObjectArrays.concat(arguments, new Object[] {"--socket", socket}, Object.class));
   }
 
-  /** The same when nobody takes what the command prints. */
+  /** Runs a command whose output no process reads. */
   public static Run runUnread(Object... arguments) {
     Writer closed = Writer.nullWriter();
     try {

@@ -15,11 +15,11 @@ import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 
-/** A node of a cluster in this process, and the commands that are asked of it. */
+/** A test fixture with a cluster node in this process, against which commands can be run. */
 public final class CommandRig implements AutoCloseable {
   private static final long DISK_BYTES = 8 << 20;
 
-  /** Outlasts a machine that stands still for 5 s. */
+  /** A session timeout that survives a 5-second stall of the machine. */
   private static final Duration SESSION = Duration.ofSeconds(9);
 
   private final Path directory;
@@ -36,9 +36,9 @@ public final class CommandRig implements AutoCloseable {
   }
 
   /**
-   * Starts one.
+   * Starts a node.
    *
-   * @param place under which its sockets are known
+   * @param place the base name of the node's sockets
    */
   public static CommandRig start(
       EmbeddedZooKeeper zookeeper, Path directory, String name, String place)
@@ -46,7 +46,7 @@ public final class CommandRig implements AutoCloseable {
     return start(cluster(zookeeper, name), directory, place);
   }
 
-  /** How a node of this name joins the cluster. */
+  /** Returns the cluster configuration for a node with the given name. */
   public static ClusterConfig cluster(EmbeddedZooKeeper zookeeper, String name) {
     return ClusterConfig.of("c", name, zookeeper.connectString()).withSessionTimeout(SESSION);
   }
@@ -64,7 +64,7 @@ public final class CommandRig implements AutoCloseable {
             Env.system()));
   }
 
-  /** New member files of an array whose members are taken to be equal. */
+  /** Creates the member files of a new array whose members are assumed to be identical. */
   public static List<Path> disks(Path directory, BitmapKind kind, String... names)
       throws IOException {
     List<Path> files = Arrays.stream(names).map(directory::resolve).toList();
@@ -77,7 +77,7 @@ public final class CommandRig implements AutoCloseable {
     return Cli.at(node.socket().orElseThrow(), arguments);
   }
 
-  /** Runs one that must succeed. */
+  /** Runs a command that must succeed. */
   public Cli.Run done(Object... arguments) {
     Cli.Run run = run(arguments);
     if (run.code() != 0) {
@@ -86,7 +86,7 @@ public final class CommandRig implements AutoCloseable {
     return run;
   }
 
-  /** The NBD URI of an export. */
+  /** Returns the NBD URI of an export. */
   public String uri(String export) {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("nbd.sock"));
   }

@@ -20,7 +20,7 @@ class CompletionTest {
 
   @TempDir Path directory;
 
-  /** Stands for the program: writes down how it was called, and knows some names. */
+  /** Returns a stub for the program, which records how it was called and knows a few names. */
   private String program() {
     return """
     #!/bin/sh
@@ -35,7 +35,7 @@ class CompletionTest {
         .formatted(directory.resolve("calls"));
   }
 
-  /** What bash would offer for the last of these words, which the cursor is at the end of. */
+  /** Returns the completions that bash would offer with the cursor at the end of the last word. */
   private List<String> complete(String... words) throws IOException, InterruptedException {
     HostNeeds.requirePrograms(BASH.toString());
     Path program = directory.resolve("mirrorctl");

@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What operators see and do while a real initiator, QEMU's, uses a LUN. */
+/** Tests what operators see and can do while a real initiator, QEMU's, uses a LUN. */
 @Tag("slow")
 @Timeout(GiveUp.SECONDS)
 class ConnectedInitiatorTest {
@@ -34,7 +34,7 @@ class ConnectedInitiatorTest {
     HostNeeds.requireQemuWithIscsi();
   }
 
-  /** A program that keeps its session until it is told to end. */
+  /** Starts a program that keeps its session open until it is told to exit. */
   private static Process connect(NodeRig node, String initiator) throws IOException {
     String lun =
         """
@@ -46,7 +46,7 @@ class ConnectedInitiatorTest {
     return new ProcessBuilder("qemu-io", "-f", "raw", lun).redirectErrorStream(true).start();
   }
 
-  /** Has it carry a command out; returns the line that says how that went. */
+  /** Makes the program execute a command, and returns the line that reports the result. */
   private static String ask(Process program, BufferedReader output, String command)
       throws IOException {
     program.getOutputStream().write((command + "\n").getBytes(UTF_8));
@@ -95,7 +95,7 @@ class ConnectedInitiatorTest {
         assertThat(node.run("target", "deny", DISKS, HOST).err()).isEmpty();
         assertThat(sessions(node)).isZero();
         await().until(() -> events.contains("session-lost"));
-        await().until(() -> events.contains("login-refused")); // it tries again
+        await().until(() -> events.contains("login-refused")); // The initiator retries.
         assertThat(node.run("stop", "m").err()).isEmpty();
       } finally {
         program.destroyForcibly().waitFor();

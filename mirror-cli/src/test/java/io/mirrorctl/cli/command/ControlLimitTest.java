@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** More commands at a time than a node serves. */
+/** Tests more concurrent commands than a node accepts. */
 @Timeout(GiveUp.SECONDS)
 class ControlLimitTest {
   private static final int MOST = 128;
@@ -39,7 +39,7 @@ class ControlLimitTest {
         monitor.close();
       }
       while (rig.run("status").code() != 0) {
-        Thread.onSpinWait(); // until the node has seen that they have gone
+        Thread.onSpinWait(); // Wait until the node has noticed that the clients have disconnected.
       }
     } finally {
       for (SocketChannel monitor : monitors) {

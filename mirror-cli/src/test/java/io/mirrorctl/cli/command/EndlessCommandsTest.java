@@ -25,7 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** The commands that go on showing what happens until the node ends or nobody reads it. */
+/** Tests the commands that keep printing until the node exits or their output is no longer read. */
 class EndlessCommandsTest {
   @TempDir Path directory;
   private NodeRig rig;
@@ -57,7 +57,7 @@ class EndlessCommandsTest {
                 new NodeClient(rig.socket())
                     .ask(new NodeRequest.Monitor(), NodeEvent.class, listener);
               } catch (IOException | InterruptedException e) {
-                // the node has stopped
+                // The node has stopped.
               }
             });
     Awaitility.await()

@@ -13,8 +13,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * What is refused has the exit code that tells scripts what to do: 1 is worth another attempt when
- * things have changed, 2 never is, and 4 is for people to decide, as data might be lost.
+ * Verifies that the exit status of a refused command tells scripts what to do. Status 1 is worth a
+ * retry once the situation has changed, status 2 never is, and status 4 needs a human decision
+ * because data might be lost.
  */
 class ExitCodesTest {
   @TempDir Path directory;
@@ -30,7 +31,10 @@ class ExitCodesTest {
     rig.close();
   }
 
-  /** Runs each line, in which a disk is named by its file and a comment may follow. */
+  /**
+   * Runs each line as a command. Disks are named by their files, and a comment may follow the
+   * command.
+   */
   private void each(int code, String commands) {
     var all = new SoftAssertions();
     for (String line : commands.lines().toList()) {
@@ -107,7 +111,7 @@ class ExitCodesTest {
     done("fail m ./b");
     assertThat(run("status --test").code()).isEqualTo(1);
     assertThat(run("status --test").out()).contains("m : degraded");
-    done("status"); // as ever
+    done("status"); // Without --test, the command succeeds as usual.
 
     assertThat(run("check n --test").code()).isEqualTo(5);
     assertThat(run("status --test --watch").code()).isEqualTo(2);
@@ -172,13 +176,13 @@ class ExitCodesTest {
         grow m --size 2M --dry-run\
         """);
     done("fail m ./b");
-    each(4, "fail m ./a"); // it is the last
+    each(4, "fail m ./a"); // This is the last member.
 
     done("assemble n ./c --run");
     done("stop n");
-    each(4, "assemble n ./d --run"); // it lacks what was written since
+    each(4, "assemble n ./d --run"); // This disk lacks the later writes.
     done("assemble n ./d --run --force");
-    each(4, "add n ./c"); // both went on alone
+    each(4, "add n ./c"); // Both disks have been used separately.
     done("stop n");
     each(4, "assemble n ./c ./d");
   }

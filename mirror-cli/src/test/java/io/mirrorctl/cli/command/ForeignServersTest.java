@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Members on NBD servers that do not promise all nodes the same data. */
+/** Tests members on NBD servers that do not guarantee that all nodes see the same data. */
 @Timeout(GiveUp.SECONDS)
 class ForeignServersTest {
   private static final Pattern ADVICE = Pattern.compile("name the disk '([^']+)'");
@@ -47,7 +47,7 @@ class ForeignServersTest {
     }
   }
 
-  /** nbdkit, which promises as much as its filter lets it. */
+  /** Starts nbdkit with a filter that determines whether it gives that guarantee. */
   private String nbdkit(String name, boolean promises) throws Exception {
     Path socket = directory.resolve(name);
     String mode = "multi-conn-mode=" + (promises ? "unsafe" : "disable");
@@ -78,7 +78,7 @@ class ForeignServersTest {
     }
   }
 
-  /** What a refusal says that the disk is to be called instead. */
+  /** Returns the disk address that a refusal suggests using instead. */
   private static String advised(Cli.Run refused) {
     assertThat(refused.code()).as(refused.err()).isEqualTo(4);
     Matcher advice = ADVICE.matcher(refused.err());

@@ -20,7 +20,7 @@ class HelpTest {
   private static final Pattern OPTION = Pattern.compile("(?<![a-z-])--[a-z][a-z-]*");
   private static final Pattern REFERENCE = Pattern.compile("mirrorctl\\s+help\\s+([a-z-]+)");
 
-  /** Options of mdadm and systemctl, which are named as such. */
+  /** Options of mdadm and systemctl, which the help identifies as such. */
   private static final Set<String> OF_OTHERS = Set.of("--examine", "--now");
 
   static List<String> topics() {

@@ -13,7 +13,7 @@ import java.util.Set;
 import java.util.TreeSet;
 import java.util.regex.Pattern;
 
-/** What a process tells over HTTP. */
+/** Test helpers that read a process's HTTP endpoints. */
 public final class Http {
   private Http() {}
 
@@ -26,7 +26,7 @@ public final class Http {
     }
   }
 
-  /** The value of the one sample that begins with this. */
+  /** Returns the value of the only sample that begins with the given text. */
   public static double value(String metrics, String sample) {
     return metrics
         .lines()
@@ -38,7 +38,7 @@ public final class Http {
         .orElseThrow(() -> new AssertionError("no %s in%n%s".formatted(sample, metrics)));
   }
 
-  /** The names of all metrics. */
+  /** Returns the names of all metrics. */
   public static Set<String> names(String metrics) {
     Set<String> names = new TreeSet<>();
     metrics
@@ -48,7 +48,7 @@ public final class Http {
     return names;
   }
 
-  /** The names with this prefix that docs/reference/metrics.md has. */
+  /** Returns the metric names with the given prefix that docs/reference/metrics.md lists. */
   public static Set<String> documented(String prefix) throws IOException {
     Set<String> names = new TreeSet<>();
     Pattern.compile("`(%s[a-z_]+)`".formatted(prefix))

@@ -31,7 +31,10 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Whatever disks are called now, clients get the array that they know, or none. */
+/**
+ * Verifies that clients get either the array that they expect or no array, no matter how the disks
+ * have been renamed.
+ */
 class IdentityTest {
   private static final int DATA_OFFSET = 0x80;
 
@@ -45,7 +48,7 @@ class IdentityTest {
     }
   }
 
-  /** An array of these disks, whose data begins with its name. */
+  /** Creates an array on the given disks, whose data begins with the array's name. */
   private void create(String name, String... disks) throws IOException {
     Object[] arguments = new Object[disks.length + 3];
     arguments[0] = "create";
@@ -77,7 +80,7 @@ class IdentityTest {
     return new ScanConfig(List.of(), List.of(arrays));
   }
 
-  /** It remembers what its predecessors had in use. */
+  /** Starts a node, which remembers the arrays that earlier nodes of the test used. */
   private void start(ScanConfig scan, NodeRequest.Assemble... typed) throws Exception {
     if (node != null) {
       node.close();
@@ -95,14 +98,14 @@ class IdentityTest {
     return Cli.at(node.socket().orElseThrow(), arguments);
   }
 
-  /** What clients of an array read. */
+  /** Returns the data that clients of the array read. */
   private String served(String array) throws IOException {
     ByteBuffer begin = ByteBuffer.allocate(16);
     node.device(array).read(0, begin);
     return new String(begin.array(), UTF_8).strip().replace("\0", "");
   }
 
-  /** Each disk gets the name of the next one, the last that of the first. */
+  /** Renames each disk to the name of the next one, and the last disk to the name of the first. */
   private void rotate(String... disks) throws IOException {
     Files.move(at(disks[disks.length - 1]), at("aside"));
     for (int i = disks.length - 1; i > 0; i--) {
@@ -178,7 +181,7 @@ class IdentityTest {
         .contains("belong to array two", "the names of disks have changed places");
   }
 
-  /** What had the name here is known, though no other array is configured. */
+  /** The node remembers which array had the name, although no other array is configured. */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void namesThatChangedPlacesWithAStrangersAreNoticed(boolean covered) throws Exception {
@@ -198,7 +201,7 @@ class IdentityTest {
       assertThat(served("one")).isEqualTo("one");
     } else {
       assertThat(run("detail", "one").err())
-          .contains("belong to array stranger", "the one that was one here is on")
+          .contains("belong to array stranger", "the array that was one here is on")
           .contains(at("c").toString());
     }
   }
@@ -249,7 +252,7 @@ class IdentityTest {
     assertThat(served("old")).isEqualTo("old.");
   }
 
-  /** As somebody types who knows how the disks were called before the last boot. */
+  /** The operator types the names that the disks had before the last boot. */
   @Test
   void anArrayThatHadItsOwnNameHereIsNotTakenForOneThatIsInSight() throws Exception {
     create("one", "a", "b");
@@ -268,7 +271,7 @@ class IdentityTest {
     assertThat(run("assemble", "two", at("c"), at("d")).code()).isZero();
   }
 
-  /** The configuration was changed, and the old disks are still there. */
+  /** The configuration has changed, and the old disks are still present. */
   @Test
   void otherDisksThatAreConfiguredOnPurposeAreTaken() throws Exception {
     create("data", "a", "b");
@@ -295,7 +298,7 @@ class IdentityTest {
     assertThat(typed.out()).contains("its superblocks call it old");
   }
 
-  /** What a node knows of an array that somebody looks into. */
+  /** What a node knows about an array that an operator inspects. */
   enum Known {
     NOTHING,
     BY_ITS_DISKS,
@@ -303,7 +306,7 @@ class IdentityTest {
     FROM_BEFORE
   }
 
-  /** Which of two copies is the right one is seen by looking at both. */
+  /** An operator identifies the correct copy by inspecting both. */
   @ParameterizedTest
   @EnumSource
   void theHalvesOfAStoppedArrayCanBeLookedAtSideBySide(Known known) throws Exception {
@@ -346,7 +349,7 @@ class IdentityTest {
     assertThat(run("assemble", "v", at("a"), at("b")).out()).contains("clean, 2 of 2");
   }
 
-  /** Its name there is new, and its disks are where they always were. */
+  /** The name is new on the node, and the disks have not moved. */
   @Test
   void anArrayOfTheConfigurationCanBeUsedUnderANameThatIsNew() throws Exception {
     create("v", "a", "b");
@@ -360,7 +363,7 @@ class IdentityTest {
     assertThat(other.out()).contains("its superblocks call it v");
   }
 
-  /** A look at one half does not say that the other one was given up. */
+  /** Inspecting one copy does not mean that the other copy has been failed. */
   @Test
   void aLookAtOneHalfLeavesTheArrayAsItWas() throws Exception {
     create("v", "a", "b");
@@ -375,7 +378,7 @@ class IdentityTest {
     assertThat(other.code()).as(other.err()).isZero();
   }
 
-  /** A safety copy lies where the node looks for members. */
+  /** A backup copy is located where the node searches for members. */
   @Test
   void aCopyIsNotTakenForTheDiskThatTheArrayHad() throws Exception {
     create("v", "a", "b");
@@ -403,7 +406,7 @@ class IdentityTest {
     }
   }
 
-  /** x3 takes the place of x1, of which the configuration still tells. */
+  /** Replaces x1 with x3, while the configuration still lists x1. */
   private ScanConfig replaced() throws Exception {
     create("web", "x1", "x2");
     ScanConfig scan = config(wanted("web", false, "x1", "x2"));
@@ -434,11 +437,11 @@ class IdentityTest {
 
     assertThat(run("status").out()).contains("web : clean", "[2/2]");
     assertThat(run("detail", "web").out())
-        .contains(at("x3") + " is a member, too")
+        .contains(at("x3") + " is also a member")
         .doesNotContain("re-add", "--run");
   }
 
-  /** The second one gets the number that the first disk had. */
+  /** The second new disk gets the device number that the first disk had. */
   @Test
   void twoDisksThatTookTheOldOnesPlacesAreFoundAtTheNextStart() throws Exception {
     ScanConfig scan = replaced();
@@ -453,7 +456,7 @@ class IdentityTest {
     assertThat(run("status").out()).contains("web : clean", "[2/2]");
   }
 
-  /** Another host, or a container that keeps nothing. */
+  /** This happens on another host, or in a container without persistent state. */
   @Test
   void whoDoesNotKnowThatDiskIsToldOfItAndNeverLedToTheOldOne() throws Exception {
     ScanConfig scan = replaced();
@@ -481,14 +484,17 @@ class IdentityTest {
     Cli.Run alone = run("assemble", "web", at("x1"), "--run");
     assertThat(alone.code()).isEqualTo(4);
     assertThat(alone.err())
-        .contains("gone on without " + at("x1"))
+        .contains("kept running without " + at("x1"))
         .endsWith("mirrorctl assemble web %s %s\n".formatted(at("x2"), at("x3")));
     assertThat(run("assemble", "web", at("x1")).err())
         .contains("%s and %s belong to the array".formatted(at("x2"), at("x3")))
         .endsWith("mirrorctl assemble web %s %s\n".formatted(at("x2"), at("x3")));
   }
 
-  /** Another host, or a node that remembers nothing: what lies beside the disk tells. */
+  /**
+   * On another host, or on a node without saved state, the neighboring disk reveals that the disk
+   * is stale.
+   */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void aDiskDoesNotStartTheArrayAloneBesideOneThatWentOnWithoutIt(boolean run) throws Exception {
@@ -504,14 +510,17 @@ class IdentityTest {
 
     assertThat(alone.code()).as(alone.err()).isEqualTo(4);
     assertThat(alone.err())
-        .contains("gone on without " + at("a"))
+        .contains("kept running without " + at("a"))
         .endsWith("mirrorctl assemble v %s\n".formatted(at("b")));
     assertThat(run("assemble", "v", at("b")).code()).isZero();
     assertThat(run("stop", "v").code()).isZero();
     assertThat(run("assemble", "v", at("a"), "--run", "--force").code()).isZero();
   }
 
-  /** Of two members one failed; the other, which went on alone, is gone at the next start. */
+  /**
+   * One of two members failed. The other member, which kept running alone, is missing at the next
+   * start.
+   */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void aDiskThatWasGivenUpDoesNotStartTheArrayAloneUnlessForced(boolean renamed) throws Exception {
@@ -530,9 +539,9 @@ class IdentityTest {
 
     String said = run("detail", "v").err();
     assertThat(said)
-        .contains("had been given up when the array was last in use here, on " + at("b"))
+        .contains("had been marked as failed when the array was last in use here, on " + at("b"))
         .doesNotContain("run: true");
-    assertThat(run("assemble", "--scan").out()).contains("had been given up");
+    assertThat(run("assemble", "--scan").out()).contains("had been marked as failed");
     assertThat(run("stop", "v").code()).isZero();
     Path old = at(renamed ? "b" : "a");
     assertThat(run("assemble", "v", old, "--run").code()).isEqualTo(4);
@@ -540,7 +549,7 @@ class IdentityTest {
     assertThat(forced.code()).as(forced.err()).isZero();
   }
 
-  /** What can be wrong with a disk. */
+  /** The faults that a disk can have. */
   enum Wrong {
     MISSING,
     WIPED,

@@ -11,7 +11,7 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-/** What people copy opens no door to everybody by leaving the address out. */
+/** Verifies that no example listens on all interfaces because it omits the address. */
 class ListeningExamplesTest {
   private static final Pattern EVERY_INTERFACE =
       Pattern.compile("(--(?:nbd|iscsi)[ =]|(?:nbd|iscsi): *\\[?\"?|--zookeeper-listen[ =]):[0-9]");
@@ -30,7 +30,7 @@ class ListeningExamplesTest {
     for (Path root : SHOWN) {
       try (Stream<Path> files = Files.walk(root)) {
         for (Path file : files.filter(Files::isRegularFile).toList()) {
-          assertThat(Files.readString(file, ISO_8859_1)) // also a picture
+          assertThat(Files.readString(file, ISO_8859_1)) // The file may be an image.
               .as(file.toString())
               .doesNotContainPattern(EVERY_INTERFACE);
         }

@@ -15,12 +15,17 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-/** A test reads each code block of the pages for users, or a table says why none does. */
+/**
+ * Verifies that each code block in the user documentation is either tested or listed in a table
+ * with the reason why it is not.
+ */
 class ManualCoverageTest {
   private static final Pattern CALL =
       Pattern.compile("Manual\\.block\\(\\s*\"([^\"]+)\",\\s*\"([^\"]+)\"\\)");
 
-  /** Page, words in the block, and what it needs that tests do not have. */
+  /**
+   * The untested blocks: the page, words in the block, and the requirement that tests cannot meet.
+   */
   private static final String NOT_TYPED =
       """
       README.md   | mvn verify                | it runs these tests; .ci/run types it
@@ -47,7 +52,7 @@ class ManualCoverageTest {
     }
   }
 
-  /** Tests that take all blocks of a kind. */
+  /** Returns whether a test covers all blocks of this kind. */
   private static boolean isOfATestedKind(Block block) {
     return switch (block.page() + " " + block.kind()) {
       case "operating.md console", "iscsi.md console" -> true; // OperatingIT

@@ -24,11 +24,14 @@ import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.node.ObjectNode;
 import tools.jackson.dataformat.yaml.YAMLMapper;
 
-/** The files that the manual prints, read by the programs that they are for. */
+/**
+ * Verifies that the files shown in the manual are accepted by the programs for which they are
+ * intended.
+ */
 class ManualFilesTest {
   private static final YAMLMapper YAML = new YAMLMapper();
 
-  /** Stands for /etc/mirrorctl, and has the files that the manual makes there. */
+  /** A stand-in for /etc/mirrorctl, with the files that the manual creates there. */
   @TempDir static Path etc;
 
   @TempDir Path directory;
@@ -41,7 +44,9 @@ class ManualFilesTest {
     Files.setPosixFilePermissions(secret, PosixFilePermissions.fromString("rw-------"));
   }
 
-  /** The status of a script, which finds programs in its directory first. */
+  /**
+   * Runs a script, with the given directory first on its search path, and returns its exit status.
+   */
   private static int shell(String script, Path place, Map<String, String> environment)
       throws IOException, InterruptedException {
     var shell = new ProcessBuilder("sh", "-c", script).directory(place.toFile());
@@ -63,7 +68,7 @@ class ManualFilesTest {
     return Manual.blocks().stream().filter(ManualFilesTest::isOfANode).toList();
   }
 
-  /** Most blocks are lines to add to the file of a node in a cluster. */
+  /** Most blocks are lines to add to the configuration file of a cluster node. */
   @ParameterizedTest
   @MethodSource("ofNodes")
   void aNodeCanStart(Block block) throws IOException {
@@ -127,10 +132,10 @@ class ManualFilesTest {
     var before = (Properties) System.getProperties().clone();
     String admin = "zookeeper.admin.enableServer";
     try {
-      System.clearProperty(admin); // an embedded server of an earlier test has set it
+      System.clearProperty(admin); // An embedded server of an earlier test has set this property.
       config.parseProperties(lines);
 
-      // it makes a system property of each key that it does not know itself
+      // ZooKeeper turns each key that it does not recognize into a system property.
       assertThat(System.getProperties().keySet())
           .filteredOn(key -> key.equals(admin) || !before.containsKey(key))
           .filteredOn(key -> !key.toString().contains(".server."))

@@ -22,7 +22,7 @@ public final class MemberImages {
 
   private MemberImages() {}
 
-  /** A file of zeroes that takes no space. */
+  /** Creates a sparse file of zeros. */
   public static Path sparse(Path file, long bytes) throws IOException {
     try (var made = new RandomAccessFile(file.toFile(), "rw")) {
       made.setLength(bytes);
@@ -30,7 +30,7 @@ public final class MemberImages {
     return file;
   }
 
-  /** A member that a Linux kernel wrote. */
+  /** Creates a member from a fixture that a Linux kernel wrote. */
   public static Path ofKernel(Path file, String fixture, int member) throws IOException {
     return Files.write(file, new KernelFixture(fixture).image(member));
   }
@@ -71,7 +71,7 @@ public final class MemberImages {
     return ByteBuffer.wrap(read(file, SUPERBLOCK + at, 4)).order(ByteOrder.LITTLE_ENDIAN).getInt();
   }
 
-  /** Changes an int of the superblock and leaves the checksum wrong. */
+  /** Changes an int in the superblock without updating the checksum. */
   public static void damageSuperblock(Path file, int at, int value) throws IOException {
     write(
         file,
@@ -79,7 +79,7 @@ public final class MemberImages {
         ByteBuffer.allocate(4).order(ByteOrder.LITTLE_ENDIAN).putInt(value).array());
   }
 
-  /** Changes an int of the superblock and makes the checksum right again. */
+  /** Changes an int in the superblock and updates the checksum. */
   public static void changeSuperblock(Path file, int at, int value) throws IOException {
     damageSuperblock(file, at, value);
     ByteBuffer block =

@@ -16,7 +16,7 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.ObjectMapper;
 import tools.jackson.dataformat.yaml.YAMLMapper;
 
-/** What the Grafana board and the alarms under {@code packaging} ask of metrics. */
+/** The metric queries of the Grafana dashboard and the alerts under {@code packaging}. */
 public final class MetricQueries {
   private static final Path PACKAGING = Path.of("../packaging");
   private static final Pattern SELECTOR = Pattern.compile("(mirrorctl_[a-z_]+)(\\{[^}]*})?");
@@ -24,15 +24,15 @@ public final class MetricQueries {
   private static final Pattern GROUPING = Pattern.compile("(?:by|on|ignoring) ?\\(([^)]*)\\)");
   private static final Pattern SHOWN = Pattern.compile("\\{\\{ ?(?:\\$labels\\.)?([a-z_]+) ?}}");
 
-  /** Prometheus gives these to all that it reads, or makes them itself. */
+  /** The labels that Prometheus adds to everything that it scrapes, or generates itself. */
   private static final Set<String> PROMETHEUS = Set.of("instance", "job", "le");
 
   private MetricQueries() {}
 
   /**
-   * What is asked for and is not there: metrics, their labels, and values of labels.
+   * Returns the metrics, labels and label values that are queried but do not exist.
    *
-   * @param metrics as a node tells them
+   * @param metrics the metrics as a node exports them
    */
   public static Set<String> missing(String metrics) throws IOException {
     Set<String> missing = new TreeSet<>();
@@ -67,7 +67,7 @@ public final class MetricQueries {
     return missing;
   }
 
-  /** Everything that has a query: panels' targets, and alarms. */
+  /** Returns everything that contains a query: the targets of panels, and the alerts. */
   private static List<JsonNode> asking() throws IOException {
     JsonNode board = new ObjectMapper().readTree(read("grafana/mirrorctl.json"));
     JsonNode alarms = new YAMLMapper().readTree(read("prometheus/alerts.yml"));
@@ -96,7 +96,10 @@ public final class MetricQueries {
         .toList();
   }
 
-  /** As samples have it: each value that may match, or any if that is for the user to choose. */
+  /**
+   * Returns the label in the form that samples use, once for each value that may match, or with any
+   * value if the user chooses it.
+   */
   private static Stream<String> wanted(MatchResult matcher) {
     String label = matcher.group(1) + "=\"";
     if (PROMETHEUS.contains(matcher.group(1))) {

@@ -45,7 +45,7 @@ class MirrorctlTest {
     assertThat(Cli.run("--help").out())
         .isEqualTo(Mirrorctl.commandLine().getUsageMessage())
         .contains("examine-bitmap")
-        .doesNotContain("completion-words"); // hidden
+        .doesNotContain("completion-words"); // This command is hidden.
   }
 
   @Test
@@ -113,8 +113,8 @@ class MirrorctlTest {
         "status --sokcet s | unknown option --sokcet; did you mean --socket?",
         "grow v --members two | Invalid value for option '--members': \"two\" is not an integer;"
             + " see mirrorctl grow --help",
-        "grow v --size 12Q | Invalid value for option '--size': \"12Q\" is no size: a number is"
-            + " expected, with K, M, G or T behind it, or max; see mirrorctl grow --help"
+        "grow v --size 12Q | Invalid value for option '--size': \"12Q\" is not a valid size: a number is"
+            + " expected, with an optional suffix K, M, G or T, or max; see mirrorctl grow --help"
       })
   void whatIsWrongIsSaidWithoutTheWordsOfJava(String line, String sentence) {
     assertThat(Cli.run((Object[]) line.split(" ")).err())

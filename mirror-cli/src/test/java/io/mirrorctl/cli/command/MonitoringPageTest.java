@@ -13,11 +13,17 @@ import java.util.regex.Pattern;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-/** Messages stand in docs/monitoring.md as the program prints them, so that a search finds them. */
+/**
+ * Verifies that docs/monitoring.md quotes messages exactly as the program prints them, so that a
+ * search finds them.
+ */
 class MonitoringPageTest {
   private static final Path PAGE = Path.of("../docs/monitoring.md");
 
-  /** A message in the first column of a table; {@code ...} stands for names and numbers. */
+  /**
+   * Matches a message in the first column of a table, in which {@code ...} represents names and
+   * numbers.
+   */
   private static final Pattern MESSAGE = Pattern.compile("(?m)^\\| `([^`|]+)`");
 
   @Test
@@ -37,7 +43,10 @@ class MonitoringPageTest {
     }
   }
 
-  /** All sources and problem codes, each text in one piece however many lines it takes. */
+  /**
+   * Returns all sources and problem codes, with each string joined into one piece even if it spans
+   * several lines.
+   */
   private static String program() throws IOException {
     var text = new StringBuilder();
     for (Path sources : Checkout.inEachModule("src/main/java")) {

@@ -39,7 +39,10 @@ import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.JsonNode;
 
 class NodeCommandsTest {
-  /** Where data begins is for create to choose; far behind it is data for sure. */
+  /**
+   * An offset that is certainly within the data area, wherever create places the start of that
+   * area.
+   */
   private static final long IN_DATA = 5 << 20;
 
   @TempDir Path directory;
@@ -133,7 +136,7 @@ class NodeCommandsTest {
     assertThat(status.get("diskIo").get("reason").isNull()).isTrue();
   }
 
-  /** As mdadm's test 01r1fail. */
+  /** Corresponds to mdadm's test 01r1fail. */
   @Test
   void aMemberFailsLeavesAndComesBack() throws IOException {
     List<Path> disks = rig.mirror();
@@ -152,14 +155,14 @@ class NodeCommandsTest {
     assertThat(states()).containsExactly("in-sync", "in-sync");
   }
 
-  /** As disks have names by their ids, and those that the kernel's log has. */
+  /** Disks have by-id names as well as the names that appear in the kernel log. */
   @Test
   void aMemberIsKnownByEachOfItsPaths() throws IOException {
     List<Path> disks = rig.mirror();
     Path other = Files.createSymbolicLink(directory.resolve("by-id"), disks.get(1));
 
     assertThat(rig.run("add", "m", other).err()).contains(disks.get(1) + " is in m already");
-    assertThat(done("fail", "m", other).out()).startsWith(disks.get(1) + " is not used any more");
+    assertThat(done("fail", "m", other).out()).startsWith(disks.get(1) + " is no longer used");
     assertThat(states()).containsExactly("in-sync", "faulty");
     done("re-add", "m", other, "--wait");
     done("fail", "m", other);
@@ -208,14 +211,15 @@ class NodeCommandsTest {
   @ValueSource(strings = {"--bitmap=internal", "--cluster=c"})
   void addWithWaitTellsWhatNoDiskCouldRead(String bitmap) throws IOException {
     SimDisk sick = new SimDisk("sick", NodeRig.DISK_BYTES);
-    sick.write(5 << 20, ByteBuffer.allocate(1 << 16), WriteOption.NONE); // no hole
+    // Write data, so that the range is not a hole.
+    sick.write(5 << 20, ByteBuffer.allocate(1 << 16), WriteOption.NONE);
     var exports = new NbdExports();
     exports.add("sick", sick, "");
     Path socket = directory.resolve("sick.sock");
     try (var _ = NbdServer.start(NbdServerConfig.on(new Endpoint.Unix(socket)), exports)) {
       String disk = "nbd+unix:///sick?socket=" + socket;
       assertThat(Cli.run("create", "m", disk, "--assume-clean", bitmap).code()).isZero();
-      done("assemble", "m", disk, "--force"); // for this node alone
+      done("assemble", "m", disk, "--force"); // Assemble the array for this node alone.
       done("grow", "m", "--members", 2);
       sick.inject(SimFault.reads(SectorRange.ofLength(5 << 11, 1), IoFailure.MEDIUM));
       Path added = rig.file("c", NodeRig.DISK_BYTES);
@@ -239,11 +243,11 @@ class NodeCommandsTest {
     assertThat(refused.code()).isEqualTo(4);
     assertThat(refused.err()).contains(other.toString());
 
-    // had the node kept it open, it would be busy now
+    // If the node had kept the disk open, the disk would be busy now.
     assertThat(done("add", "m", other, "--force").code()).isZero();
   }
 
-  /** As mdadm's test 01replace. */
+  /** Corresponds to mdadm's test 01replace. */
   @Test
   void aMemberIsReplacedWhileItStaysInUse() throws IOException {
     List<Path> disks = rig.mirror();
@@ -261,7 +265,7 @@ class NodeCommandsTest {
         .containsExactlyInAnyOrder(next.toString(), disks.get(1).toString());
   }
 
-  /** As mdadm's test 02r1add. */
+  /** Corresponds to mdadm's test 02r1add. */
   @Test
   void anArrayGrowsInMembersAndSize() throws IOException {
     rig.mirror();
@@ -360,7 +364,7 @@ class NodeCommandsTest {
     assertThat(late.code()).isEqualTo(1);
     assertThat(late.err()).contains("is not idle after 50 ms");
 
-    done("sync", "m", "--max", "1K"); // below the minimum, which stays for later
+    done("sync", "m", "--max", "1K"); // This is below the minimum, which is kept for later.
     done("sync", "m", "--max", "max", "--resume");
     done("wait", "m", "--for", "in-sync");
     assertThat(rig.run("sync", "m", "--min", "1G", "--max", "1M").code()).isEqualTo(2);
@@ -426,7 +430,7 @@ class NodeCommandsTest {
     assertThat(done("assemble", "m", disks.get(0), "--run").out()).contains("degraded");
   }
 
-  /** As mdadm's test 00readonly. */
+  /** Corresponds to mdadm's test 00readonly. */
   @Test
   void aReadOnlyArrayIsNotWrittenAtAll() throws IOException {
     List<Path> disks = rig.members(BitmapKind.INTERNAL, "a", "b");
@@ -547,7 +551,7 @@ class NodeCommandsTest {
                     ? "{\"reply\":\"done\",\"value\":[]}\n"
                     : "{\"reply\":\"failed\",\"message\":\"unknown\",\"exit\":2}\n"));
       } catch (IOException e) {
-        return; // the test is over
+        return; // The test has finished.
       }
     }
   }

@@ -19,7 +19,7 @@ import java.nio.file.StandardOpenOption;
 import java.util.Arrays;
 import java.util.List;
 
-/** A node in this process, with member files in a directory. */
+/** A test fixture with a node in this process, whose member files are in a directory. */
 public final class NodeRig implements AutoCloseable {
   public static final long DISK_BYTES = 8 << 20;
   public static final long CHUNK_BYTES = 64 << 10;
@@ -46,7 +46,7 @@ public final class NodeRig implements AutoCloseable {
             Env.system()));
   }
 
-  /** An empty file. */
+  /** Creates an empty file of the given size. */
   public Path file(String name, long bytes) throws IOException {
     Path file = directory.resolve(name);
     try (var out = new RandomAccessFile(file.toFile(), "rw")) {
@@ -55,14 +55,14 @@ public final class NodeRig implements AutoCloseable {
     return file;
   }
 
-  /** New member files of an array whose members are taken to be equal. */
+  /** Creates the member files of a new array whose members are assumed to be identical. */
   public List<Path> members(BitmapKind kind, String... names) throws IOException {
     List<Path> files = Arrays.stream(names).map(directory::resolve).toList();
     new NewFiles(files, DISK_BYTES, CHUNK_BYTES).make("host:m", kind, "c", 4, Env.system());
     return files;
   }
 
-  /** An assembled array m of two members. */
+  /** Creates and assembles an array m with two members. */
   public List<Path> mirror() throws IOException {
     List<Path> files = members(BitmapKind.INTERNAL, "a", "b");
     Cli.Run run = run("assemble", "m", files.get(0), files.get(1));
@@ -72,7 +72,7 @@ public final class NodeRig implements AutoCloseable {
     return files;
   }
 
-  /** Changes a byte of a file behind everybody's back. */
+  /** Overwrites part of a file directly, bypassing the node. */
   public static void overwrite(Path file, long offset, String text) throws IOException {
     try (FileChannel channel = FileChannel.open(file, StandardOpenOption.WRITE)) {
       channel.write(ByteBuffer.wrap(text.getBytes(UTF_8)), offset);
@@ -83,7 +83,7 @@ public final class NodeRig implements AutoCloseable {
     return node.socket().orElseThrow();
   }
 
-  /** The NBD URI of an export. */
+  /** Returns the NBD URI of an export. */
   public String uri(String export) {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("nbd.sock"));
   }

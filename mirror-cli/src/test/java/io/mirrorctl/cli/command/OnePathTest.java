@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Operators learn it if one of two heads listens at every address. */
+/** Tests that operators are notified if one of two heads listens on the wildcard address. */
 @Timeout(GiveUp.SECONDS)
 class OnePathTest {
   @TempDir private Path directory;

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes with fence commands whose ZooKeeper is away for longer than their sessions last. */
+/** Tests nodes with fence commands when ZooKeeper is down for longer than their session timeout. */
 @Tag("slow")
 class OutageTest {
   @TempDir Path directory;
@@ -45,7 +45,9 @@ class OutageTest {
       CommandRig node =
           CommandRig.start(
               CommandRig.cluster(zookeeper, name)
-                  .withSessionTimeout(Duration.ofSeconds(7)) // as short as a halt of 5 s allows
+                  .withSessionTimeout(
+                      Duration.ofSeconds(
+                          7)) // This is the shortest timeout that a halt of 5 s allows.
                   .withFence("echo $MIRRORCTL_NODE >> '%s'".formatted(fenced)),
               directory,
               name);

@@ -20,19 +20,20 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.ParameterException;
 
 /**
- * A command line in a text, {@code mirrorctl confirm %s PATH while it is being added} for example:
- * what people would type of it, up to a sign of punctuation or up to the words of the sentence that
- * go on. What they fill in is {@code %s}, in units {@code %i}, or in capitals.
+ * A command line that is embedded in a text, such as {@code mirrorctl confirm %s PATH while it is
+ * being added}. The command is the part that a user would type, which ends at a punctuation mark or
+ * where the sentence continues. Placeholders are written as {@code %s}, as {@code %i} in systemd
+ * units, or in capitals.
  */
 final class PrintedCommand {
-  /** What follows the name of the program where no command is meant. */
+  /** Words that follow the program name in prose and are not commands. */
   private static final ImmutableSet<String> PROSE =
       ImmutableSet.of("array", "as", "claim", "disk", "manual", "note", "store");
 
-  /** What the launcher does itself, before there is a Java program. */
+  /** Commands that the launcher handles itself, before Java starts. */
   private static final ImmutableSet<String> OF_THE_LAUNCHER = ImmutableSet.of("archive-classes");
 
-  /** Options of other programs, which the texts name as such. */
+  /** Options that the texts identify as belonging to other programs. */
   private static final ImmutableSet<String> OF_OTHERS =
       ImmutableSet.of(
           "--add-exports",
@@ -68,9 +69,11 @@ final class PrintedCommand {
   private static final Pattern FILLED_IN =
       Pattern.compile("%(?:\\d+\\$)?[sdi]|[A-Z][A-Z0-9:_-]*|\\$\\{?\\w+}?");
   private static final Map<String, String> KNOWN =
-      Map.of("$OPTIONS", "--nbd=10.0.0.7:10810"); // of the unit of a disk server
+      Map.of(
+          "$OPTIONS",
+          "--nbd=10.0.0.7:10810"); // This variable is used in the unit of a disk server.
 
-  /** By what the help calls them. */
+  /** Sample values, keyed by their labels in the help. */
   private static final Map<String, String> OF_TARGETS =
       Map.of(
           "IQN", "iqn.2026-01.com.example:x",
@@ -83,11 +86,11 @@ final class PrintedCommand {
   private final Kind kind;
 
   private enum Kind {
-    /** Behind the name of the program, with words of a sentence behind it perhaps. */
+    /** The command follows the program name, and the sentence may continue after it. */
     IN_A_SENTENCE,
-    /** Behind the name of the program, and nothing else. */
+    /** The command follows the program name, and nothing else follows. */
     WHOLE,
-    /** Without the name of the program: a command that is named, perhaps with some of its words. */
+    /** The command is mentioned without the program name, possibly with some of its arguments. */
     NAMED
   }
 
@@ -102,7 +105,7 @@ final class PrintedCommand {
     this.kind = kind == Kind.WHOLE && text.endsWith(" ...") ? Kind.NAMED : kind;
   }
 
-  /** What is wrong with the commands in a text. */
+  /** Returns the problems of the commands in a text. */
   static List<String> problems(PrintedText text) {
     return in(text).stream().flatMap(command -> command.problem().stream()).toList();
   }
@@ -122,7 +125,10 @@ final class PrintedCommand {
         : commands;
   }
 
-  /** The options in a text that neither a command nor a program named there has. */
+  /**
+   * Returns the options in a text that belong neither to a command nor to a program that the text
+   * names.
+   */
   static List<String> unknownOptions(PrintedText text) {
     Set<String> known = new HashSet<>(OF_OTHERS);
     addOptions(ALL, known);
@@ -140,7 +146,7 @@ final class PrintedCommand {
     command.getSubcommands().values().forEach(below -> addOptions(below, to));
   }
 
-  /** The command that these words name, perhaps one below another; null if they name none. */
+  /** Returns the command or subcommand that these words name, or null if there is none. */
   private static @Nullable CommandLine named(List<String> words) {
     CommandLine command = ALL.getSubcommands().get(words.getFirst());
     for (int i = 1; command != null && i < words.size(); i++) {
@@ -180,11 +186,11 @@ final class PrintedCommand {
     return Optional.of(said(problem));
   }
 
-  /** Up to the last word that is no part of a sentence. */
+  /** Returns the number of words up to the last one that cannot be part of a sentence. */
   private int leastWords() {
     int least = words.size();
     if (least == 2 && words.getFirst().equals("help")) {
-      return least; // the sentence ends with the topic
+      return least; // The sentence ends with the topic.
     }
     while (kind == Kind.IN_A_SENTENCE
         && least > 1
@@ -211,7 +217,7 @@ final class PrintedCommand {
     return "mirrorctl %s: %s".formatted(String.join(" ", words), problem);
   }
 
-  /** The first words, with something in the places that are to be filled in. */
+  /** Returns the first words, with sample values substituted for the placeholders. */
   private List<String> typed(int count) {
     CommandLine command = named(words);
     var typed = new ArrayList<String>();
@@ -227,7 +233,10 @@ final class PrintedCommand {
     return typed;
   }
 
-  /** What the help calls the word at this place; empty if it is no parameter. */
+  /**
+   * Returns the help's label for the word at this position, or an empty string if it is not a
+   * parameter.
+   */
   private static String label(@Nullable CommandLine command, int place) {
     if (command == null) {
       return "";
@@ -263,18 +272,21 @@ final class PrintedCommand {
     return Set.of("N", "S").contains(option.paramLabel()) ? "2" : "x" + place;
   }
 
-  /** Why the command itself does not take it, if it is one that only asks a node or explains. */
+  /**
+   * Returns why the command itself rejects the arguments, if it is a command that only contacts a
+   * node or prints help.
+   */
   private static Optional<String> refusal(List<String> typed) {
     CommandLine command = named(typed);
     var words = new ArrayList<>(typed);
     if (words.contains("--check")) {
-      return Optional.empty(); // it reads a file
+      return Optional.empty(); // This command reads a file.
     } else if (command != null && command.getCommand() instanceof NodeSubcommand) {
       int socket = words.indexOf("--socket");
       if (socket >= 0) {
         words.subList(socket, socket + 2).clear();
       }
-      words.remove("--reconnect"); // by which monitor waits for a node
+      words.remove("--reconnect"); // With this option, monitor would wait for a node.
       words.addAll(List.of("--socket", "/nonexistent/node.sock"));
     } else if (command == null || !(command.getCommand() instanceof HelpCommand)) {
       return Optional.empty();

@@ -12,8 +12,8 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /**
- * Every command line that the program or a document prints can be typed. The command line's own
- * parser judges; what would ask a node runs as far as that, without one.
+ * Tests that every command line that the program or a document prints is valid. The real parser
+ * checks each one. Commands that contact a node run up to that point, without a node.
  */
 class PrintedCommandsTest {
   private static final String WHAT_TO_DO =

@@ -23,16 +23,16 @@ import javax.tools.StandardJavaFileManager;
 import javax.tools.ToolProvider;
 
 /**
- * A text that people read, and where it stands: a string of the sources, with {@code %s} for what
- * is put into it, or a line of a document.
+ * A user-visible text and its location. The text is either a string in the sources, with {@code %s}
+ * for inserted values, or a line of a document.
  *
- * @param isCode whether it is all to be typed, as what stands between backquotes is
+ * @param isCode whether the whole text is meant to be typed, like text between backquotes
  */
 record PrintedText(String place, String text, boolean isCode) {
   private static final Path PROJECT = Path.of("..").toAbsolutePath().normalize();
   private static final Pattern CODE = Pattern.compile("`([^`]+)`");
 
-  /** The strings of all modules, what {@code help} tells among them. */
+  /** Returns the strings of all modules, including the text that {@code help} prints. */
   static List<PrintedText> ofSources() throws IOException {
     JavaCompiler compiler = ToolProvider.getSystemJavaCompiler();
     try (StandardJavaFileManager files = compiler.getStandardFileManager(null, null, null)) {
@@ -70,7 +70,7 @@ record PrintedText(String place, String text, boolean isCode) {
     }
   }
 
-  /** The strings of a source; those that are put together by + are one. */
+  /** Collects the strings of a source file. Strings that are concatenated with + count as one. */
   private static final class Strings extends TreeScanner<Void, Void> {
     private final CompilationUnitTree source;
     private final Trees trees;
@@ -120,7 +120,7 @@ record PrintedText(String place, String text, boolean isCode) {
     }
   }
 
-  /** Documents, help topics, units, and what is beside them. */
+  /** Returns the texts of documents, help topics, systemd units and their accompanying files. */
   static List<PrintedText> ofDocuments() throws IOException {
     var texts = new ArrayList<PrintedText>();
     try (Stream<Path> top = Files.list(PROJECT)) {
@@ -149,7 +149,7 @@ record PrintedText(String place, String text, boolean isCode) {
     for (int i = 0; i < lines.size(); i++) {
       text.append(lines.get(i));
       if (text.toString().endsWith("\\")) {
-        text.setLength(text.length() - 1); // it goes on in the next line
+        text.setLength(text.length() - 1); // The text continues on the next line.
       } else {
         texts.add(new PrintedText(place(file, first + i), text.toString(), isCode));
         text.setLength(0);
@@ -162,7 +162,7 @@ record PrintedText(String place, String text, boolean isCode) {
     return PROJECT.relativize(file.toAbsolutePath().normalize()) + ":" + line;
   }
 
-  /** Blocks of code by line, and what stands between backquotes. */
+  /** Returns each line of the code blocks, and each text between backquotes. */
   private static List<PrintedText> ofMarkdown(Path file) throws IOException {
     List<String> lines = Files.readAllLines(file);
     var texts = new ArrayList<PrintedText>();

@@ -25,7 +25,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What a node brings back by itself after it halted, when others went on meanwhile. */
+/**
+ * Tests the automatic reassembly of an array after a node has halted and the other nodes have
+ * continued.
+ */
 class ReassemblyTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
@@ -53,7 +56,7 @@ class ReassemblyTest {
     try (var _ = zookeeper;
         var _ = stays;
         var _ = returns) {
-      // closed in reverse
+      // The resources are closed in reverse order.
     }
   }
 
@@ -61,7 +64,7 @@ class ReassemblyTest {
     return Awaitility.await().atMost(GiveUp.AFTER);
   }
 
-  /** The node is thrown out while it has no way to A, and B is marked faulty. */
+  /** Ejects the node while it has no path to disk A and disk B is marked faulty. */
   private Path cutOffFromTheOnlyDiskInUse() throws IOException {
     stays.done("fail", "m", b);
     Path away = a.resolveSibling("away");

@@ -17,9 +17,9 @@ import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Range;
 
 /**
- * Each command line of the first release is one still. {@code released/commands.txt} has a line for
- * each of its commands: options and places, how many values each takes, and an exclamation mark
- * where it had to be there.
+ * Tests that every command line of the first release is still valid. {@code released/commands.txt}
+ * has a line for each command of that release. The line lists the options and positional
+ * parameters, the number of values of each, and an exclamation mark for those that were required.
  */
 class ReleasedCommandsTest {
   static Stream<String> commands() throws IOException {

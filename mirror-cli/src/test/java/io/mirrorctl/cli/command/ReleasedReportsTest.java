@@ -18,16 +18,16 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 
 /**
- * Programs find what they found in the reports of the first release. {@code released/keys.txt} has
- * the keys that its commands printed with {@code --json}, each with what its value was, and {@code
- * released/metrics.txt} its metrics with their labels.
+ * Tests that the reports still contain everything that programs could read in the first release.
+ * {@code released/keys.txt} lists the keys that its commands printed with {@code --json}, each with
+ * the type of its value, and {@code released/metrics.txt} lists its metrics with their labels.
  */
 class ReleasedReportsTest {
   private static final Path RELEASED = Path.of("src/test/resources/released");
 
   @TempDir Path directory;
 
-  /** What was printed: for each command and key, the kinds of its values. */
+  /** The types of the printed values, by command and key. */
   private final Map<String, Set<String>> printed = new TreeMap<>();
 
   private void see(String command, Cli.Run run) {
@@ -83,7 +83,7 @@ class ReleasedReportsTest {
     see("examine-bitmap", Cli.run("examine-bitmap", a, "--json"));
     see("zero-superblock", Cli.run("zero-superblock", a, "--dry-run", "--json"));
     see("create", Cli.run("create", "new", spare, b, "--force", "--json"));
-    see("examine-bitmap", Cli.run("examine-bitmap", b, "--json")); // with all bits set
+    see("examine-bitmap", Cli.run("examine-bitmap", b, "--json")); // All bits are set.
 
     List<String> missing = new ArrayList<>();
     for (String line : Files.readAllLines(RELEASED.resolve("keys.txt"))) {

@@ -31,7 +31,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** A boot gives all block devices other names, and each array has its own disks again. */
+/** Tests that each array finds its own disks after a reboot has renamed all block devices. */
 class RenamedDevicesTest {
   private static final int SECTOR_BYTES = 512;
 
@@ -55,7 +55,7 @@ class RenamedDevicesTest {
     devices.clear();
   }
 
-  /** The devices get their numbers in the order of these disks. */
+  /** Simulates a boot that numbers the devices in the order of these disks. */
   private void boot(String... disks) throws IOException {
     shutDown();
     for (String disk : disks) {
@@ -77,7 +77,7 @@ class RenamedDevicesTest {
     }
   }
 
-  /** An array whose data begins with its name. */
+  /** Creates an array whose data begins with its name. */
   private void create(String array, List<String> disks) throws Exception {
     assertThat(Cli.run("create", array, disks.get(0), disks.get(1), "--assume-clean").code())
         .isZero();
@@ -86,7 +86,10 @@ class RenamedDevicesTest {
     forget(array);
   }
 
-  /** As on another host, or in a container that keeps nothing. */
+  /**
+   * Deletes the node's records of the arrays, as on another host or in a container without
+   * persistent state.
+   */
   private void forget(String... arrays) throws IOException {
     for (String array : arrays) {
       awaitNoted("\"%s\"".formatted(array));
@@ -124,7 +127,7 @@ class RenamedDevicesTest {
     return new String(begin.array(), UTF_8).replace("\0", "");
   }
 
-  /** What the node prints of itself, as a later one reads it. */
+  /** Returns the configuration that the node prints, as a later node would read it. */
   private ScanConfig printed() throws IOException {
     return read(run("config").out());
   }
@@ -167,7 +170,10 @@ class RenamedDevicesTest {
     return new WantedArray(array, all(disks), Optional.empty(), false, false, false);
   }
 
-  /** What a configuration of an earlier release says, and notes tell which array that was. */
+  /**
+   * The configuration is in the form of an earlier release, and the node's records identify the
+   * array.
+   */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void anArrayThatIsConfiguredByNamesHasItsOwnDisksAfterEachBoot(boolean typed) throws Exception {
@@ -185,7 +191,7 @@ class RenamedDevicesTest {
     for (List<String> order :
         List.of(
             List.of("c", "d", "a", "b"),
-            List.of("c", "d", "b", "a"), // where they were in the last boot
+            List.of("c", "d", "b", "a"), // These are the positions of the disks in the last boot.
             List.of("empty1", "empty2", "d", "b", "a"),
             List.of("b", "empty1", "c", "a"),
             List.of("a", "b"))) {
@@ -235,7 +241,7 @@ class RenamedDevicesTest {
     assertThat(served("one")).isEqualTo("one");
   }
 
-  /** The copy was made while the array was in use, and the disk itself is gone. */
+  /** The copy was made while the array was in use, and the original disk is missing. */
   @ParameterizedTest
   @ValueSource(strings = {"names", "uuid", "uuid and places"})
   void aCopyDoesNotStandForADiskThatIsGone(String configured) throws Exception {

@@ -67,7 +67,7 @@ class ScanTest {
     return MemberImages.sparse(directory.resolve(name), 8 << 20);
   }
 
-  /** Makes an array of two disks, NAME-0.img and NAME-1.img; returns its UUID. */
+  /** Creates an array of two disks, NAME-0.img and NAME-1.img, and returns its UUID. */
   private UUID create(String name, Object... options) throws IOException {
     Object[] all = new Object[options.length + 5];
     all[0] = "create";
@@ -181,7 +181,7 @@ class ScanTest {
     assertThat(run("detail", "vol").code()).isZero();
   }
 
-  /** A clock that stands still while the process does, and can be put forward. */
+  /** Returns an environment whose clock stops while the process is paused, and can be advanced. */
   private static Env with(AtomicLong nanosAhead) {
     Env system = SteadyTime.env();
     Ticker ticker =
@@ -212,7 +212,7 @@ class ScanTest {
     assertThat(run("detail", "vol").err())
         .contains(
             "1 of 2 members are missing",
-            "it starts 30 s after the node with the disks that are there");
+            "the array starts with the available disks 30 s after the node starts");
     Files.move(away, directory.resolve("a-1.img"));
     Awaitility.await()
         .atMost(GiveUp.AFTER)

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The units of systemd under {@code packaging}. */
+/** Tests the systemd units under {@code packaging}. */
 class UnitsTest {
   private static final Path UNITS = Path.of("..", "packaging", "systemd");
   private static final Path PROGRAM = Path.of("/usr/bin/systemd-analyze");
@@ -54,13 +54,13 @@ class UnitsTest {
   void systemdFindsNothingWrong(String unit) throws IOException, InterruptedException {
     String text =
         Files.readString(UNITS.resolve(unit + ".service"))
-            .replace("/usr/bin/mirrorctl", "/bin/true"); // which must be there
+            .replace("/usr/bin/mirrorctl", "/bin/true"); // The executable must exist.
     Path file = Files.writeString(directory.resolve(unit.replace("@", "@x") + ".service"), text);
 
     assertThat(said(file)).isEmpty();
   }
 
-  /** What systemd finds wrong with a unit. */
+  /** Returns the problems that systemd reports for a unit. */
   private static String said(Path unit) throws IOException, InterruptedException {
     HostNeeds.require(Files.isExecutable(PROGRAM), PROGRAM.toString());
     Process check =
@@ -80,13 +80,13 @@ class UnitsTest {
             "PrivateDevices",
             "DevicePolicy",
             "DeviceAllow",
-            "ProtectClock", // allows one device, and so no other
+            "ProtectClock", // This setting allows one device, and thereby denies all others.
             "ProtectHome",
             "PrivateTmp",
-            "MemoryDenyWriteExecute"); // a JVM cannot live with that
+            "MemoryDenyWriteExecute"); // A JVM cannot run with this setting.
   }
 
-  /** Else a shutdown takes the node away from under a file system that is being unmounted. */
+  /** Otherwise a shutdown would stop the node while a file system is still being unmounted. */
   @Test
   void attachmentsEndBeforeTheNodesAndDisksOfTheirHost() throws IOException, InterruptedException {
     String between = "mirrorctl.target";
@@ -103,7 +103,7 @@ class UnitsTest {
     assertThat(said(Files.copy(UNITS.resolve(between), directory.resolve(between)))).isEmpty();
   }
 
-  /** Else a node cannot leave its cluster, and the others have to fence it. */
+  /** Otherwise a node could not leave its cluster, and the other nodes would have to fence it. */
   @Test
   void nodesEndBeforeTheDiskServersOfTheirHost() throws IOException, InterruptedException {
     String between = "mirrorctl-disks.target";
@@ -148,7 +148,7 @@ class UnitsTest {
         .hasSize(2);
   }
 
-  /** Programs wait at an automount; without one they would write to the disk below it. */
+  /** Programs block at an automount. Without one, they would write to the underlying disk. */
   @Test
   void aMountThatIsNotThereSwallowsNoFiles() throws IOException, InterruptedException {
     String line = Manual.block("mounting.md", "x-systemd.requires");
@@ -169,7 +169,7 @@ class UnitsTest {
     assertThat(made.resolve("remote-fs.target.requires/data.automount")).isSymbolicLink();
     assertThat(Files.readAllLines(made.resolve("data.mount")))
         .contains("Requires=mirrorctl-attach@vol.service", "After=mirrorctl-attach@vol.service");
-    MoreFiles.deleteRecursively(made); // JUnit warns of links that leave its directory
+    MoreFiles.deleteRecursively(made); // JUnit warns about links that leave its directory.
   }
 
   @Test
@@ -185,7 +185,7 @@ class UnitsTest {
         .contains(settings("mirrorctl@.service").get("Environment").getFirst() + "-Xmx");
   }
 
-  /** In blocks, tables and sentences. */
+  /** This covers code blocks, tables and prose. */
   @Test
   void theManualNamesOnlyUnitsThatWeShip() throws IOException {
     Pattern command = Pattern.compile("(?:systemctl (\\S+)|journalctl -u) ([^`\n]*)");
@@ -230,7 +230,9 @@ class UnitsTest {
     assertThat(settings("mirrorctl-monitor.service").get("ExecStart").getFirst())
         .isEqualTo(
             "/usr/bin/mirrorctl monitor --reconnect --min-severity warning --exec /etc/mirrorctl/on-event");
-    for (String program : List.of("mail", "mirrorctl")) { // one shows what it gets, one nothing new
+    for (String program :
+        List.of(
+            "mail", "mirrorctl")) { // One stub shows its input, and the other prints nothing new.
       Path file = directory.resolve(program);
       Files.writeString(
           file, "#!/bin/sh\n[ ${0##*/} = mirrorctl ] || { echo \"$1 $2 $3\"; cat; }\n");

@@ -14,7 +14,7 @@ import picocli.CommandLine.ArgGroup;
 import picocli.CommandLine.Command;
 import picocli.CommandLine.Option;
 
-/** The short commands about an array as a whole. */
+/** The small commands that operate on an array as a whole. */
 public final class ArrayCommands {
   private ArrayCommands() {}
 
@@ -77,7 +77,7 @@ public final class ArrayCommands {
     @ArgGroup(multiplicity = "1", exclusive = false)
     private Wish wish;
 
-    /** At least one of them. */
+    /** The options, of which at least one is required. */
     private static final class Wish {
       @Option(
           names = "--pause",
@@ -149,7 +149,8 @@ public final class ArrayCommands {
       var _ = ask(console, forget ? new NodeRequest.Forget(name) : new NodeRequest.Stop(name));
       Optional<NodeRequest.Autostart.Names> autostart = askIfKnown(new NodeRequest.Autostart());
       if (autostart.isPresent() && autostart.get().configured().contains(name)) {
-        console.note("%s starts again with the node, whose configuration lists it", name);
+        console.note(
+            "%s starts again with the node, because the node's configuration lists it", name);
       } else if (autostart.isPresent() && autostart.get().remembered().contains(name)) {
         console.note(
             "%1$s starts again with the node; to stop it permanently on all nodes, run mirrorctl stop %1$s --forget",

@@ -13,14 +13,14 @@ import java.util.function.Function;
 import java.util.stream.Collectors;
 import org.jspecify.annotations.Nullable;
 
-/** How an array of a node is. */
+/** Builds the reports that describe the state of a node's array. */
 final class ArrayReport {
   private ArrayReport() {}
 
   /**
-   * An array in full.
+   * Returns the full report for an array.
    *
-   * @param more what else is known of it
+   * @param more additional information about the array
    */
   static Report detail(ArrayDetail array, Report more) {
     Report.Builder report =
@@ -81,7 +81,7 @@ final class ArrayReport {
     }
   }
 
-  /** How far checksums protect an array, in words. */
+  /** Returns a human-readable description of an array's checksum coverage. */
   static String checksums(ArrayDetail array) {
     return array
         .checksums()
@@ -91,7 +91,7 @@ final class ArrayReport {
         .orElse("off");
   }
 
-  /** A value of {@code verifyReads} in words. */
+  /** Returns a human-readable description of a {@code verifyReads} value. */
   static String verified(String reads) {
     return reads.equals("none") ? "reads are not verified" : reads + " reads are verified";
   }
@@ -100,7 +100,7 @@ final class ArrayReport {
     return "%d wrong %s".formatted(count, count == 1 ? "block" : "blocks");
   }
 
-  /** Which node has which slot, as in {@code 0 n1, 1 n2}. */
+  /** Returns the node of each slot, such as {@code 0 n1, 1 n2}. */
   static String slots(List<ArrayDetail.Slot> slots) {
     return slots.stream()
         .map(slot ->
@@ -172,7 +172,7 @@ final class ArrayReport {
         + member.cause().map(cause -> ": " + cause).orElse("");
   }
 
-  /** What is going on, in words. */
+  /** Returns a human-readable description of the sync activity. */
   static String sync(SyncState sync) {
     if (sync.node().isPresent()) {
       return sync.description();
@@ -182,9 +182,10 @@ final class ArrayReport {
   }
 
   /**
-   * Prints how an array is after a change.
+   * Prints the state of an array after a change.
    *
-   * @param deed says for people what was done; null where the array's state shows it
+   * @param deed returns a human-readable description of the change; null if the array's state
+   *     already shows it
    */
   static ExitCode outcome(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {

@@ -18,19 +18,20 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 import picocli.CommandLine.Parameters;
 
-/** A command that asks a node for something about one array. */
+/** The base class of commands that send a node a request about one array. */
 abstract class ArraySubcommand extends NodeSubcommand {
   @Parameters(index = "0", paramLabel = "NAME", description = "The name of the array.")
   private String name;
 
-  /** The array's name. */
+  /** Returns the name of the array. */
   final String array() {
     return array(name);
   }
 
   /**
-   * Disks as the array names them: kernel logs and directories by id have other paths to the same
-   * one. What is no disk of the array keeps the name that was typed.
+   * Returns the names under which the array knows the given disks. Kernel logs and by-id
+   * directories use other paths for the same disk. A disk that is not in the array keeps the name
+   * that was typed.
    */
   final List<String> asInArray(Console console, String... typed)
       throws IOException, InterruptedException {
@@ -47,23 +48,29 @@ abstract class ArraySubcommand extends NodeSubcommand {
         : own.stream().filter(disk -> isSameDisk(disk, name)).findFirst().orElse(name);
   }
 
-  /** Asks, and shows the progress of what the node copies or compares meanwhile. */
+  /**
+   * Sends the request, and shows the progress of the node's copy or comparison while waiting for
+   * the response.
+   */
   final <T> T follow(Console console, NodeRequest<T> request)
       throws IOException, InterruptedException {
     return NodeProgress.follow(console.progress(Env.system()), node(), request);
   }
 
-  /** Waits without a limit, and returns how the array is then. */
+  /**
+   * Waits for the condition without a timeout, and returns the state of the array at that point.
+   */
   final ArrayDetail await(Console console, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {
     return follow(console, new NodeRequest.Wait(array(), until, OptionalLong.empty()));
   }
 
   /**
-   * Asks for a change, and prints how the array is then.
+   * Requests a change and prints the resulting state of the array.
    *
-   * @param wait whether to return only when nothing is left to be copied
-   * @param deed says for people what was done; null where the array's state shows it
+   * @param wait whether to wait until no data remains to be copied
+   * @param deed returns a human-readable description of what was done; null if the state of the
+   *     array makes that clear
    */
   final ExitCode change(
       Console console,
@@ -108,7 +115,9 @@ abstract class ArraySubcommand extends NodeSubcommand {
     }
   }
 
-  /** Fails if a disk was filled but for what no disk could read. */
+  /**
+   * Throws an exception if a rebuilt disk lacks sectors that could not be read from any other disk.
+   */
   private static void checkWhole(ArrayDetail before, ArrayDetail after) throws CommandException {
     for (ArrayDetail.Member member : rebuilt(before, after)) {
       if (member.badBytes() > 0) {

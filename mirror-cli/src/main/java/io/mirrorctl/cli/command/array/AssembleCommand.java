@@ -17,7 +17,7 @@ import picocli.CommandLine.Parameters;
 
 @Command(
     name = "assemble",
-    description = "Start an array; it becomes an NBD export of the same name.",
+    description = "Start an array and export it over NBD under the same name.",
     customSynopsis = {
       "mirrorctl assemble NAME DISK... [--run] [--readonly] [--force] [--coherent] [--socket PATH]",
       "       mirrorctl assemble NAME [DISK...] --remember [--socket PATH]",
@@ -28,46 +28,53 @@ public final class AssembleCommand extends NodeSubcommand {
       index = "0",
       arity = "0..1",
       paramLabel = "NAME",
-      description = "What the node is to call it.")
+      description = "The name under which the node runs the array.")
   private Optional<String> name;
 
-  @Parameters(index = "1..*", arity = "0..*", paramLabel = "DISK", description = "Its members.")
+  @Parameters(
+      index = "1..*",
+      arity = "0..*",
+      paramLabel = "DISK",
+      description = "The member disks.")
   private List<String> disks = List.of();
 
   @Option(
       names = "--scan",
       description = {
-        "Find the members by their superblocks, among the disks that the node's configuration file"
-            + " names, and start the arrays that it names; if it names none, every array of this"
-            + " cluster or host that is complete. What is left out is told with the reason; exit code 1"
-            + " if anything was that should not be."
+        "Find the members by their superblocks among the disks in the node's"
+            + " configuration file, and start the arrays that the file lists. If it lists"
+            + " none, start every complete array of this cluster or host. Anything that is"
+            + " skipped is reported with the reason. The exit status is 1 if something was"
+            + " skipped that should not have been."
       })
   private boolean scan;
 
   @Option(
       names = "--run",
       description =
-          "Leave out members that are missing, in use or damaged. Refused if there are signs that one of"
-              + " them has newer data.")
+          "Start without members that are missing, in use or damaged. This is refused"
+              + " if there is evidence that one of them has newer data.")
   private boolean run;
 
-  @Option(names = "--readonly", description = "Write nothing at all to the disks.")
+  @Option(names = "--readonly", description = "Do not write anything to the disks.")
   private boolean readOnly;
 
   @Option(
       names = "--force",
       description =
-          "With --run: start from old data, although the disks left out may hold newer data, which"
-              + " is lost. Take disks that got something else after they were members, which is erased."
-              + " Take a clustered array without joining its cluster, or from an owner that gives no"
-              + " sign of life: if a node still uses it, that destroys data.")
+          "With --run, start from old data even if the excluded disks may hold newer"
+              + " data, which is then lost. Also use former members that now contain other"
+              + " data, which is erased. Also start a clustered array without joining its"
+              + " cluster, or take it from an owner that appears inactive; this destroys data"
+              + " if a node still uses the array.")
   private boolean force;
 
   @Option(
       names = "--coherent",
       description =
-          "Requests of different nodes to one block are ordered, so that it never differs between"
-              + " members; the same on all nodes. Costs time where nodes take turns.")
+          "Serialize requests from different nodes to the same block, so that the block"
+              + " never differs between members. All nodes must use the same setting. This"
+              + " slows down nodes that access the same blocks in turn.")
   private boolean coherent;
 
   @Option(
@@ -103,7 +110,8 @@ public final class AssembleCommand extends NodeSubcommand {
   private ExitCode scan(Console console) throws IOException, InterruptedException {
     if (name.isPresent() || remember || run || readOnly || force || coherent) {
       throw usage(
-          "--scan takes no array and none of its options; they stand in the node's configuration file");
+          "--scan takes no array and none of its options; set them in the node's"
+              + " configuration file");
     }
     ScanResult result = ask(console, new NodeRequest.Scan());
     result.unreadable().forEach(reason -> console.note("left out: %s", reason));
@@ -111,7 +119,7 @@ public final class AssembleCommand extends NodeSubcommand {
     return result.complete() ? ExitCode.DONE : ExitCode.FAILED;
   }
 
-  /** What a scan came to. */
+  /** Builds the report for the result of a scan. */
   private static Report report(ScanResult result) {
     Report.Builder report =
         Report.builder()
@@ -119,7 +127,7 @@ public final class AssembleCommand extends NodeSubcommand {
             .items("arrays", result.arrays().stream().map(AssembleCommand::scanned).toList())
             .data("unreadable", result.unreadable());
     if (result.arrays().isEmpty()) {
-      report.line("no arrays on the %d disks that were looked at".formatted(result.disks()));
+      report.line("no arrays on the %d disks that were scanned".formatted(result.disks()));
     }
     return report.build();
   }

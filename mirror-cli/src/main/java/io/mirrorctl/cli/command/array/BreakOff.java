@@ -11,11 +11,11 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Lets a check or repair end with what it has found when a signal interrupts the command: the node
- * is asked to abort it, and the process stays until that is printed.
+ * Ends a check or repair gracefully when a signal interrupts the command. The handler asks the node
+ * to cancel the operation, and keeps the process alive until the findings so far have been printed.
  */
 final class BreakOff implements AutoCloseable {
-  /** Within this time a node that works has answered. */
+  /** The time within which a healthy node responds. */
   private static final long LIMIT_SECONDS = 10;
 
   private final NodeClient node;
@@ -34,13 +34,16 @@ final class BreakOff implements AutoCloseable {
       var _ = node.ask(NodeRequest.Sync.cancelling(array));
       Runtime.getRuntime().halt(end.get(LIMIT_SECONDS, TimeUnit.SECONDS).code());
     } catch (IOException | ExecutionException | TimeoutException e) {
-      end.cancel(false); // the process ends as signals end it
+      end.cancel(false); // The process exits as it normally does after a signal.
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
   }
 
-  /** Everything is printed, and this is what the process ends with. */
+  /**
+   * Records that all output has been printed and that the process should exit with the given
+   * status, which is returned.
+   */
   ExitCode ends(ExitCode code) {
     end.complete(code);
     return code;
@@ -48,7 +51,7 @@ final class BreakOff implements AutoCloseable {
 
   @Override
   public void close() {
-    end.cancel(false); // does nothing if the exit code was already set
+    end.cancel(false); // This has no effect if the exit status has already been set.
     hook.close();
   }
 }

@@ -98,7 +98,10 @@ public final class CheckCommand extends NodeSubcommand {
     return DamageReports.hasFaults(recorded) ? ExitCode.FAILED : ExitCode.DONE;
   }
 
-  /** An array that cannot be checked does not keep the others from being checked. */
+  /**
+   * Checks all arrays. An array that cannot be checked does not prevent the others from being
+   * checked.
+   */
   private ExitCode checkAll(Console console) throws IOException, InterruptedException {
     Set<ExitCode> outcomes = EnumSet.of(ExitCode.DONE);
     List<Report> reports = new ArrayList<>();
@@ -166,7 +169,10 @@ public final class CheckCommand extends NodeSubcommand {
     return NodeProgress.follow(console.progress(Env.system()), node(), request);
   }
 
-  /** The monthly check also runs between an upgrade and the restart of the node. */
+  /**
+   * Runs the check with the request that older nodes understand, because the monthly check may run
+   * between an upgrade and the restart of the node.
+   */
   private ScrubResult scrub(Console console, NodeRequest.Scrub request)
       throws IOException, InterruptedException {
     try {

@@ -194,7 +194,7 @@ public final class CreateCommand extends DiskSubcommand {
       description = "The node's control socket. Default: $MIRRORCTL_SOCKET, or the standard path.")
   private Optional<Path> socket;
 
-  /** The kinds as users write them. */
+  /** The bitmap types, spelled as on the command line. */
   enum Bitmap {
     clustered(BitmapKind.CLUSTERED),
     internal(BitmapKind.INTERNAL),
@@ -207,7 +207,7 @@ public final class CreateCommand extends DiskSubcommand {
     }
   }
 
-  /** Whether a bitmap can have bits for so much. */
+  /** Returns whether the size is a valid bitmap chunk size. */
   static boolean isChunk(ByteSize size) {
     return Long.bitCount(size.bytes()) == 1
         && size.bytes() >= SMALLEST_CHUNK
@@ -224,7 +224,7 @@ public final class CreateCommand extends DiskSubcommand {
     checkChecksums(kind);
     List<String> typed = disks.stream().filter(disk -> !disk.equals(MISSING)).toList();
     if (typed.isEmpty()) {
-      throw usage("an array needs a disk to begin with; name one beside %s", MISSING);
+      throw usage("an array needs a disk; specify at least one in addition to %s", MISSING);
     }
     List<String> members = disks(typed);
     List<String> allTyped = new ArrayList<>(typed);
@@ -288,7 +288,7 @@ public final class CreateCommand extends DiskSubcommand {
     }
     console.print(report);
     if (disks.size() == 1) {
-      console.note("an array of one member survives no failure until it gets a second");
+      console.note("an array of one member survives no failure until you add a second member");
     } else if (members.size() == 1) {
       console.note(
           "nothing is mirrored until you add a disk: mirrorctl add %s DISK", ShellWord.of(name));
@@ -325,7 +325,9 @@ public final class CreateCommand extends DiskSubcommand {
         .collect(toImmutableSortedSet(naturalOrder()));
   }
 
-  /** Of what could be opened as a disk. */
+  /**
+   * Returns whether a disk, which has already been opened successfully, is a local block device.
+   */
   private static boolean isBlockDevice(String disk) {
     return !NbdUri.looksLike(disk) && !Files.isRegularFile(Path.of(disk));
   }
@@ -340,7 +342,7 @@ public final class CreateCommand extends DiskSubcommand {
     boolean clustered =
         bitmap == null ? cluster != null || nodes != null : bitmap == Bitmap.clustered;
     if (clustered && cluster == null) {
-      throw usage("a clustered array belongs to a cluster: name it by --cluster");
+      throw usage("a clustered array belongs to a cluster: specify its name with --cluster");
     }
     if (!clustered && (cluster != null || nodes != null)) {
       throw usage(
@@ -362,10 +364,11 @@ public final class CreateCommand extends DiskSubcommand {
       throw usage("--nodes %d: 2 to 256 are expected", nodes);
     }
     if (disks.size() > MOST_MEMBERS) {
-      throw usage("%d members: an array has 1 to %d", disks.size(), MOST_MEMBERS);
+      throw usage(
+          "%d members were specified, but an array has 1 to %d", disks.size(), MOST_MEMBERS);
     }
     if (bitmapChunk != null && kind == BitmapKind.NONE) {
-      throw usage("--bitmap-chunk and --bitmap none do not go together");
+      throw usage("--bitmap-chunk and --bitmap none cannot be combined");
     }
   }
 
@@ -374,11 +377,13 @@ public final class CreateCommand extends DiskSubcommand {
       throw usage("--verify-reads needs --checksums");
     }
     if (checksums && kind == BitmapKind.NONE) {
-      throw usage("checksums need a write-intent bitmap; leave out --bitmap none");
+      throw usage("checksums need a write-intent bitmap; omit --bitmap none");
     }
   }
 
   /**
+   * Validates and returns a logical block size.
+   *
    * @throws IllegalArgumentException if an array cannot have logical blocks of this size
    */
   static int checkLogicalBlock(int bytes) {
@@ -395,7 +400,7 @@ public final class CreateCommand extends DiskSubcommand {
         : SetName.onHost(HostName.ours(), name);
   }
 
-  /** The values of {@code --verify-reads}, as users write them. */
+  /** The values of {@code --verify-reads}, spelled as on the command line. */
   enum VerifyReads {
     all(Checksums.Verify.ALL),
     cached(Checksums.Verify.CACHED);

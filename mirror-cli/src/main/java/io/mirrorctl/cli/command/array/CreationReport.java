@@ -12,7 +12,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 
-/** What was created, or would be. */
+/** Builds the report that describes an array that was created, or that a dry run would create. */
 final class CreationReport {
   private static final String CHECKSUMS_NEED_ROOM =
       "off; they need room after the data, so they are best chosen now, with create --checksums";
@@ -38,7 +38,7 @@ final class CreationReport {
             "State",
             request.assumeClean(),
             request.assumeClean()
-                ? "clean: the members are taken to be equal"
+                ? "clean: the members are assumed to be identical"
                 : "to be resynced when it is first assembled")
         .group("bitmap", bitmap(layout))
         .text("Bitmap", bitmapText(request, layout))

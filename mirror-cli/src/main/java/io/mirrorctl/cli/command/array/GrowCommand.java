@@ -30,7 +30,10 @@ import picocli.CommandLine.Spec;
 public final class GrowCommand extends ArraySubcommand {
   private static final int MIN_ARRAY_BYTES = 4096;
 
-  /** A bare size that shrinks the array by more than this factor is refused even with --force. */
+  /**
+   * A size without a unit that shrinks the array by more than this factor is refused even with
+   * --force.
+   */
   private static final int IMPLAUSIBLE_SHRINK_FACTOR = 64;
 
   @Option(
@@ -143,7 +146,7 @@ public final class GrowCommand extends ArraySubcommand {
 
   @Spec private CommandSpec command;
 
-  /** As users write it. */
+  /** The values of {@code --checksums}, spelled as on the command line. */
   enum Switch {
     on,
     off
@@ -168,16 +171,16 @@ public final class GrowCommand extends ArraySubcommand {
           "nothing to grow: give --members, --size, --bitmap, --sector-size, --logical-block-size or --checksums");
     }
     if (bitmapChunk != null || nodes != null) {
-      throw usage("--bitmap-chunk and --nodes go with --bitmap");
+      throw usage("--bitmap-chunk and --nodes require --bitmap");
     }
     if (members != null && (members < 1 || members > 8)) {
       throw usage("--members %d: an array has 1 to 8 members", members);
     }
     if (assumeClean && size == null) {
-      throw usage("--assume-clean is about the part that --size adds");
+      throw usage("--assume-clean requires --size, because it applies only to the added space");
     }
     if (size != null && size.bytes() == 0) {
-      throw usage("an array of 0 bytes is none");
+      throw usage("the size of an array cannot be 0 bytes");
     }
     if (size != null) {
       checkNoShrinkWithoutUnit(console);
@@ -195,8 +198,8 @@ public final class GrowCommand extends ArraySubcommand {
   }
 
   /**
-   * mdadm reads a bare size as KiB, so such a shrink is probably a mistake and must not suggest
-   * {@code --force}.
+   * Rejects a shrink whose size has no unit. mdadm reads such a size as KiB, so the shrink is
+   * probably a mistake, and the error must not suggest {@code --force}.
    */
   private void checkNoShrinkWithoutUnit(Console console) throws IOException, InterruptedException {
     String typed = command.findOption("--size").originalStringValues().getLast().strip();
@@ -222,7 +225,8 @@ public final class GrowCommand extends ArraySubcommand {
             .anyMatch(Objects::nonNull)
         || assumeClean) {
       throw usage(
-          "--checksums and --verify-reads go alone: change the rest by a command of its own");
+          "--checksums and --verify-reads cannot be combined with other changes; use a"
+              + " separate command");
     }
     if (checksums == Switch.off && verifyReads != null) {
       throw usage("--checksums off and --verify-reads contradict each other");
@@ -258,7 +262,8 @@ public final class GrowCommand extends ArraySubcommand {
 
   private ExitCode changeLogicalBlocks(Console console) throws IOException, InterruptedException {
     if (members != null || size != null || bitmap != null) {
-      throw usage("--logical-block-size goes alone: change the rest by a command of its own");
+      throw usage(
+          "--logical-block-size cannot be combined with other changes; use a separate command");
     }
     int bytes = parsed(() -> CreateCommand.checkLogicalBlock(logicalBlock));
     return change(console, new NodeRequest.ChangeLogicalBlocks(array(), bytes));
@@ -266,15 +271,17 @@ public final class GrowCommand extends ArraySubcommand {
 
   private ExitCode changeBitmap(Console console) throws IOException, InterruptedException {
     if (members != null || size != null) {
-      throw usage("--bitmap goes alone: change --members and --size by a command of their own");
+      throw usage("--bitmap cannot be combined with --members or --size; use a separate command");
     }
     if (bitmapChunk != null
         && (bitmap == CreateCommand.Bitmap.none || !CreateCommand.isChunk(bitmapChunk))) {
       throw usage(
-          "--bitmap-chunk %s: a power of two from 4K to 2G is expected, and a bitmap", bitmapChunk);
+          "--bitmap-chunk %s: a power of two from 4K to 2G is expected, and --bitmap"
+              + " must not be none",
+          bitmapChunk);
     }
     if (nodes != null && (bitmap != CreateCommand.Bitmap.clustered || nodes < 2 || nodes > 256)) {
-      throw usage("--nodes %d: 2 to 256 are possible, with --bitmap clustered", nodes);
+      throw usage("--nodes %d: the value must be 2 to 256, and requires --bitmap clustered", nodes);
     }
     NodeRequest.ChangeBitmap change =
         new NodeRequest.ChangeBitmap(

@@ -16,23 +16,27 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
-/** The commands that change which disks an array has. */
+/** The commands that change the disks of an array. */
 public final class MemberCommands {
   private MemberCommands() {}
 
-  /** A command about one disk of the array. */
+  /** The base class of commands that act on one disk of an array. */
   abstract static class MemberSubcommand extends ArraySubcommand {
 
     @Parameters(index = "1", paramLabel = "DISK", description = "The path or NBD URL of the disk.")
     private String disk;
 
-    /** The disk as the array names it, if it has it. */
+    /**
+     * Returns the name under which the array knows the disk, or the typed name if the disk is not
+     * in the array.
+     */
     final String disk(Console console) throws IOException, InterruptedException {
       return asInArray(console, disk).getFirst();
     }
 
     /**
-     * Returns that disk, or all faulty members for mdadm's keywords, unless a member has that name.
+     * Returns the named disk. For mdadm's keywords {@code failed} and {@code faulty}, returns all
+     * faulty members instead, unless a member has that name.
      */
     final List<String> diskOrFaulty(Console console) throws IOException, InterruptedException {
       String named = disk(console);

@@ -69,7 +69,10 @@ public final class RepairCommand extends ArraySubcommand {
     }
   }
 
-  /** False also for a disk that the array does not have: the node refuses that at once. */
+  /**
+   * Returns whether the array has checksums and contains the disk. If the disk is not a member, the
+   * node rejects the repair immediately.
+   */
   private boolean hasChecksums(Console console, String disk)
       throws IOException, InterruptedException {
     ArrayDetail array = ask(console, new NodeRequest.Detail(array()));

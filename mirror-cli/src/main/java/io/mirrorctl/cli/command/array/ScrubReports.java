@@ -13,7 +13,7 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** What a check or repair found, and what to do about it. */
+/** Builds the report of what a check or repair found, with advice on what to do about it. */
 final class ScrubReports {
   private ScrubReports() {}
 
@@ -98,11 +98,11 @@ final class ScrubReports {
       return differing + " differed and were made equal";
     }
     if (result.mendedBytes() == result.mismatchBytes()) {
-      return differing + " differed and were mended";
+      return differing + " differed and were repaired";
     }
     return result.mendedBytes() == 0
         ? differing + " differ"
-        : "%s differed, of which %s were mended"
+        : "%s differed, of which %s were repaired"
             .formatted(differing, ByteSize.text(result.mendedBytes()));
   }
 
@@ -128,7 +128,7 @@ final class ScrubReports {
     return sectors + "differ: " + groups + verdict;
   }
 
-  /** Nothing where checksums had no say. */
+  /** Returns advice on the findings. The list is empty if checksums played no part in them. */
   private static List<String> advice(String array, ScrubResult result) {
     List<String> advice = new ArrayList<>();
     if (result.mendedBytes() > 0) {

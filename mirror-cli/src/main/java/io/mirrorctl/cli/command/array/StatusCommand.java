@@ -52,7 +52,7 @@ public final class StatusCommand extends NodeSubcommand {
       try {
         var _ = look(console);
       } catch (NodeClient.NodeEnded e) {
-        // the next look finds what there is now
+        // The next refresh shows the current state.
       }
       boolean _ = NEVER.await(1, TimeUnit.SECONDS);
     }
@@ -91,8 +91,8 @@ public final class StatusCommand extends NodeSubcommand {
   }
 
   /**
-   * The problems of other nodes count only if they affect the clients of an array that this node
-   * shares with them.
+   * Returns whether the problem makes {@code --test} fail. A problem of another node counts only if
+   * it affects the clients of an array that this node shares with that node.
    */
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;
@@ -107,9 +107,9 @@ public final class StatusCommand extends NodeSubcommand {
   }
 
   /**
-   * All arrays, a line each, as /proc/mdstat has them.
+   * Builds a report with one line per array, in the style of /proc/mdstat.
    *
-   * @param diskIo null if the node does not report it
+   * @param diskIo how the node performs disk I/O, or null if the node does not report it
    */
   private static Report report(
       Console console,
@@ -180,7 +180,10 @@ public final class StatusCommand extends NodeSubcommand {
     return text.isEmpty() ? "" : "  " + text;
   }
 
-  /** What the superblocks call it, if that is something else. */
+  /**
+   * Returns a remark with the array's name in the superblocks, if that differs from its name on
+   * this node.
+   */
   private static String alias(ArraySummary array) {
     String called = array.setName().map(full -> full.substring(full.indexOf(':') + 1)).orElse("");
     return called.isEmpty() || called.equals(array.name())

@@ -1,5 +1,5 @@
 /**
- * The commands that create arrays, and show and change those of a node.
+ * The commands that create arrays, and that show and change the arrays of a node.
  *
  * <p>Not API: may change in any release.
  */

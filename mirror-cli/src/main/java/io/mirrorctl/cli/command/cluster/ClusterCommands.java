@@ -13,7 +13,7 @@ import picocli.CommandLine.Mixin;
 import picocli.CommandLine.Option;
 import picocli.CommandLine.Parameters;
 
-/** The commands that change which nodes are in the cluster, and how they agree on that. */
+/** The commands that change the membership of the cluster and control how the nodes agree on it. */
 public final class ClusterCommands {
   private ClusterCommands() {}
 

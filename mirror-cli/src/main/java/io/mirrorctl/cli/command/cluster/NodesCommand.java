@@ -33,7 +33,10 @@ public class NodesCommand extends NodeSubcommand {
     return ExitCode.DONE;
   }
 
-  /** Empty if the node is out of its cluster, or of the first release. */
+  /**
+   * Sends the request and returns the response, or empty if the node is out of its cluster or runs
+   * the first release.
+   */
   private <A> Optional<A> told(NodeRequest<A> request) throws IOException, InterruptedException {
     try {
       return Optional.of(node().ask(request));
@@ -43,11 +46,11 @@ public class NodesCommand extends NodeSubcommand {
   }
 
   /**
-   * The report.
+   * Builds the report.
    *
-   * @param fencing empty if the node does not report it
-   * @param quorum empty if the node does not report it
-   * @param away empty if the node does not report it
+   * @param fencing the fencing state, or empty if the node does not report it
+   * @param quorum the quorum state, or empty if the node does not report it
+   * @param away the absent nodes, or empty if the node does not report them
    */
   private static Report report(
       ClusterMembers members,
@@ -162,7 +165,7 @@ public class NodesCommand extends NodeSubcommand {
     return Report.builder().data("array", slot.array()).data("slot", slot.slot()).build();
   }
 
-  /** The earlier name of {@code nodes}. */
+  /** An alias that keeps the earlier name of the {@code nodes} command. */
   @Command(
       name = "members",
       hidden = true,

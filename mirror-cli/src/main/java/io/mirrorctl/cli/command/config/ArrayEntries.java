@@ -19,44 +19,48 @@ import java.util.UUID;
 import java.util.function.UnaryOperator;
 import java.util.regex.Pattern;
 
-/** The keys {@code arrays} and {@code disks} of a node's configuration file. */
+/** Parses the {@code arrays} and {@code disks} keys of a node's configuration file. */
 public final class ArrayEntries {
   private static final String ARRAYS = "arrays";
 
-  /** Between disks on one line, as {@code --assemble} takes them. */
+  /** The separator between disks that are listed on one line, as in {@code --assemble}. */
   private static final Pattern BETWEEN = Pattern.compile(" *, *(?=/|nbds?[:+])");
 
-  /** The keys of an array. */
+  /** The keys of an array entry. */
   public enum Key {
-    NAME("What the node calls the array. Clients use this name, too."),
-    DISKS("The members: absolute paths or NBD URLs. Give either these or `uuid`."),
+    NAME("The name of the array on this node. Clients also use this name."),
+    DISKS("The members, as absolute paths or NBD URLs. Specify either this key or `uuid`."),
     UUID(
-        "`set_uuid` of `examine`. The node looks for the members on the `disks` of the file"
-            + " and on all block devices of the host."),
+        "The `set_uuid` that `examine` shows. The node searches for the members on the"
+            + " `disks` of the file and on all block devices of the host."),
     RUN(
-        "`true`: start the array although members are missing. When the node starts, it waits 30 s"
-            + " for them. `false`: always wait for all members. By default, a shared array starts"
-            + " degraded after 30 s if the cluster proves that the available disks are current."),
-    READONLY("`true`: write nothing at all to the disks."),
+        "`true` starts the array even if members are missing; when the node starts, it"
+            + " first waits 30 s for them. `false` always waits for all members. By default,"
+            + " a shared array starts degraded after 30 s if the cluster proves that the"
+            + " available disks are current."),
+    READONLY("If `true`, nothing is written to the disks."),
     COHERENT(
-        "`true`: requests of different nodes to one block are ordered. Must be the same on all nodes."
-            + " `--coherent` does not count for arrays in the file.");
+        "If `true`, requests from different nodes to the same block are serialized. The"
+            + " value must be the same on all nodes. `--coherent` does not apply to arrays in"
+            + " the file.");
 
     private final String meaning;
 
     /**
-     * @param meaning in Markdown
+     * Creates a key.
+     *
+     * @param meaning the description of the key, in Markdown
      */
     Key(String meaning) {
       this.meaning = meaning;
     }
 
-    /** What its value says, in Markdown. */
+    /** Returns the description of the key's value, in Markdown. */
     public String meaning() {
       return meaning;
     }
 
-    /** As it stands in the file. */
+    /** Returns the key as it is spelled in the file. */
     @Override
     public String toString() {
       return name().toLowerCase(Locale.ROOT);
@@ -67,12 +71,15 @@ public final class ArrayEntries {
   private final Map<String, ConfigValue.Place> places = new HashMap<>();
   private final Map<String, ConfigValue.Place> silent = new HashMap<>();
 
-  /** What was read. */
+  /** Returns the arrays that have been read. */
   List<WantedArray> all() {
     return arrays;
   }
 
-  /** The places of those that do not say whether they are coherent, by name. */
+  /**
+   * Returns the positions in the file of the arrays that have no {@code coherent} key, by array
+   * name.
+   */
   Map<String, ConfigValue.Place> silentOnOrder() {
     return silent;
   }
@@ -86,7 +93,8 @@ public final class ArrayEntries {
       if (!(item instanceof ConfigValue.Table table)) {
         throw item.wrong(
             ARRAYS,
-            "has %s as an item, expected are name, and disks or uuid".formatted(item.kind()));
+            "has %s as an item, but each item must have a name, and disks or uuid"
+                .formatted(item.kind()));
       }
       add(table);
     }
@@ -112,7 +120,7 @@ public final class ArrayEntries {
       }
     }
     if (name.isEmpty()) {
-      throw table.wrong(ARRAYS, "an array has no name; give it one by name: NAME");
+      throw table.wrong(ARRAYS, "an array has no name; add name: NAME");
     }
     if (disks.isEmpty() == uuid.isEmpty()) {
       throw table.wrong(
@@ -136,7 +144,7 @@ public final class ArrayEntries {
     }
     throw value.wrong(
         ARRAYS + "." + name,
-        "is not known; known are "
+        "is not known; the known keys are "
             + Arrays.stream(Key.values()).map(Key::toString).collect(joining(", ")));
   }
 
@@ -151,7 +159,8 @@ public final class ArrayEntries {
     ConfigValue.Place before = places.putIfAbsent(name, value.place());
     if (before != null) {
       throw value.wrong(
-          key, "%s is the name of another array, in line %d".formatted(name, before.line()));
+          key,
+          "%s is already the name of another array, in line %d".formatted(name, before.line()));
     }
     return name;
   }
@@ -162,7 +171,8 @@ public final class ArrayEntries {
       if (other.uuid().equals(Optional.of(uuid))) {
         throw value.wrong(
             key,
-            "is that of %s, in line %d".formatted(other.name(), places.get(other.name()).line()));
+            "is already the UUID of %s, in line %d"
+                .formatted(other.name(), places.get(other.name()).line()));
       }
     }
     return uuid;
@@ -176,7 +186,7 @@ public final class ArrayEntries {
     return Disks.name(text);
   }
 
-  /** Reads a list of disks, which may stand on one line. */
+  /** Reads a list of disks, which may be written on a single line. */
   static List<String> disks(String key, ConfigValue value, UnaryOperator<String> parser)
       throws CommandException {
     List<String> disks = new ArrayList<>();

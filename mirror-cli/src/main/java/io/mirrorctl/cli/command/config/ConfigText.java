@@ -24,7 +24,10 @@ import tools.jackson.core.StreamReadConstraints;
 import tools.jackson.dataformat.yaml.YAMLFactory;
 import tools.jackson.dataformat.yaml.YAMLParser;
 
-/** Reads a configuration file: YAML, of which tables, lists and plain values are used. */
+/**
+ * Parses a configuration file. The file is in YAML, of which only tables, lists and plain values
+ * are used.
+ */
 final class ConfigText {
   private static final int MOST_DEPTH = 8;
 
@@ -44,9 +47,10 @@ final class ConfigText {
   }
 
   /**
-   * Reads the table that the file is.
+   * Reads the top-level table of the file.
    *
-   * @throws CommandException naming file and line if it is none
+   * @throws CommandException if the file does not contain a valid table; the message names the file
+   *     and the line
    */
   static ConfigValue.Table read(Path file) throws IOException {
     try (YAMLParser parser =
@@ -74,18 +78,21 @@ final class ConfigText {
           e);
     } catch (IOException e) {
       throw new CommandException(
-          ExitCode.USAGE, "%s: is no configuration file: %s".formatted(file, e.getMessage()), e);
+          ExitCode.USAGE, "%s: is not a configuration file: %s".formatted(file, e.getMessage()), e);
     }
   }
 
-  /** UTF-16 begins with a byte order mark. */
+  /** Returns UTF-16 if the bytes begin with its byte order mark, and UTF-8 otherwise. */
   private static Charset charset(byte[] bytes) {
     int mark = bytes.length < Character.BYTES ? 0 : ByteBuffer.wrap(bytes).getChar();
     boolean isMarked = mark == 0xfeff || mark == 0xfffe;
     return isMarked ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
   }
 
-  /** Where the parser was in trouble, which is not always where it stands. */
+  /**
+   * Returns the line that caused the parse error, which is not always the parser's current
+   * position.
+   */
   private static int line(JacksonException e) {
     Matcher place = PLACE.matcher(e.getOriginalMessage());
     if (place.find()) {
@@ -94,7 +101,10 @@ final class ConfigText {
     return e.getLocation() == null ? 1 : Math.max(1, e.getLocation().getLineNr());
   }
 
-  /** The parser's last words: those before say what it was about, the indented ones where. */
+  /**
+   * Returns the last unindented line of the parser's message. The earlier lines describe the
+   * context, and the indented lines give the location.
+   */
   private static String problem(JacksonException e) {
     return e.getOriginalMessage()
         .lines()
@@ -111,10 +121,12 @@ final class ConfigText {
     if (!(root instanceof ConfigValue.Table table)) {
       throw root.place()
           .wrong(
-              "lines of the form KEY: VALUE are expected, with an ordinary space behind the colon");
+              "lines of the form KEY: VALUE are expected, with an ordinary space after"
+                  + " the colon");
     }
     if (parser.nextToken() != null) {
-      throw place().wrong("a second document begins here; one file is one document");
+      throw place()
+          .wrong("a second document begins here; the file must contain only one YAML document");
     }
     return table;
   }
@@ -124,7 +136,8 @@ final class ConfigText {
     if (parser.isCurrentAlias()) {
       throw place.wrong(
           key
-              + ": anchors and aliases of YAML are not supported; write the value out, or in quotes if its text begins with *");
+              + ": YAML anchors and aliases are not supported; write the value out, or"
+              + " quote it if it begins with *");
     }
     return switch (parser.currentToken()) {
       case START_OBJECT -> table(place);
@@ -148,7 +161,7 @@ final class ConfigText {
     while (parser.nextToken() != JsonToken.END_OBJECT) {
       String key = parser.currentName();
       if (!keys.add(key)) {
-        throw place().wrong(key + ": is there a second time; leave one out");
+        throw place().wrong(key + ": appears more than once; remove the duplicate");
       }
       parser.nextToken();
       values.put(key, value(key));

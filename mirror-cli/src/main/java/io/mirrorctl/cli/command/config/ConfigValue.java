@@ -8,16 +8,16 @@ import java.nio.file.Path;
 import java.util.Optional;
 import java.util.function.Function;
 
-/** What stands in a configuration file, with its place there. */
+/** A value in a configuration file, together with its location in the file. */
 public sealed interface ConfigValue {
 
   /**
-   * A line of a file.
+   * A location in a configuration file.
    *
-   * @param line counted from 1
+   * @param line the line number, starting at 1
    */
   record Place(Path file, int line) {
-    /** What is wrong there. */
+    /** Returns a usage error for this location. */
     CommandException wrong(String what) {
       return new CommandException(ExitCode.USAGE, this + ": " + what);
     }
@@ -30,17 +30,17 @@ public sealed interface ConfigValue {
 
   Place place();
 
-  /** What is wrong with it as the value of a key. */
+  /** Returns a usage error that describes a problem with this value of the given key. */
   default CommandException wrong(String key, String what) {
     return place().wrong(key + ": " + what);
   }
 
-  /** It is not of the kind that the key takes. */
+  /** Returns a usage error stating that this value does not have the type that the key requires. */
   default CommandException unexpected(String key, String expected) {
-    return wrong(key, "is %s, expected is %s".formatted(kind(), expected));
+    return wrong(key, "is %s, but must be %s".formatted(kind(), expected));
   }
 
-  /** The single value that it has to be. */
+  /** Returns this value as a scalar, and fails if it is not one. */
   default Word word(String key) throws CommandException {
     if (this instanceof Word word) {
       return word;
@@ -49,9 +49,10 @@ public sealed interface ConfigValue {
   }
 
   /**
-   * What its text says.
+   * Parses the text of this scalar value.
    *
-   * @param parser throws {@link IllegalArgumentException} with what is wrong
+   * @param parser throws an {@link IllegalArgumentException} that describes the problem if the text
+   *     is invalid
    */
   default <T> T parse(String key, Function<String, T> parser) throws CommandException {
     try {
@@ -61,14 +62,14 @@ public sealed interface ConfigValue {
     }
   }
 
-  /** The switch that it has to be. */
+  /** Returns this value as a boolean, and fails if it is not one. */
   default boolean flag(String key) throws CommandException {
     Word word = word(key);
     return word.truth()
-        .orElseThrow(() -> wrong(key, "is %s, expected is true or false".formatted(word.text())));
+        .orElseThrow(() -> wrong(key, "is %s, but must be true or false".formatted(word.text())));
   }
 
-  /** What it is, for messages. */
+  /** Returns a description of this value's type, for error messages. */
   default String kind() {
     return switch (this) {
       case Word _ -> "a single value";
@@ -78,9 +79,9 @@ public sealed interface ConfigValue {
     };
   }
 
-  /** A text, a number, {@code true} or {@code false}, as it was written. */
+  /** A scalar value (a string, a number, {@code true} or {@code false}) as it was written. */
   record Word(Place place, String text) implements ConfigValue {
-    /** What it says as a switch, in any spelling that some release of YAML has for that. */
+    /** Returns the value as a boolean, if any version of YAML treats its spelling as one. */
     Optional<Boolean> truth() {
       return switch (text) {
         case "true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON" -> Optional.of(true);
@@ -93,7 +94,7 @@ public sealed interface ConfigValue {
   /** A list. */
   record Items(Place place, ImmutableList<ConfigValue> values) implements ConfigValue {}
 
-  /** Keys with their values, in the order of the file. */
+  /** A mapping from keys to values, in file order. */
   record Table(Place place, ImmutableMap<String, ConfigValue> values) implements ConfigValue {}
 
   /** A key without a value. */

@@ -23,14 +23,15 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.ParseResult;
 
 /**
- * The configuration file of a node. Its keys are the command's own options without their dashes, so
- * that there is one name and one meaning for each; besides these it has {@code disks}, {@code
- * arrays} and {@code targets}.
+ * The configuration file of a node. Its keys are the options of the {@code node} command without
+ * the leading dashes, so that each setting has one name and one meaning. The file also has the keys
+ * {@code disks}, {@code arrays} and {@code targets}.
  *
  * @param settings the options in the file
- * @param scan what it says of disks and arrays
- * @param silentOnOrder the places of the arrays that do not say whether they are coherent, by name
- * @param targets what it says of iSCSI targets
+ * @param scan the configured disks and arrays
+ * @param silentOnOrder the locations of the array entries that have no {@code coherent} key, by
+ *     array name
+ * @param targets the configured iSCSI targets
  */
 public record NodeFile(
     ImmutableList<Setting> settings,
@@ -44,28 +45,32 @@ public record NodeFile(
   private static final String ZOOKEEPER_DIRECTORY = "--embedded-zookeeper";
 
   /**
-   * Those about arrays are said of each array; {@code --force} and {@code --check} are decisions of
-   * the moment.
+   * The options that are not allowed as top-level keys. Array options are set per array, and {@code
+   * --force} and {@code --check} apply to a single invocation.
    */
   private static final ImmutableSet<String> NOT_HERE =
       ImmutableSet.of("config", "assemble", "run", "readonly", "force", "coherent", "check");
 
-  /** Of these the command line replaces all at once. */
+  /**
+   * The options that locate ZooKeeper. If the command line has any of them, it overrides all of
+   * them.
+   */
   private static final ImmutableSet<String> WHERE_ZOOKEEPER_IS =
       ImmutableSet.of("zookeeper", "embedded-zookeeper", "zookeeper-listen");
 
   /**
-   * An option.
+   * One option from the file.
    *
-   * @param arguments as they would be typed
+   * @param arguments the equivalent command-line arguments
    */
   public record Setting(String key, ConfigValue.Place place, ImmutableList<String> arguments) {}
 
   /**
-   * Reads a file.
+   * Reads a configuration file.
    *
-   * @param node the command whose options the keys are
-   * @throws CommandException naming file, line and key of what is wrong
+   * @param node the command whose options are the valid keys
+   * @throws CommandException if the file is invalid; the message names the file, the line and the
+   *     key
    */
   public static NodeFile read(Path file, CommandSpec node) throws IOException {
     ConfigValue.Table all = ConfigText.read(file);
@@ -100,7 +105,7 @@ public record NodeFile(
           "is not known here; "
               + Guess.of(key, known)
                   .map("did you mean %s?"::formatted)
-                  .orElse("known are " + String.join(", ", known)));
+                  .orElse("the valid keys are " + String.join(", ", known)));
     }
     return option;
   }
@@ -112,7 +117,7 @@ public record NodeFile(
         && !option.versionHelp();
   }
 
-  /** All keys there are, in order. */
+  /** Returns all valid top-level keys in sorted order. */
   static TreeSet<String> keys(CommandSpec node) {
     var keys = new TreeSet<String>();
     node.optionsMap()
@@ -128,10 +133,10 @@ public record NodeFile(
   }
 
   /**
-   * An option as it would be typed.
+   * Converts the value of a key to the equivalent command-line arguments.
    *
-   * @param key its name without dashes
-   * @param place where the key is, for people
+   * @param key the option's name without dashes
+   * @param place the human-readable path of the key, for error messages
    */
   static ImmutableList<String> arguments(
       OptionSpec option, String key, String place, ConfigValue value) throws CommandException {
@@ -141,7 +146,8 @@ public record NodeFile(
       case ConfigValue.Items items when option.isMultiValue() -> {
         for (ConfigValue item : items.values()) {
           if (!(item instanceof ConfigValue.Word word)) {
-            throw item.wrong(place, "its items are single values, this one is " + item.kind());
+            throw item.wrong(
+                place, "its items must be single values, but this item is " + item.kind());
           }
           arguments.addAll(argument(option, key, place, word));
         }
@@ -170,9 +176,9 @@ public record NodeFile(
   }
 
   /**
-   * The options of the file that the command line says nothing about.
+   * Returns the arguments for the options in the file that the command line does not override.
    *
-   * @param typed whether the option with this name was typed
+   * @param typed tests whether the option with the given name is on the command line
    */
   public List<String> argumentsBeside(Predicate<String> typed) {
     boolean typedZooKeeper = WHERE_ZOOKEEPER_IS.stream().anyMatch(key -> typed.test("--" + key));
@@ -184,19 +190,20 @@ public record NodeFile(
   }
 
   /**
-   * What to say of {@code --coherent} where somebody may believe that it is for these arrays of the
-   * file. It is not, as nodes of earlier releases go on without it, and all have to do the same.
+   * Returns a warning for each of these arrays that has no {@code coherent} key, because a user may
+   * expect {@code --coherent} to apply to it. The option does not apply to arrays in the file,
+   * because nodes of earlier releases ignore it for them and all nodes must use the same setting.
    */
   public List<String> silentOnOrder(List<WantedArray> arrays) {
     return arrays.stream()
         .filter(array -> silentOnOrder.containsKey(array.name()))
         .map(array ->
-            "%s: --coherent does not count for %s; add coherent: true or coherent: false here, the same on all nodes"
+            "%s: --coherent does not apply to %s; add coherent: true or coherent: false here, with the same value on all nodes"
                 .formatted(silentOnOrder.get(array.name()), array.name()))
         .toList();
   }
 
-  /** What is said about an option, with the line of the file where that option is. */
+  /** Appends to a message the file locations of the options that the message mentions. */
   public String withPlace(String message) {
     String places =
         settings.stream()
@@ -211,8 +218,8 @@ public record NodeFile(
   }
 
   /**
-   * The options that a node was started with, as a configuration file has them. Paths are absolute,
-   * as the next start may be in another directory.
+   * Converts the options with which a node was started to the keys and values of a configuration
+   * file. Paths are made absolute, because the next start may use a different working directory.
    */
   public static Map<String, Object> keysOf(ParseResult typed) {
     Map<String, Object> settings = new LinkedHashMap<>();

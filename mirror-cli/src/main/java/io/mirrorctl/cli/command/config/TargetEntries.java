@@ -15,9 +15,9 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.ParameterException;
 
 /**
- * The key {@code targets} of a node's configuration file. A target, a LUN and an initiator have the
- * options of {@code target create}, {@code target map} and {@code target allow} as keys, and these
- * commands read them.
+ * The parser for the {@code targets} key of a node's configuration file. The keys of a target, a
+ * LUN and an initiator are the options of {@code target create}, {@code target map} and {@code
+ * target allow} respectively, and those commands parse them.
  */
 public final class TargetEntries {
   private static final String TARGETS = "targets";
@@ -25,20 +25,26 @@ public final class TargetEntries {
   private static final String LUNS = "luns";
   private static final String INITIATORS = "initiators";
 
-  /** The keys of a target that are no options, with their meanings in Markdown. */
+  /**
+   * The keys of a target that are not command-line options, with their descriptions in Markdown.
+   */
   public static final ImmutableMap<String, String> KEYS =
       ImmutableMap.of(
           NAME,
           "The target's name, such as `iqn.2026-01.com.example:disks`.",
           LUNS,
-          "Names of arrays, or for each LUN the keys below. Other LUNs of the target are taken away."
-              + " LUNs that stay keep what initiators have reserved.",
+          "A list of array names, or of entries with the LUN keys below. Any other LUN"
+              + " of the target is removed. LUNs that remain keep their reservations.",
           INITIATORS,
-          "Names of initiators that may log in, or for each the keys below. Others may not.");
+          "A list of the initiators that may log in, as names or as entries with the"
+              + " keys below. No other initiator may log in.");
 
   private static final ImmutableSet<String> OPTIONS = ImmutableSet.of("mode", "balanced");
 
-  /** Options that answer a question once, or find the node. */
+  /**
+   * The options that are valid only on the command line, because they confirm a one-time decision
+   * or locate the node.
+   */
   public static final ImmutableSet<String> TYPED_ONLY = ImmutableSet.of("socket", "moved", "copy");
 
   private TargetEntries() {}
@@ -49,7 +55,7 @@ public final class TargetEntries {
     for (ConfigValue item : items(TARGETS, value)) {
       WantedTarget target = target(item);
       if (all.stream().anyMatch(other -> other.name().equals(target.name()))) {
-        throw item.wrong(TARGETS, "%s stands there twice".formatted(target.name()));
+        throw item.wrong(TARGETS, "%s is listed twice".formatted(target.name()));
       }
       all.add(target);
     }
@@ -59,7 +65,7 @@ public final class TargetEntries {
   private static WantedTarget target(ConfigValue value) throws CommandException {
     if (!(value instanceof ConfigValue.Table table)
         || !(table.values().get(NAME) instanceof ConfigValue.Word name)) {
-      throw value.wrong(TARGETS, "a target has no name; give it one by name: IQN");
+      throw value.wrong(TARGETS, "a target has no name; add name: IQN");
     }
     List<String> words = new ArrayList<>();
     words.add(name.text());
@@ -72,7 +78,8 @@ public final class TargetEntries {
             .getValue()
             .wrong(
                 TARGETS + "." + key,
-                "is not known; known are " + String.join(", ", Sets.union(KEYS.keySet(), OPTIONS)));
+                "is not known; the valid keys are "
+                    + String.join(", ", Sets.union(KEYS.keySet(), OPTIONS)));
       }
     }
     var made = (TargetChange.Create) change(new TargetCommand.Create(), words, name, NAME);
@@ -104,9 +111,10 @@ public final class TargetEntries {
   }
 
   /**
-   * What a command would change.
+   * Returns the change that a command would make for one list item.
    *
-   * @param what the key of what the command names after the target; a single value is that
+   * @param what the key that holds the command's parameter after the target; a scalar item is the
+   *     value of that key
    */
   private static TargetChange change(
       TargetCommand.Change command, String what, String iqn, ConfigValue value, String key)
@@ -124,7 +132,7 @@ public final class TargetEntries {
         }
       }
     } else {
-      throw value.wrong(TARGETS + "." + key, "an item lacks %s: ...".formatted(what));
+      throw value.wrong(TARGETS + "." + key, "an item lacks the key %s".formatted(what));
     }
     return change(command, words, value, key);
   }
@@ -135,7 +143,8 @@ public final class TargetEntries {
     OptionSpec option = new CommandLine(command).getCommandSpec().findOption("--" + key);
     String place = above + "." + key;
     if (option == null || TYPED_ONLY.contains(key)) {
-      throw value.wrong(place, "is not known here; keys are the options of mirrorctl target");
+      throw value.wrong(
+          place, "is not known here; the valid keys are the options of mirrorctl target");
     }
     return NodeFile.arguments(option, key, place, value);
   }

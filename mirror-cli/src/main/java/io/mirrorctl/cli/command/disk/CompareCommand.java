@@ -64,7 +64,10 @@ public final class CompareCommand extends DiskSubcommand {
     }
   }
 
-  /** Exclusively, so that nobody writes meanwhile; a disk that cannot be written, for reading. */
+  /**
+   * Opens a disk exclusively, so that no other process writes to it during the comparison. A disk
+   * that is not writable is opened read-only.
+   */
   private static BlockDevice open(Disks opener, String disk, Console console) throws IOException {
     try {
       return opener.open(disk, new DeviceAccess.Exclusive());
@@ -90,7 +93,7 @@ public final class CompareCommand extends DiskSubcommand {
       }
       if (s.events() != first.events()) {
         console.note(
-            "%s has %d events, %s has %d: one of them is stale",
+            "%s has event count %d, %s has %d: one of them is stale",
             member.device().name(), s.events(), members.getFirst().device().name(), first.events());
       }
       if (member.metadata().badBlockLog() instanceof BadBlockLogRead.Corrupt corrupt) {

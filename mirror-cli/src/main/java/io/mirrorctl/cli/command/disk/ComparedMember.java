@@ -23,7 +23,7 @@ import java.util.List;
 /** A disk whose data can be compared with that of the other members of its array. */
 record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
 
-  /** Reads the superblock; refuses a disk whose data means nothing. */
+  /** Reads the superblock, and rejects a disk that has no current array data. */
   static ComparedMember read(BlockDevice device) throws IOException {
     MemberMetadata metadata = MemberMetadata.read(device);
     String name = device.name();
@@ -44,7 +44,7 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
     return new ComparedMember(device, metadata, superblock);
   }
 
-  /** Refuses members of different arrays. */
+  /** Rejects members that belong to different arrays. */
   static void checkSameArray(List<ComparedMember> members) throws CommandException {
     ComparedMember first = members.getFirst();
     for (ComparedMember member : members) {
@@ -78,7 +78,7 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
     return superblock.has(Feature.RECOVERY_OFFSET);
   }
 
-  /** Adds the array sectors that any slot of this member's bitmap calls dirty. */
+  /** Adds the array sectors that are marked dirty in any slot of this member's bitmap. */
   void addDirtySectors(RangeSet<Long> dirty) throws IOException {
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
       if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderRead.Valid) {

@@ -19,16 +19,16 @@ import java.util.concurrent.Executor;
 import java.util.function.LongConsumer;
 
 /**
- * Compares the data areas of members byte by byte. All members are read at once, some pieces ahead
- * of the comparison; what all of them know to be zeroes is skipped. Sectors that a member cannot
- * read are a finding, and the comparison goes on.
+ * Compares the data areas of members byte by byte. All members are read concurrently, several
+ * pieces ahead of the comparison. Ranges that all members report as zeroes are skipped. Sectors
+ * that a member cannot read are reported, and the comparison continues.
  */
 final class Comparison {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;
   private static final int PIECE = 4 << 20;
   private static final int PIECES_AHEAD = 3;
 
-  /** More ranges are counted, not kept. */
+  /** The maximum number of ranges that are retained. Further ranges are only counted. */
   static final int MOST_RANGES = 10_000;
 
   private final ImmutableList<MemberData> members;
@@ -44,11 +44,14 @@ final class Comparison {
   private long skippedBytes;
 
   /**
-   * @param sizeBytes what to compare from the start of the array, whole sectors
-   * @param io runs the reads
+   * Creates a comparison.
+   *
+   * @param sizeBytes the number of bytes to compare from the start of the array; a multiple of the
+   *     sector size
+   * @param io the executor that runs the reads
    */
   Comparison(List<MemberData> members, long sizeBytes, Executor io) {
-    checkArgument(members.size() > 1, "nothing to compare with");
+    checkArgument(members.size() > 1, "a comparison requires at least two members");
     this.members = ImmutableList.copyOf(members);
     this.sizeBytes = sizeBytes;
     this.io = io;
@@ -57,14 +60,14 @@ final class Comparison {
   }
 
   /**
-   * What was found.
+   * The result of a comparison.
    *
-   * @param ranges the first {@value #MOST_RANGES} ranges
-   * @param rangeCount how many there are
-   * @param differingRanges how many of them have members whose data differs
-   * @param differingSectors in these
-   * @param unreadSectors not known of at least one member
-   * @param skippedBytes known to be equal without reading
+   * @param ranges the first {@value #MOST_RANGES} ranges that differ or are unreadable
+   * @param rangeCount the total number of such ranges
+   * @param differingRanges the number of ranges in which the members' data differs
+   * @param differingSectors the number of sectors in the differing ranges
+   * @param unreadSectors the number of sectors whose data is unavailable on at least one member
+   * @param skippedBytes the number of bytes that were known to be equal without being read
    */
   record Result(
       ImmutableList<Difference> ranges,
@@ -78,15 +81,15 @@ final class Comparison {
     }
   }
 
-  /** One piece of every member, being read. */
+  /** The reads in flight for the same piece on every member. */
   private record Reading(
       long offset, int length, List<CompletableFuture<MemberData.Piece>> pieces) {}
 
   /**
-   * Does it all.
+   * Runs the comparison.
    *
-   * @param progress is called with how many bytes of the array are done
-   * @throws IOException if a member cannot be read at all any more
+   * @param progress receives the number of array bytes processed so far
+   * @throws IOException if a member becomes completely unreadable
    */
   Result run(LongConsumer progress) throws IOException {
     Deque<Reading> ahead = new ArrayDeque<>();
@@ -125,7 +128,9 @@ final class Comparison {
         skippedBytes);
   }
 
-  /** Whole sectors from there that are zeroes on all members. */
+  /**
+   * Returns the number of bytes at {@code from}, in whole sectors, that are zeroes on all members.
+   */
   private long zeroesFrom(long from) throws IOException {
     long zeroes = sizeBytes - from;
     for (MemberData member : members) {
@@ -161,7 +166,7 @@ final class Comparison {
     }
   }
 
-  /** Waits for the reads and gives their buffers back. */
+  /** Waits for the reads and releases their buffers. */
   private static void discard(Reading reading) {
     for (CompletableFuture<MemberData.Piece> piece : reading.pieces()) {
       piece
@@ -193,7 +198,7 @@ final class Comparison {
     }
   }
 
-  /** Sectors of which all members' data is known. */
+  /** Compares sectors that were read successfully from all members. */
   private void compare(long firstSector, List<MemberData.Piece> pieces, int from, int to) {
     List<ByteBuffer> data = pieces.stream().map(MemberData.Piece::data).toList();
     for (int sector = from; sector < to; sector++) {
@@ -218,7 +223,7 @@ final class Comparison {
       int at = first.mismatch(data.get(i).slice(from, first.remaining()));
       if (at >= 0) {
         found = at;
-        first = first.slice(0, at); // only what lies before matters from now on
+        first = first.slice(0, at); // Only an earlier mismatch matters from now on.
       }
     }
     return found < 0 ? -1 : from + found;

@@ -11,10 +11,10 @@ import java.util.List;
 import java.util.stream.Collectors;
 
 /**
- * What a comparison found.
+ * The report on a comparison of members.
  *
- * @param bytes compared of each member
- * @param dirty array sectors that some bitmap allows to differ
+ * @param bytes the number of bytes compared on each member
+ * @param dirty the array sectors that are marked dirty in some bitmap, and may therefore differ
  */
 record ComparisonReport(
     List<ComparedMember> members, long bytes, Comparison.Result result, RangeSet<Long> dirty) {
@@ -57,7 +57,10 @@ record ComparisonReport(
     return report.build();
   }
 
-  /** What the bitmap has to say to all of it. */
+  /**
+   * Returns the end of the summary line, which states whether the bitmap or an unclean shutdown
+   * explains the differences.
+   */
   private String verdict() {
     boolean noBitmap = members.stream().allMatch(m -> m.metadata().bitmapKind() == BitmapKind.NONE);
     if (noBitmap) {

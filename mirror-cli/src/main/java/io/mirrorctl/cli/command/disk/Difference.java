@@ -7,21 +7,24 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * A range of array sectors in which members do not agree or cannot all be read, all its sectors in
- * the same way.
+ * A range of array sectors in which the members differ or cannot all be read. The same members
+ * agree throughout the range.
  *
- * @param sectors of the array
- * @param groups for each member the first one that has the same content, itself if there is none;
- *     {@link #NOT_READABLE} or {@link #BAD_BLOCK} if its content is not known
+ * @param sectors the array sectors
+ * @param groups for each member, the index of the first member with the same content (possibly its
+ *     own index), or {@link #NOT_READABLE} or {@link #BAD_BLOCK} if its content is unknown
  */
 record Difference(SectorRange sectors, ImmutableIntArray groups) {
-  /** The member answered with an error. */
+  /** Indicates that the member returned a read error. */
   static final int NOT_READABLE = -1;
 
-  /** The member's bad-block log says that what lies there is not its data. */
+  /** Indicates that the member's bad-block log lists the sectors as invalid. */
   static final int BAD_BLOCK = -2;
 
-  /** The members by their numbers, those that agree together; without those not known. */
+  /**
+   * Returns the member indexes, grouped by identical content. Members whose content is unknown are
+   * omitted.
+   */
   List<List<Integer>> agreeing() {
     List<List<Integer>> lists = new ArrayList<>();
     for (int first = 0; first < groups.length(); first++) {
@@ -33,7 +36,7 @@ record Difference(SectorRange sectors, ImmutableIntArray groups) {
     return lists;
   }
 
-  /** The members, by their numbers, in this group. */
+  /** Returns the indexes of the members in the given group. */
   List<Integer> with(int group) {
     return IntStream.range(0, groups.length())
         .filter(member -> groups.get(member) == group)
@@ -41,22 +44,22 @@ record Difference(SectorRange sectors, ImmutableIntArray groups) {
         .toList();
   }
 
-  /** Whether two members are known to hold different data. */
+  /** Returns whether two members are known to hold different data. */
   boolean isDifferent() {
     return agreeing().size() > 1;
   }
 
-  /** Whether some member's data is not known. */
+  /** Returns whether the data of any member is unknown. */
   boolean isIncomplete() {
     return groups.stream().anyMatch(group -> group < 0);
   }
 
-  /** Whether the other range goes on where this one ends, with the same members agreeing. */
+  /** Returns whether the other range starts where this range ends and has the same groups. */
   boolean isContinuedBy(Difference other) {
     return sectors.end() == other.sectors.start() && groups.equals(other.groups);
   }
 
-  /** Both ranges as one. */
+  /** Returns this range merged with the next one. */
   Difference joined(Difference next) {
     return new Difference(new SectorRange(sectors.start(), next.sectors.end()), groups);
   }

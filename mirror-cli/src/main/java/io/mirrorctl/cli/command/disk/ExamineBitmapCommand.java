@@ -47,13 +47,13 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
       case SuperblockRead.Unsupported(var _, String reason) ->
           Optional.of("cannot be assembled: " + reason);
       case SuperblockRead.Corrupt corrupt ->
-          Optional.of(corrupt + "; there is no telling where its bitmap is");
+          Optional.of(corrupt + "; the location of its bitmap is unknown");
       case SuperblockRead.Absent(String reason) ->
           Optional.of("not a member of an array: " + reason);
     };
   }
 
-  /** Adds all slots; returns what is wrong with the first that is not right. */
+  /** Adds all slots to the report, and returns the problem of the first slot that has one. */
   private static Optional<String> addSlots(
       BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException {
     boolean clustered = metadata.bitmapKind() == BitmapKind.CLUSTERED;
@@ -77,7 +77,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
     return problem;
   }
 
-  /** What is the same in every slot. */
+  /** Adds the header fields that are the same in every slot. */
   private static void addArray(BitmapHeader header, Report.Builder report) {
     long syncBytes = Math.max(0, header.syncSize()) * SectorRange.SECTOR_BYTES;
     report
@@ -124,7 +124,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
         addHeader(header, report);
         addBits(metadata.readSlot(device, slot), report);
         yield header.isStale()
-            ? Optional.of("the bitmap is out of date by its own word; it says nothing")
+            ? Optional.of("the bitmap is flagged as out of date, so its bits are not valid")
             : Optional.empty();
       }
       case BitmapHeaderRead.Unsupported(BitmapHeader header, String reason) -> {

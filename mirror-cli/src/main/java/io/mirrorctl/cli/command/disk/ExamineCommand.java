@@ -41,7 +41,8 @@ public final class ExamineCommand extends ExamineSubcommand {
         addFields(device, metadata, superblock, report);
         Optional<String> owner = LaterOwner.find(device, metadata);
         yield owner.isPresent()
-            ? Optional.of("it has %s, which may be younger than this".formatted(owner.get()))
+            ? Optional.of(
+                "it has %s, which may be newer than this superblock".formatted(owner.get()))
             : problemBeside(metadata);
       }
       case SuperblockRead.Unsupported(Superblock superblock, String reason) -> {
@@ -52,7 +53,7 @@ public final class ExamineCommand extends ExamineSubcommand {
         var raw = RawSuperblock.read(device, Superblock.SUPER_OFFSET);
         raw.flatMap(RawSuperblock::salvaged)
             .ifPresent(s -> SuperblockReport.add(metadata, s, raw.get(), report));
-        yield Optional.of(corrupt + "; what is shown cannot be relied on");
+        yield Optional.of(corrupt + "; the values shown are unreliable");
       }
       case SuperblockRead.Absent(String reason) ->
           Optional.of("not a member of an array: " + reason);
@@ -70,7 +71,9 @@ public final class ExamineCommand extends ExamineSubcommand {
     }
   }
 
-  /** What is wrong with bitmap and bad-block log of a member whose superblock is right. */
+  /**
+   * Returns any problem with the bitmap or the bad-block log of a member whose superblock is valid.
+   */
   private static Optional<String> problemBeside(MemberMetadata metadata) {
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
       if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderRead.Corrupt corrupt) {
@@ -82,7 +85,10 @@ public final class ExamineCommand extends ExamineSubcommand {
         : Optional.empty();
   }
 
-  /** What a member says about the checksums of its array's data; mdadm knows nothing of them. */
+  /**
+   * Adds the state of the array's data checksums as this member records it. mdadm does not show
+   * checksums.
+   */
   private static void addChecksums(
       BlockDevice device, MemberMetadata metadata, Superblock superblock, Report.Builder report) {
     Optional<ChecksumCodec.Label> label = label(device, metadata, superblock);
@@ -93,8 +99,8 @@ public final class ExamineCommand extends ExamineSubcommand {
     }
     String text =
         !kept
-            ? "void: another program, or an earlier release, has used the array"
-            : label.isPresent() ? "kept" : "kept, but this disk has no readable label of them";
+            ? "invalid: another program, or an earlier release, has used the array"
+            : label.isPresent() ? "kept" : "kept, but this disk has no readable checksum label";
     report
         .text("Data Checksums", text)
         .group(
@@ -106,7 +112,10 @@ public final class ExamineCommand extends ExamineSubcommand {
                 .build());
   }
 
-  /** Empty also if it cannot be read: the superblock is shown all the same. */
+  /**
+   * Reads the checksum label. Returns empty if it is missing or unreadable, so that the superblock
+   * is still shown.
+   */
   private static Optional<ChecksumCodec.Label> label(
       BlockDevice device, MemberMetadata metadata, Superblock superblock) {
     long sectors = metadata.deviceSectors();
@@ -133,7 +142,10 @@ public final class ExamineCommand extends ExamineSubcommand {
     }
   }
 
-  /** The nodes that claim to use the array, or to have used it; mdadm knows nothing of claims. */
+  /**
+   * Adds the ownership records (claims), which name the nodes that use or have used the array.
+   * mdadm does not show them.
+   */
   private static void addClaims(
       BlockDevice device, MemberMetadata metadata, UUID array, Report.Builder report)
       throws IOException {
@@ -152,7 +164,7 @@ public final class ExamineCommand extends ExamineSubcommand {
         case ClaimRead.Valid _, ClaimRead.Absent _ -> {}
         case ClaimRead.Corrupt corrupt -> report.text("Claim of Slot " + slot, corrupt.toString());
         case ClaimRead.Unsupported(int version, int _) ->
-            report.text("Claim of Slot " + slot, "version %d, unknown here".formatted(version));
+            report.text("Claim of Slot " + slot, "unsupported version %d".formatted(version));
       }
     }
     report.items("claims", claims);

@@ -15,20 +15,23 @@ import java.util.List;
 import java.util.Optional;
 import picocli.CommandLine.Parameters;
 
-/** Looks at one disk after the other; one that cannot be read does not hide the others. */
+/**
+ * The base class of commands that examine each of several disks in turn. An unreadable disk does
+ * not prevent the others from being reported.
+ */
 abstract class ExamineSubcommand extends DiskSubcommand {
   @Parameters(arity = "1..*", paramLabel = "DISK", description = "File, block device or NBD URL.")
   private List<String> disks;
 
   /**
-   * Adds what a disk says to its report.
+   * Adds a disk's metadata to its report.
    *
-   * @return why the disk is not as it should be; empty if it is
+   * @return a description of the disk's problem, or empty if it has none
    */
   abstract Optional<String> examine(
       BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException;
 
-  /** Prints what all the disks say, then what is wrong with some; fails if anything is. */
+  /** Prints the reports of all disks and then their problems. Fails if any disk has a problem. */
   @Override
   protected final ExitCode run(Console console) throws IOException {
     Disks opener = disks();

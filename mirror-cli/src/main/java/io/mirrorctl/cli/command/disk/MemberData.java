@@ -16,15 +16,18 @@ import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * The data area of one member, read by array sectors.
+ * A reader for the data area of one member, addressed by offsets in the array.
  *
- * <p>Threading: {@link #read} from any thread, {@link #zeroesFrom} from one.
+ * <p>Threading: {@link #read} may be called from any thread, and {@link #zeroesFrom} from only one.
  */
 final class MemberData {
   private static final int SECTOR = SectorRange.SECTOR_BYTES;
   private static final long LOOK_AHEAD = 1L << 40;
 
-  /** A disk with more unreadable blocks than this is not searched for each of them: it dies. */
+  /**
+   * The number of unreadable blocks after which the disk is considered to be failing, and further
+   * errors are no longer narrowed down to single blocks.
+   */
   private static final int MOST_SINGLE_BLOCKS = 4096;
 
   private static final int COARSE_BYTES = 64 << 10;
@@ -32,7 +35,9 @@ final class MemberData {
   private final BlockDevice device;
   private final long dataOffset;
 
-  /** Bytes of the device; not changed once it is made. */
+  /**
+   * The byte ranges of the device that are in the bad-block log. Not modified after construction.
+   */
   private final RangeSet<Long> bad = TreeRangeSet.create();
 
   private final AtomicInteger failures = new AtomicInteger();
@@ -40,8 +45,10 @@ final class MemberData {
   private boolean knownZero;
 
   /**
-   * @param dataOffsetSectors where array sector 0 lies on the device
-   * @param badBlocks what is not to be read
+   * Creates a reader.
+   *
+   * @param dataOffsetSectors the position of array sector 0 on the device
+   * @param badBlocks the sectors that must not be read
    */
   MemberData(BlockDevice device, long dataOffsetSectors, BadBlockLog badBlocks) {
     this.device = device;
@@ -52,16 +59,16 @@ final class MemberData {
             sectors -> bad.add(Range.closedOpen(sectors.startBytes(), sectors.end() * SECTOR)));
   }
 
-  /** Bytes that one read may have at most, whatever its place. */
+  /** Returns the maximum length of one read in bytes, for any alignment. */
   int longestRead() {
     BlockSpan span = span(0, SECTOR);
     return Math.min(AlignedBuffers.LARGEST, device.blockSizes().maximum()) - 2 * span.block();
   }
 
   /**
-   * How many bytes from there are known to be zeroes without reading them.
+   * Returns how many bytes at {@code from} are known to be zeroes without reading them.
    *
-   * @param from bytes of the array, never less than in the call before
+   * @param from the array offset in bytes; must not be less than in the previous call
    */
   long zeroesFrom(long from, long end) throws IOException {
     while (from + dataOffset >= knownEnd) {
@@ -87,16 +94,18 @@ final class MemberData {
       knownZero = extent.zero();
       knownEnd += extent.length();
     }
-    if (knownEnd <= from + dataOffset) { // an extent inside one block of the device: read it
+    if (knownEnd
+        <= from
+            + dataOffset) { // The extent ends within one device block, so the block must be read.
       knownZero = false;
       knownEnd = from + dataOffset + 1;
     }
   }
 
   /**
-   * A piece of the array in a pooled buffer, as far as it can be read.
+   * Reads a piece of the array into a pooled buffer, and records which sectors are unreadable.
    *
-   * @throws IOException if the device fails as a whole
+   * @throws IOException if the whole device fails
    */
   Piece read(long from, int length) throws IOException {
     BlockSpan span = span(from, length);
@@ -122,12 +131,15 @@ final class MemberData {
   }
 
   /**
-   * What is read into which piece, whose data begins so many bytes after the start of the first
-   * block.
+   * A read of whole device blocks into a piece. The piece's data begins {@code skipped} bytes after
+   * the start of the first block.
    */
   private record Part(Piece piece, int skipped, BlockSpan span) {}
 
-  /** Reads a run of whole blocks; in halves if that fails, to find the blocks that are to blame. */
+  /**
+   * Reads a range of whole blocks. If the read fails, it bisects the range to find the unreadable
+   * blocks.
+   */
   private void read(Part part, int at, int length) throws IOException {
     BlockSpan span = part.span();
     long place = span.start() + at;
@@ -167,25 +179,25 @@ final class MemberData {
     return new BlockSpan(start, Math.min(end, device.sizeBytes()) - start, block);
   }
 
-  /** Whole blocks of the device. */
+  /** A byte range that consists of whole device blocks. */
   private record BlockSpan(long start, long length, int block) {}
 
   /**
-   * What was read.
+   * The result of reading one piece.
    *
-   * @param buffer to be released
-   * @param data the bytes that were asked for
-   * @param failed sectors of these that the device cannot read
-   * @param bad sectors of these that are in the bad-block log
+   * @param buffer the pooled buffer, which must be released
+   * @param data the requested bytes
+   * @param failed the sectors of the piece that the device cannot read
+   * @param bad the sectors of the piece that are in the bad-block log
    */
   record Piece(ByteBuffer buffer, ByteBuffer data, BitSet failed, BitSet bad) {
 
-    /** Whether the data of this sector is the member's. */
+    /** Returns whether the piece contains the member's valid data for this sector. */
     boolean knows(int sector) {
       return !failed.get(sector) && !bad.get(sector);
     }
 
-    /** The bytes of one sector. */
+    /** Returns the bytes of one sector. */
     ByteBuffer sector(int sector) {
       return data.slice(sector * SECTOR, SECTOR);
     }

@@ -11,17 +11,17 @@ import java.nio.ByteOrder;
 import java.util.Optional;
 
 /**
- * The bytes of a superblock of version 1, right or damaged, for a user investigating what happened.
+ * The raw bytes of a version 1 superblock, whether valid or damaged, for diagnostic output.
  *
- * @param block its bytes, little-endian
- * @param deviceSectors size of the device
+ * @param block the bytes, in little-endian order
+ * @param deviceSectors the size of the device in sectors
  */
 record RawSuperblock(ByteBuffer block, long deviceSectors) {
   private static final int AT_SUPER_OFFSET = 0x90;
   private static final int AT_SB_CSUM = 0xD8;
   private static final int AT_MAX_DEV = 0xDC;
 
-  /** Reads what is at a sector; empty if the device ends before. */
+  /** Reads the block at the given sector, or returns empty if it lies outside the device. */
   static Optional<RawSuperblock> read(BlockDevice device, long sector) throws IOException {
     int bytes = SuperblockCodec.BLOCK_BYTES;
     int block = device.blockSizes().minimum();
@@ -45,12 +45,12 @@ record RawSuperblock(ByteBuffer block, long deviceSectors) {
             device.sizeBytes() / SectorRange.SECTOR_BYTES));
   }
 
-  /** The checksum as it is on disk. */
+  /** Returns the checksum that is stored in the superblock. */
   int storedChecksum() {
     return block.getInt(AT_SB_CSUM);
   }
 
-  /** The checksum that these bytes should have. */
+  /** Returns the checksum computed from the superblock's bytes. */
   int expectedChecksum() {
     return (int) SuperblockCodec.checksum(block, maxDev());
   }
@@ -60,7 +60,9 @@ record RawSuperblock(ByteBuffer block, long deviceSectors) {
     return maxDev < 0 || maxDev > Superblock.MAX_DEV ? 0 : maxDev;
   }
 
-  /** What it seems to say, if it is of version 1; nothing of that can be relied on. */
+  /**
+   * Decodes a version 1 superblock despite a bad checksum. None of the returned fields is reliable.
+   */
   Optional<Superblock> salvaged() {
     ByteBuffer copy =
         ByteBuffer.allocate(block.capacity())

@@ -23,8 +23,8 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * A superblock as {@code mdadm --examine} shows it to people; programs get every field under its
- * name in md_p.h, in its unit there.
+ * Formats a superblock. The human-readable output follows {@code mdadm --examine}. The
+ * machine-readable output has every field with the name and unit that it has in md_p.h.
  */
 final class SuperblockReport {
   private static final DateTimeFormatter TIME =
@@ -47,9 +47,9 @@ final class SuperblockReport {
   }
 
   /**
-   * Adds the fields of a superblock.
+   * Adds the fields of a superblock to a report.
    *
-   * @param raw the same as bytes
+   * @param raw the bytes of the same superblock
    */
   static void add(
       MemberMetadata metadata, Superblock superblock, RawSuperblock raw, Report.Builder report) {
@@ -161,7 +161,7 @@ final class SuperblockReport {
     }
   }
 
-  /** What people are not shown, or in other words. */
+  /** Adds the fields that the human-readable output omits or shows in a different form. */
   private void addRaw() {
     List<Integer> roles = s.devRoles().asList();
     report
@@ -219,7 +219,7 @@ final class SuperblockReport {
         .filter(name -> !name.isEmpty());
   }
 
-  /** The header of a bitmap, if it can be shown. */
+  /** Returns the header of a bitmap, if it can be displayed. */
   static Optional<BitmapHeader> header(BitmapHeaderRead read) {
     return switch (read) {
       case BitmapHeaderRead.Valid(BitmapHeader header) -> Optional.of(header);
@@ -229,9 +229,9 @@ final class SuperblockReport {
   }
 
   /**
-   * Between superblock area and data, and after the data. As mdadm counts, the first 36 KiB after
-   * the superblock are never free, and of a bitmap it takes one slot, as if that began at the start
-   * of the disk.
+   * Describes the unused space between the superblock area and the data, and after the data. The
+   * calculation follows mdadm: the first 36 KiB after the superblock are never free, and only one
+   * bitmap slot is counted, with its offset measured from the start of the disk.
    */
   private String unusedSpace() {
     long used = s.superOffset() + 72;

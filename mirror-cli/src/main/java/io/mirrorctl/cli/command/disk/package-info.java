@@ -1,5 +1,5 @@
 /**
- * The commands that look at the disks of an array without a node.
+ * The commands that access the disks of an array directly, without a node.
  *
  * <p>Not API: may change in any release.
  */

@@ -133,7 +133,7 @@ public final class HaCommand extends GroupCommand {
       head.waiting()
           .ifPresent(why ->
               report.line(
-                  "nobody takes the place of %s yet: %s".formatted(head.node(), why),
+                  "no node can take over from %s yet: %s".formatted(head.node(), why),
                   Tone.WARNING));
     }
     report.line("").table("luns", status.luns().stream().map(HaCommand::lun).toList());

@@ -49,9 +49,9 @@ public final class TargetCommand extends GroupCommand {
     private String target;
 
     /**
-     * What is to be changed.
+     * Returns the change to apply to the target.
      *
-     * @throws IllegalArgumentException if that cannot be
+     * @throws IllegalArgumentException if the options are invalid
      */
     public abstract TargetChange change(String iqn);
 
@@ -116,7 +116,7 @@ public final class TargetCommand extends GroupCommand {
 
     @ArgGroup private Provisioning provisioning;
 
-    /** One of the two. */
+    /** The mutually exclusive provisioning options. */
     static final class Provisioning {
       @Option(
           names = "--thin",
@@ -170,7 +170,7 @@ public final class TargetCommand extends GroupCommand {
 
     @ArgGroup private Past past;
 
-    /** One of the two. */
+    /** The mutually exclusive options that state where the disks came from. */
     static final class Past {
       @Option(
           names = "--moved",
@@ -279,7 +279,7 @@ public final class TargetCommand extends GroupCommand {
         String userOption, Optional<String> user, String fileOption, Optional<Path> file) {
       if (user.isPresent() != file.isPresent()) {
         throw new IllegalArgumentException(
-            "%s and %s need each other".formatted(userOption, fileOption));
+            "%s and %s must be used together".formatted(userOption, fileOption));
       }
       return user.map(name ->
           new TargetRecord.Proof(name, file.orElseThrow().toAbsolutePath().normalize().toString()));

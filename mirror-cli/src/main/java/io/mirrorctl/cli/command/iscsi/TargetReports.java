@@ -8,11 +8,11 @@ import java.util.Optional;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
-/** What a node says of its iSCSI targets, as reports. */
+/** Formats the status of a node's iSCSI targets as reports. */
 public final class TargetReports {
   private TargetReports() {}
 
-  /** All targets. */
+  /** Returns the report for all targets. */
   static Report list(Console console, List<TargetStatus> targets) {
     if (!console.isForPeople()) {
       return Report.builder()
@@ -21,13 +21,13 @@ public final class TargetReports {
     }
     Report.Builder report = Report.builder();
     if (targets.isEmpty()) {
-      report.line("no targets; mirrorctl target create IQN makes one");
+      report.line("no targets; mirrorctl target create IQN creates one");
     }
     targets.forEach(target -> lines(target).forEach(report::line));
     return report.build();
   }
 
-  /** Where initiators find an array. */
+  /** The target and LUN number at which initiators find an array. */
   private record Place(TargetStatus target, int lun) {
     Report data() {
       return Report.builder()
@@ -43,7 +43,8 @@ public final class TargetReports {
       Optional<String> head = head(target);
       String sessions =
           switch (count) {
-            case 0 -> head.isPresent() ? "" : ", nobody is connected"; // other nodes may know more
+            // Other nodes may have sessions.
+            case 0 -> head.isPresent() ? "" : ", no sessions";
             case 1 -> ", 1 session";
             default -> ", %d sessions".formatted(count);
           };
@@ -52,13 +53,13 @@ public final class TargetReports {
     }
   }
 
-  /** Which nodes of a cluster serve a target, in words. */
+  /** Returns a description of the cluster nodes that serve a target. */
   private static Optional<String> head(TargetStatus target) {
     return target.mode().equals("single")
         ? Optional.empty()
         : Optional.of(
             target.heads().isEmpty()
-                ? "served by no node now"
+                ? "not currently served by any node"
                 : "served by " + String.join(", ", target.heads()));
   }
 
@@ -71,12 +72,15 @@ public final class TargetReports {
         .findFirst();
   }
 
-  /** As which LUN initiators know an array, in words; empty if it is none. */
+  /**
+   * Returns a description of the LUN as which an array is exported, or an empty string if the array
+   * is not a LUN.
+   */
   public static String text(String array, List<TargetStatus> targets) {
     return place(array, targets).map(Place::toString).orElse("");
   }
 
-  /** The same as a part of the array's report. */
+  /** Returns the LUN as which an array is exported, as a section of the array's report. */
   public static Report lun(String array, List<TargetStatus> targets) {
     Optional<Place> place = place(array, targets);
     Report.Builder report = Report.builder();
@@ -133,7 +137,9 @@ public final class TargetReports {
             target.luns().stream().map(lun -> text(target.iqn(), lun)),
             target.luns().isEmpty() ? Stream.of("  no LUNs") : Stream.<String>of(),
             target.initiators().stream().map(TargetReports::text),
-            target.initiators().isEmpty() ? Stream.of("  nobody may log in") : Stream.<String>of(),
+            target.initiators().isEmpty()
+                ? Stream.of("  no initiator may log in")
+                : Stream.<String>of(),
             target.sessions().stream()
                 .map(one -> "  connected %s since %s".formatted(one.initiator(), one.since())))
         .flatMap(lines -> lines);

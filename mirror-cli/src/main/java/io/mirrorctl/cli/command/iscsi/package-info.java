@@ -1,5 +1,5 @@
 /**
- * The commands for iSCSI: targets, and the nodes that serve them together.
+ * The iSCSI commands, which manage targets and the nodes that serve them jointly.
  *
  * <p>Not API: may change in any release.
  */

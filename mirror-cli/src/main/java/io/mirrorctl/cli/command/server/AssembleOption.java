@@ -3,19 +3,19 @@ package io.mirrorctl.cli.command.server;
 import com.google.common.collect.ImmutableList;
 
 /**
- * The value of {@code --assemble}: {@code NAME=DISK,DISK}. In a disk's name a backslash escapes the
- * comma or backslash after it; only the first equals sign is special.
+ * The value of {@code --assemble}, in the form {@code NAME=DISK,DISK}. In a disk name, a backslash
+ * escapes a following comma or backslash. Only the first equals sign is special.
  *
- * @param disks as they were typed, without the backslashes
+ * @param disks the disk names as given, with the escapes removed
  */
 record AssembleOption(String name, ImmutableList<String> disks) {
   private static final char ESCAPE = '\\';
   private static final char SEPARATOR = ',';
 
   /**
-   * Takes the text apart.
+   * Parses the option's value.
    *
-   * @throws IllegalArgumentException with what is wrong with it
+   * @throws IllegalArgumentException if the value is malformed
    */
   static AssembleOption parse(String text) {
     int equals = text.indexOf('=');
@@ -36,7 +36,7 @@ record AssembleOption(String name, ImmutableList<String> disks) {
         disk.append(text.charAt(at));
       } else {
         throw refused(
-            text, "takes a backslash only before a comma or backslash that belongs to a disk");
+            text, "takes a backslash only before a comma or backslash that is part of a disk name");
       }
     }
     return new AssembleOption(text.substring(0, equals), disks.add(disk.toString()).build());

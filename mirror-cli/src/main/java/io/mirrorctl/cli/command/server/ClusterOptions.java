@@ -16,13 +16,13 @@ import java.util.OptionalInt;
 import java.util.stream.Stream;
 import picocli.CommandLine.Option;
 
-/** The options of a node that belongs to a cluster. */
+/** The command-line options of a node that belongs to a cluster. */
 final class ClusterOptions {
   private static final String LEAVE = "leave";
   private static final String BY_COMMAND = "exec:";
   private static final String BY_RESERVATIONS = "reservations";
 
-  /** ZooKeeper allows sessions of 2 to 20 ticks. */
+  /** The number of ticks per session timeout. ZooKeeper allows 2 to 20. */
   private static final int TICKS_IN_A_SESSION = 5;
 
   private static final Duration LONGEST_TICK = Duration.ofSeconds(2);
@@ -31,16 +31,18 @@ final class ClusterOptions {
       names = "--cluster",
       paramLabel = "NAME",
       description =
-          "Share arrays with the other nodes of this cluster; needs --zookeeper or"
-              + " --embedded-zookeeper. Without it the node has its arrays for itself.")
+          "Share arrays with the other nodes of this cluster. Requires --zookeeper or"
+              + " --embedded-zookeeper. Without this option, the node uses its arrays"
+              + " exclusively.")
   private Optional<String> cluster;
 
   @Option(
       names = "--zookeeper",
       paramLabel = "HOST:PORT,...",
       description =
-          "The ZooKeeper servers of the cluster. If these are replaced by dynamic reconfiguration,"
-              + " running nodes follow, and log what to write here. A path after the last one works like"
+          "The ZooKeeper servers of the cluster. If dynamic reconfiguration replaces"
+              + " them, running nodes switch to the new servers and log the new value for"
+              + " this option. A path after the last server has the same effect as"
               + " --zookeeper-root.")
   private Optional<String> zookeeper;
 
@@ -48,8 +50,9 @@ final class ClusterOptions {
       names = "--zookeeper-root",
       paramLabel = "PATH",
       description =
-          "Keep the cluster below this path in ZooKeeper, the same on all nodes. It is made if it is"
-              + " missing. Default: /mirrorctl.")
+          "Store the cluster's state under this ZooKeeper path, which must be the same"
+              + " on all nodes. The path is created if it does not exist. Default:"
+              + " /mirrorctl.")
   private Optional<String> root;
 
   @Option(
@@ -58,114 +61,123 @@ final class ClusterOptions {
       arity = "0..1",
       fallbackValue = "",
       description =
-          "Run a ZooKeeper in this process, with its data in DIR, for trials on one host: when this"
-              + " node ends, the others lose it. DIR is ~/.local/state/mirrorctl/NAME if left out"
-              + " (/var/lib/mirrorctl/NAME for root). Every user of this host can change what the"
-              + " cluster keeps there; a ZooKeeper of its own with --zookeeper-user keeps them out.")
+          "Run a ZooKeeper server in this process, with its data in DIR. This is"
+              + " intended for trials on one host: when this node exits, the other nodes lose"
+              + " ZooKeeper. DIR defaults to ~/.local/state/mirrorctl/NAME"
+              + " (/var/lib/mirrorctl/NAME for root). Every user of this host can modify the"
+              + " cluster's state; to prevent that, use a separate ZooKeeper with"
+              + " --zookeeper-user.")
   private Optional<String> embedded;
 
   @Option(
       names = "--zookeeper-listen",
       paramLabel = "HOST:PORT",
       description =
-          "Where the embedded ZooKeeper listens; 127.0.0.1 and a free port if left out. Whoever can"
-              + " connect there can change what the cluster keeps in it.")
+          "The address on which the embedded ZooKeeper listens. Anyone who can connect"
+              + " to it can modify the cluster's state. Default: 127.0.0.1 and a free port.")
   private Optional<String> listen;
 
   @Option(
       names = "--zookeeper-user",
       paramLabel = "FILE",
       description =
-          "File with one line, name:password: the ZooKeeper user who is to own the cluster's entries.")
+          "File with a single line, name:password, for the ZooKeeper user that owns the"
+              + " cluster's entries.")
   private Optional<Path> user;
 
   @Option(
       names = "--zookeeper-jaas",
       paramLabel = "FILE",
       description =
-          "Log in to ZooKeeper by SASL, as the section Client of this JAAS file says; that user is to"
-              + " own the cluster's entries. zookeeper-jaas.conf, among mirrorctl's examples, is such a"
-              + " file.")
+          "Authenticate to ZooKeeper with SASL, using the Client section of this JAAS"
+              + " file. That user owns the cluster's entries. See zookeeper-jaas.conf among"
+              + " mirrorctl's examples.")
   private Optional<Path> jaas;
 
   @Option(
       names = "--zookeeper-tls-ca",
       paramLabel = "FILE",
       description =
-          "Connect to ZooKeeper over TLS 1.3 or 1.2. The file has the certificate of the authority"
-              + " that signed those of the servers: .pem, .p12 or .jks.")
+          "Connect to ZooKeeper over TLS 1.3 or 1.2. The file (.pem, .p12 or .jks)"
+              + " contains the certificate of the authority that signed the servers'"
+              + " certificates.")
   private Optional<Path> trustStore;
 
   @Option(
       names = "--zookeeper-tls-ca-password",
       paramLabel = "FILE",
-      description = "File with the password of that file.")
+      description = "File that contains the password for --zookeeper-tls-ca.")
   private Optional<Path> trustStorePassword;
 
   @Option(
       names = "--zookeeper-tls-key",
       paramLabel = "FILE",
       description =
-          "This node's key and certificate, which most servers ask for. Both are in one file: .pem,"
-              + " .p12 or .jks.")
+          "File (.pem, .p12 or .jks) that contains both this node's key and its"
+              + " certificate. Most ZooKeeper servers require a client certificate.")
   private Optional<Path> keyStore;
 
   @Option(
       names = "--zookeeper-tls-key-password",
       paramLabel = "FILE",
-      description = "File with the password of that file.")
+      description = "File that contains the password for --zookeeper-tls-key.")
   private Optional<Path> keyStorePassword;
 
   @Option(
       names = "--node-number",
       paramLabel = "K",
       description =
-          "The node's number in the cluster, 1 to 64. If left out it has the one that it had the last"
-              + " time, or a free one.")
+          "The node's number in the cluster, from 1 to 64. Default: the node's previous"
+              + " number, or a free one.")
   private Optional<Integer> number;
 
   @Option(
       names = "--session-timeout",
       paramLabel = "TIME",
       description =
-          "A node that is silent for so long counts as dead; 10s if left out. That of the first node"
-              + " counts for all. ZooKeeper allows 2 to 20 of its ticks (tickTime in zoo.cfg).")
+          "The time after which an unresponsive node is considered dead. The first"
+              + " node's value applies to all nodes. ZooKeeper allows 2 to 20 ticks (tickTime"
+              + " in zoo.cfg). Default: 10s.")
   private Optional<String> sessionTimeout;
 
   @Option(
       names = "--fence",
       paramLabel = "exec:CMD|reservations",
       description =
-          "What keeps a dead node from writing before its work is taken over. exec:CMD: a shell command"
-              + " that makes sure of it. It finds MIRRORCTL_NODE, MIRRORCTL_NODE_NUMBER,"
-              + " MIRRORCTL_INCARNATION and MIRRORCTL_BY in its environment and says yes by status 0; else"
-              + " it is run again. Once a node has one, all wait for its yes. reservations: the disks"
-              + " refuse the node, by SCSI or NVMe persistent reservations; all nodes need it then.")
+          "How to prevent a dead node from writing before its work is taken over."
+              + " exec:CMD runs a shell command with MIRRORCTL_NODE, MIRRORCTL_NODE_NUMBER,"
+              + " MIRRORCTL_INCARNATION and MIRRORCTL_BY in its environment. Exit status 0"
+              + " confirms the fence; otherwise the command is retried. Once any node has a"
+              + " fence command, all nodes wait for it to succeed. reservations uses SCSI or"
+              + " NVMe persistent reservations to make the disks reject the node, and must be"
+              + " set on all nodes.")
   private Optional<String> fence;
 
   @Option(
       names = "--arbiter",
       paramLabel = "exec:CMD",
       description =
-          "Shell command that decides whether this node goes on when half of the nodes or more are"
-              + " lost, or when two report each other as unreachable: status 0 is yes. All nodes need"
-              + " one; mirrorctl help quorum says what it is told.")
+          "Shell command that decides whether this node keeps running when at least"
+              + " half of the nodes are lost, or when two nodes report each other as"
+              + " unreachable. Exit status 0 means that the node keeps running. All nodes"
+              + " need an arbiter; mirrorctl help quorum describes its input.")
   private Optional<String> arbiter;
 
   @Option(
       names = "--on-path-loss",
       paramLabel = "leave|fail",
       description =
-          "When this node cannot use a disk of a shared array that another node reaches: leave, which"
-              + " is the default, gives the array up on this node until its disks answer again; fail"
-              + " fails the disk on all nodes, as md does.")
+          "What to do when this node cannot use a disk of a shared array that another"
+              + " node can reach. leave (the default) stops using the array on this node"
+              + " until its disks respond again. fail fails the disk on all nodes, as md"
+              + " does.")
   private Optional<String> onPathLoss;
 
   /**
-   * What the options say.
+   * Returns the cluster configuration that the options specify, or empty for a standalone node.
    *
    * @param node the node's name
-   * @throws IllegalArgumentException if they cannot be meant
+   * @throws IllegalArgumentException if the options are invalid or inconsistent
    */
   Optional<ClusterConfig> config(String node) throws CommandException {
     if (cluster.isEmpty()) {
@@ -185,7 +197,8 @@ final class ClusterOptions {
               onPathLoss)
           .anyMatch(Optional::isPresent)) {
         throw new IllegalArgumentException(
-            "options of a cluster without --cluster NAME; leave them out for a local node");
+            "cluster options were given without --cluster NAME; omit them for a"
+                + " standalone node");
       }
       return Optional.empty();
     }
@@ -214,7 +227,9 @@ final class ClusterOptions {
         .filter(address -> NbdListenOptions.isOpenToOthers(address.getHost()))
         .ifPresent(address ->
             console.note(
-                "the embedded ZooKeeper at %s can be reached from other hosts, and anybody there can change what the cluster keeps in it; run a ZooKeeper of its own with --zookeeper-user to keep them out",
+                "the embedded ZooKeeper at %s can be reached from other hosts, and"
+                    + " anyone on those hosts can modify the cluster's state; to prevent"
+                    + " that, run a separate ZooKeeper and use --zookeeper-user",
                 address));
   }
 
@@ -253,7 +268,7 @@ final class ClusterOptions {
       options = options.withUser(user.get());
     }
     if (jaas.isPresent()) {
-      // Java's login reads it nowhere else
+      // JAAS reads the location of its configuration only from this property.
       System.setProperty("java.security.auth.login.config", jaas.get().toUri().toString());
       options = options.withSasl();
     }
@@ -261,12 +276,13 @@ final class ClusterOptions {
         && (trustStorePassword.isPresent()
             || keyStore.isPresent()
             || keyStorePassword.isPresent())) {
-      throw new IllegalArgumentException("the other --zookeeper-tls-* need --zookeeper-tls-ca");
+      throw new IllegalArgumentException(
+          "the other --zookeeper-tls-* options need --zookeeper-tls-ca");
     }
     if (trustStore.isEmpty()) {
       return options;
     }
-    // else the JVM warns of what Netty does, in four lines that nobody can act on
+    // Otherwise the JVM prints a four-line warning about Netty that users cannot act on.
     System.setProperty("io.netty.noUnsafe", System.getProperty("io.netty.noUnsafe", "true"));
     return options.withTls(
         new ZooKeeperOptions.Tls(trustStore.get(), trustStorePassword, keyStore, keyStorePassword));
@@ -275,11 +291,12 @@ final class ClusterOptions {
   private EmbeddedZooKeeper.Options own(String directory) throws CommandException {
     if (user.isPresent() || jaas.isPresent() || trustStore.isPresent() || keyStore.isPresent()) {
       throw new IllegalArgumentException(
-          "the embedded ZooKeeper has neither users nor TLS; run one of its own for that");
+          "the embedded ZooKeeper supports neither users nor TLS; run a separate"
+              + " ZooKeeper to use them");
     }
     if (root.isPresent()) {
       throw new IllegalArgumentException(
-          "the embedded ZooKeeper is this cluster's alone; leave --zookeeper-root out");
+          "the embedded ZooKeeper serves only this cluster; omit --zookeeper-root");
     }
     Duration tick = session().orElse(ClusterConfig.DEFAULT_SESSION).dividedBy(TICKS_IN_A_SESSION);
     Path data = directory.isEmpty() ? defaultDirectory() : Path.of(directory).toAbsolutePath();
@@ -298,7 +315,8 @@ final class ClusterOptions {
   }
 
   private Path defaultDirectory() throws CommandException {
-    ClusterConfig.root(cluster.orElseThrow()); // a name that is no directory is refused
+    // This rejects a name that is not a valid directory name.
+    ClusterConfig.root(cluster.orElseThrow());
     return StateDirectory.ours().resolve(cluster.get());
   }
 }

@@ -5,34 +5,35 @@ import io.mirrorctl.node.daemon.HttpAddress;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
-/** Where a process reports its status over HTTP. */
+/** The {@code --http} option, which sets the address at which a process serves its status. */
 final class HttpOption {
   @Option(
       names = "--http",
       paramLabel = "ADDR",
       defaultValue = "${env:MIRRORCTL_HTTP}",
       description =
-          "Tell over HTTP at host:port, or at :port for this host only, how it is: /metrics for"
-              + " Prometheus, /health, /ready, and of a node a page for browsers. Port 0 takes a free one. If left out: $MIRRORCTL_HTTP, if"
-              + " that is set.")
+          "Serve /metrics (for Prometheus), /health, /ready and, on a node, the status"
+              + " page over HTTP at host:port, or at :port for this host only. Port 0 selects"
+              + " a free port. Default: $MIRRORCTL_HTTP, if it is set.")
   private Optional<String> http;
 
   /**
-   * What the option says; an empty one, or an empty variable, is as good as none.
+   * Returns the configured address. An empty option or environment variable is treated as absent.
    *
-   * @throws IllegalArgumentException if it cannot be meant
+   * @throws IllegalArgumentException if the address is invalid
    */
   Optional<HttpAddress> address() {
     return http.filter(text -> !text.isEmpty()).map(HttpAddress::parse);
   }
 
-  /** Warns if other hosts can read it. */
+  /** Warns if other hosts can reach the address. */
   static void warn(Optional<HttpAddress> address, Console console) {
     address
         .filter(HttpAddress::isOpenToOthers)
         .ifPresent(open ->
             console.note(
-                "HTTP at %s can be reached from other hosts, and anybody there can read the names of arrays and disks and how they are",
+                "HTTP at %s can be reached from other hosts, and anyone on those hosts"
+                    + " can read the names and status of arrays and disks",
                 open));
   }
 }

@@ -7,42 +7,45 @@ import java.util.Optional;
 import java.util.stream.Stream;
 import picocli.CommandLine.Option;
 
-/** How a node is connected to the other one that serves iSCSI targets with it. */
+/**
+ * The options for the interlink between this node and the other node that serves the same iSCSI
+ * targets.
+ */
 final class InterlinkOptions {
   @Option(
       names = "--interlink",
       paramLabel = "ADDR",
       description =
-          "Connect this node to the other one that serves targets in proxy mode (mirrorctl target"
-              + " create IQN --mode proxy). The other node must reach this host:port. Of more than"
-              + " two nodes, the two that have been in the cluster longest are connected. Needs the"
-              + " three files below.")
+          "Connect this node to the other node that serves targets in proxy mode"
+              + " (mirrorctl target create IQN --mode proxy). The other node must be able to"
+              + " reach this host:port. With more than two nodes, the two that have been in"
+              + " the cluster longest are connected. Requires the three files below.")
   private Optional<String> address;
 
   @Option(
       names = "--interlink-cert",
       paramLabel = "FILE",
       description =
-          "PEM file with a certificate made for this node's name (subjectAltName=DNS:NAME), and"
-              + " those that lead to its CA.")
+          "PEM file with a certificate issued for this node's name"
+              + " (subjectAltName=DNS:NAME), followed by any intermediate certificates.")
   private Optional<Path> certificate;
 
   @Option(
       names = "--interlink-key",
       paramLabel = "FILE",
-      description = "PEM file with its private key, PKCS#8, not encrypted.")
+      description = "PEM file with the interlink certificate's private key (unencrypted PKCS#8).")
   private Optional<Path> key;
 
   @Option(
       names = "--interlink-ca",
       paramLabel = "FILE",
-      description = "PEM file with the CAs of the other node's certificate.")
+      description = "PEM file with the CA certificates that verify the other node.")
   private Optional<Path> authorities;
 
   /**
-   * What the options say; empty if there is to be no interlink.
+   * Returns the interlink configuration, or empty if no interlink is requested.
    *
-   * @throws IllegalArgumentException if they cannot be meant
+   * @throws IllegalArgumentException if the options are invalid
    */
   Optional<LinkConfig> config() {
     long given =
@@ -52,7 +55,8 @@ final class InterlinkOptions {
     }
     if (given < 4) {
       throw new IllegalArgumentException(
-          "--interlink, --interlink-cert, --interlink-key and --interlink-ca need each other");
+          "--interlink, --interlink-cert, --interlink-key and --interlink-ca must be"
+              + " used together");
     }
     return Optional.of(
         new LinkConfig(at(address.get()), certificate.get(), key.get(), authorities.get()));

@@ -16,71 +16,73 @@ import java.util.List;
 import java.util.Optional;
 import picocli.CommandLine.Option;
 
-/** Which NBD clients a listening process serves, and how it encrypts. */
+/** The options that control which NBD clients a server accepts and how it uses TLS. */
 final class NbdListenOptions {
   @Option(
       names = "--allow",
       paramLabel = "ADDR",
       description =
-          "Only clients at this address, or in this network (10.0.0.0/24, fd00::/8), may connect over"
-              + " TCP, for NBD and iSCSI. May be repeated, and has to name 127.0.0.1 too if this host is"
-              + " to connect; everybody may if left out.")
+          "Accept TCP connections for NBD and iSCSI only from this address or network"
+              + " (10.0.0.0/24, fd00::/8). May be repeated. Include 127.0.0.1 if this host"
+              + " needs to connect. By default, any address may connect.")
   private List<String> allow = new ArrayList<>();
 
   @Option(
       names = "--tls",
       paramLabel = "off|allow|require",
       description =
-          "Whether NBD clients may or must use TLS; require if there is a certificate, else off.")
+          "Whether NBD clients may or must use TLS. Default: require if there is a"
+              + " certificate, otherwise off.")
   private Optional<NbdTls.Mode> tls;
 
   @Option(
       names = "--tls-cert",
       paramLabel = "FILE",
       description =
-          "PEM file with the certificate of the NBD server and those that lead to its CA.")
+          "PEM file with the certificate of the NBD server, followed by any"
+              + " intermediate certificates.")
   private Optional<Path> tlsCertificates;
 
   @Option(
       names = "--tls-key",
       paramLabel = "FILE",
-      description = "PEM file with its private key, PKCS#8, not encrypted.")
+      description = "PEM file with the server certificate's private key (unencrypted PKCS#8).")
   private Optional<Path> tlsKey;
 
   @Option(
       names = "--tls-ca",
       paramLabel = "FILE",
-      description = "PEM file with the CAs of client certificates.")
+      description = "PEM file with the CA certificates that verify clients.")
   private Optional<Path> tlsAuthority;
 
   @Option(
       names = "--tls-client-certs",
-      description = "Only clients with a certificate of --tls-ca are served.")
+      description = "Serve only clients with a certificate issued by --tls-ca.")
   private boolean tlsClientCertificates;
 
   /**
-   * What the options say.
+   * Returns the TLS settings.
    *
-   * @throws IllegalArgumentException if they cannot be meant
+   * @throws IllegalArgumentException if the options are invalid
    */
   NbdTls tls() {
     NbdTls.Mode mode =
         tls.orElse(tlsCertificates.isPresent() ? NbdTls.Mode.REQUIRE : NbdTls.Mode.OFF);
     if (tlsClientCertificates != tlsAuthority.isPresent()) {
-      throw new IllegalArgumentException("--tls-client-certs and --tls-ca need each other");
+      throw new IllegalArgumentException("--tls-client-certs and --tls-ca must be used together");
     }
     if (mode == NbdTls.Mode.OFF
         && (tlsCertificates.isPresent() || tlsKey.isPresent() || tlsClientCertificates)) {
       throw new IllegalArgumentException(
-          "--tls off does not go with a certificate, its key or client certificates");
+          "--tls off cannot be combined with a certificate, its key or client certificates");
     }
     return new NbdTls(mode, tlsCertificates, tlsKey, tlsAuthority);
   }
 
   /**
-   * The addresses that may connect; all if the list is empty.
+   * Returns the addresses that may connect. An empty list allows all addresses.
    *
-   * @throws IllegalArgumentException if it cannot be meant
+   * @throws IllegalArgumentException if an address is invalid
    */
   List<AddressRange> allowed() {
     return allow.stream()
@@ -94,7 +96,10 @@ final class NbdListenOptions {
         .toList();
   }
 
-  /** Those that were typed; else where the socket listens that was handed to this process. */
+  /**
+   * Returns the addresses from the command line or, if there are none, the address of the socket
+   * that this process inherited.
+   */
   static List<Endpoint> addresses(List<String> typed) throws IOException {
     return typed.isEmpty()
         ? HandedSocket.address().stream().toList()
@@ -109,7 +114,7 @@ final class NbdListenOptions {
     }
   }
 
-  /** Says where others can do as they like. */
+  /** Warns about each address at which other hosts can read and write without TLS. */
   static void warn(
       List<Endpoint> addresses, NbdTls tls, List<AddressRange> allowed, Console console) {
     boolean onlyThisHost =
@@ -128,12 +133,12 @@ final class NbdListenOptions {
                 "NBD at %s can be reached from other hosts%s, and %s can read and write without TLS; limit that with --allow, --tls-cert or another address",
                 address,
                 address instanceof Endpoint.Tcp tcp && tcp.host().isEmpty()
-                    ? " through every interface of this one"
+                    ? " through every interface of this host"
                     : "",
                 who));
   }
 
-  /** Says where others can try to log in. */
+  /** Warns about each portal at which any other host can try to log in. */
   static void warnOfPortals(
       List<Endpoint.Tcp> portals, List<AddressRange> allowed, Console console) {
     if (!allowed.isEmpty()) {
@@ -143,11 +148,14 @@ final class NbdListenOptions {
         .filter(NbdListenOptions::isOpenToOthers)
         .forEach(portal ->
             console.note(
-                "iSCSI at %s can be reached from other hosts%s, and anybody there can give the name of an initiator that is allowed; limit that with --allow, or ask for a secret with mirrorctl target allow IQN INITIATOR --chap-user U --chap-secret-file FILE",
-                portal, portal.host().isEmpty() ? " through every interface of this one" : ""));
+                "iSCSI at %s can be reached from other hosts%s, and any of them can"
+                    + " claim the name of an allowed initiator; limit that with --allow, or"
+                    + " require a secret with mirrorctl target allow IQN INITIATOR"
+                    + " --chap-user U --chap-secret-file FILE",
+                portal, portal.host().isEmpty() ? " through every interface of this host" : ""));
   }
 
-  /** Whether somebody on another host can connect there. */
+  /** Returns whether another host can connect to the address. */
   private static boolean isOpenToOthers(Endpoint address) {
     return switch (address) {
       case Endpoint.Unix _ -> false;
@@ -155,12 +163,12 @@ final class NbdListenOptions {
     };
   }
 
-  /** The same of a host's name or address. */
+  /** Returns whether another host can connect to the given host name or address. */
   static boolean isOpenToOthers(String host) {
     try {
       return !InetAddress.getByName(host).isLoopbackAddress();
     } catch (UnknownHostException e) {
-      return false; // listening there will fail with a better message
+      return false; // Listening there will fail with a better message.
     }
   }
 }

@@ -50,7 +50,7 @@ import picocli.CommandLine.ParseResult;
           + " leave in time, it exits with status 1 and the other nodes treat it as dead."
     })
 public final class NodeCommand extends DiskSubcommand {
-  /** The port IANA registered for iSCSI. */
+  /** The port that IANA has registered for iSCSI. */
   private static final int ISCSI_PORT = 3260;
 
   @Option(
@@ -130,8 +130,9 @@ public final class NodeCommand extends DiskSubcommand {
   @Option(
       names = "--force",
       description =
-          "Start clustered arrays of --assemble for this node alone or, with --cluster, although their"
-              + " other owner is inactive. Destroys data if another node uses them.")
+          "Start the clustered arrays given by --assemble for this node alone or, with"
+              + " --cluster, take them from another owner that is inactive. This destroys"
+              + " data if another node uses them.")
   private boolean force;
 
   @Option(
@@ -179,7 +180,11 @@ public final class NodeCommand extends DiskSubcommand {
       for (WantedTarget target : config.targets().wanted()) {
         target.wrongSecrets().forEach(text -> console.note("%s", text));
       }
-      console.print(Report.builder().line("A node can start so.").data("usable", true).build());
+      console.print(
+          Report.builder()
+              .line("A node can start with this configuration.")
+              .data("usable", true)
+              .build());
       return ExitCode.DONE;
     }
     NbdListenOptions.warn(config.nbd(), config.tls(), config.allowed(), console);
@@ -194,7 +199,10 @@ public final class NodeCommand extends DiskSubcommand {
     return ExitCode.DONE;
   }
 
-  /** What the command line says, and the file where that is silent. */
+  /**
+   * Returns the configuration from the command line, using the file for the options that the
+   * command line omits.
+   */
   private NodeConfig config(Path path, Console console) throws IOException {
     NodeFile file = NodeFile.read(path, spec());
     ParseResult typed = spec().commandLine().getParseResult();
@@ -203,7 +211,8 @@ public final class NodeCommand extends DiskSubcommand {
     try {
       var _ = spec().root().commandLine().parseArgs(all.toArray(String[]::new));
       NodeConfig config = config(file.scan(), file.targets());
-      if (coherent && assemble.isEmpty()) { // else it is meant for those
+      if (coherent
+          && assemble.isEmpty()) { // Otherwise the option applies to the arrays of --assemble.
         file.silentOnOrder(config.scan().arrays()).forEach(text -> console.note("%s", text));
       }
       return config;
@@ -253,7 +262,10 @@ public final class NodeCommand extends DiskSubcommand {
     return iscsiSessions.map(OptionalInt::of).orElse(OptionalInt.empty());
   }
 
-  /** Of nodes with one name the last word counts; what it says is checked before it is believed. */
+  /**
+   * Returns the file that records the node's disks. If several nodes have the same name, the last
+   * writer wins; the contents are verified before they are trusted.
+   */
   private static Path lastDisks(String node) throws CommandException {
     Path file = ofNode("nodes", node);
     return file.resolveSibling(file.getFileName() + ".json");
@@ -268,7 +280,7 @@ public final class NodeCommand extends DiskSubcommand {
   private static Endpoint.Tcp portal(String text) {
     try {
       HostAndPort address = HostAndPort.fromString(text).withDefaultPort(ISCSI_PORT);
-      checkArgument(!text.isBlank(), "it would be every interface");
+      checkArgument(!text.isBlank(), "an empty address would listen on every interface");
       return new Endpoint.Tcp(address.getHost(), address.getPort());
     } catch (IllegalArgumentException e) {
       throw new IllegalArgumentException("--iscsi takes an address, or host:port, not " + text, e);

@@ -20,9 +20,9 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The node of this process, between its start and the signal that ends the process. A signal that
- * comes while the node starts lets it finish the array it is assembling, and stops it then; where
- * that has to wait for other nodes it may be in vain, so it has a limit.
+ * Manages the node of this process from its start until the signal that terminates the process. If
+ * a signal arrives during startup, the node finishes the array that it is assembling and then
+ * stops. That may depend on other nodes and never complete, so it has a timeout.
  */
 final class NodeLife {
   private static final System.Logger LOG = System.getLogger(NodeLife.class.getName());
@@ -45,15 +45,19 @@ final class NodeLife {
     } catch (IOException | RuntimeException | Error e) {
       if (ending) {
         node.cancel(false);
-        new CountDownLatch(1).await(); // it was stopped, so the failed start needs no report
+        // The node was asked to stop, so the failed start need not be reported.
+        new CountDownLatch(1).await();
       }
       throw e;
     } finally {
-      node.cancel(false); // does nothing after a start that succeeded
+      node.cancel(false); // This has no effect after a successful start.
     }
   }
 
-  /** Hosts boot in any order, so ZooKeeper may come up long after this node. */
+  /**
+   * Starts the node, and retries while ZooKeeper is unavailable. Hosts boot in any order, so
+   * ZooKeeper may come up long after this node.
+   */
   private Node startWhenZooKeeperIsUp(NodeConfig config) throws IOException, InterruptedException {
     Env env = Env.system();
     while (true) {
@@ -75,7 +79,10 @@ final class NodeLife {
             || e.kind() == StoreException.Kind.NO_QUORUM);
   }
 
-  /** Called when the process is about to end: by a signal, or because the node did not start. */
+  /**
+   * Called when the process is about to exit, either because of a signal or because the node did
+   * not start.
+   */
   void end() {
     boolean failed = node.isCancelled();
     ending = true;
@@ -87,7 +94,7 @@ final class NodeLife {
         console.fail(
             new Failure(
                 ExitCode.FAILED,
-                "the node was told to stop while it started, and did not within %d s; it ends as if it had been killed"
+                "the node was told to stop during startup and did not stop within %d s; it exits as if it had been killed"
                     .formatted(LONGEST_START_SECONDS)));
         Serving.halt(1);
       }

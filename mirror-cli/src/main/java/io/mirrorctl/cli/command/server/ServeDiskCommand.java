@@ -103,7 +103,8 @@ public final class ServeDiskCommand extends Subcommand {
         () -> ServerStop.stop(server, () -> server.announceShutdown(rebuildTimeout), console));
     if (!server.isDirect()) {
       console.note(
-          "%s is on a file system without direct I/O, so a crash of this host loses what was not flushed",
+          "%s is on a file system without direct I/O, so a crash of this host loses"
+              + " unflushed writes",
           config.disk());
     }
     Serving.serve(server.readyLine(), console);
@@ -144,7 +145,10 @@ public final class ServeDiskCommand extends Subcommand {
     }
   }
 
-  /** A file has its state beside it, and needs no directory for that. */
+  /**
+   * Returns the default state file of a disk. The state of a regular file is stored next to it and
+   * needs no state directory.
+   */
   static Path stateOf(Path typed) throws CommandException {
     Path path = real(typed);
     return path.startsWith("/dev")
@@ -153,8 +157,8 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Goes by the path of a block device as it was typed, which can be one that means the same disk
-   * after a boot.
+   * Returns the state file of a block device. It is named after the path as typed, which may be a
+   * name that identifies the same disk after a reboot.
    */
   static Path stateOf(Path typed, Path fences) throws CommandException {
     Path path = real(typed);
@@ -167,7 +171,10 @@ public final class ServeDiskCommand extends Subcommand {
     return path.toString().substring(1).replace('/', '-');
   }
 
-  /** The first releases named it by the kernel's name of the device. */
+  /**
+   * Copies the state file of the first releases, which named it after the kernel's name for the
+   * device.
+   */
   private static void keepFormer(Path former, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(former)) {
       try {
@@ -186,7 +193,7 @@ public final class ServeDiskCommand extends Subcommand {
     try {
       return typed.toRealPath();
     } catch (IOException e) {
-      return typed; // opening it will fail with a better message
+      return typed; // Opening the disk will fail with a better message.
     }
   }
 }

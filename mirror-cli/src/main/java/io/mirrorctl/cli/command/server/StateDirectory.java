@@ -9,16 +9,17 @@ import java.nio.file.Path;
 import java.util.Map;
 import java.util.stream.Stream;
 
-/** Where a process keeps what has to outlive it. */
+/** Locates the directory in which a process stores its persistent state. */
 final class StateDirectory {
   private static final Path IN_HOME = Path.of(".local", "state");
 
   private StateDirectory() {}
 
   /**
-   * The directory of this program, for this user.
+   * Returns the state directory of this program for the current user.
    *
-   * @throws CommandException if the user has no home, and has named no other place
+   * @throws CommandException if the user has no home directory and has not specified another
+   *     location
    */
   static Path ours() throws CommandException {
     return inUse(
@@ -26,7 +27,10 @@ final class StateDirectory {
             .resolve("mirrorctl"));
   }
 
-  /** In container images of earlier releases this directory was the home, with the state in it. */
+  /**
+   * Returns the state directory that is actually in use. In container images of earlier releases,
+   * this directory was the home directory and the state was stored below it.
+   */
   static Path inUse(Path ours) {
     Path earlier = ours.resolve(IN_HOME).resolve("mirrorctl");
     boolean isUsed =
@@ -44,11 +48,13 @@ final class StateDirectory {
       return Path.of("/var/lib");
     }
     Path state = Path.of(home).resolve(IN_HOME);
-    // Java says "?" if it knows no home, and earlier releases made a directory of that name
+    // Java reports "?" if the home directory is unknown, and earlier releases created a directory
+    // of that name.
     if (!state.isAbsolute() && !Files.isDirectory(state.resolve("mirrorctl"))) {
       throw new CommandException(
           ExitCode.USAGE,
-          "there is no directory for the state that must outlive this process: this user has no home; set XDG_STATE_HOME to a directory that is kept, or set HOME");
+          "there is no directory for persistent state: this user has no home directory;"
+              + " set XDG_STATE_HOME to a persistent directory, or set HOME");
     }
     return state;
   }

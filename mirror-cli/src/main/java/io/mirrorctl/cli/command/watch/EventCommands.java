@@ -21,15 +21,15 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Runs a shell command for each event, one after the other and in order, with the event on its
- * standard input. It runs beside the stream of events, as a node does not keep a listener that lets
- * it wait: events that find too many before them are only counted, and the command hears how many
- * they were by an event of its own. How a command ends is reported and changes nothing.
+ * Runs a shell command for each event, one at a time and in order, with the event on its standard
+ * input. Commands run asynchronously to the event stream, because a node drops a listener that
+ * blocks it. When the queue is full, further events are only counted, and a separate event reports
+ * their number to the command. A command's failure is reported and has no other effect.
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class EventCommands implements AutoCloseable {
-  /** What is to be run. */
+  /** The command to run, with its timeout and queue limit. */
   record Settings(String command, Duration limit, int mostWaiting) {
     private static final int MOST_WAITING = 1000;
 
@@ -45,14 +45,16 @@ final class EventCommands implements AutoCloseable {
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition rests = lock.newCondition();
 
-  /** What follows is guarded by the lock. */
+  /** The queued events. The lock guards this field and those that follow. */
   private final Queue<NodeEvent> waiting = new ArrayDeque<>();
 
   private long lost;
   private boolean running;
 
   /**
-   * @param socket of the node, for commands that ask it more
+   * Creates the runner.
+   *
+   * @param socket the node's control socket, for commands that query the node
    */
   EventCommands(Settings settings, Path socket, Console console, Env env) {
     this.settings = settings;
@@ -61,7 +63,7 @@ final class EventCommands implements AutoCloseable {
     this.env = env;
   }
 
-  /** Has the command run for this event, some time; returns at once. */
+  /** Queues the command for an event and returns immediately. */
   void run(NodeEvent event) {
     lock.lock();
     try {
@@ -94,7 +96,10 @@ final class EventCommands implements AutoCloseable {
     }
   }
 
-  /** Null if there is none; then this thread is not the one that runs commands any more. */
+  /**
+   * Returns the next event, or null if there is none. After null, this thread is no longer the
+   * thread that runs commands.
+   */
   private @Nullable NodeEvent next() {
     lock.lock();
     try {
@@ -110,7 +115,10 @@ final class EventCommands implements AutoCloseable {
     }
   }
 
-  /** If it was broken off, nobody runs commands any more, and else perhaps another thread does. */
+  /**
+   * Signals that this thread has stopped running commands. After an abnormal end no thread is
+   * running them; otherwise another thread may have taken over.
+   */
   private void rest(boolean brokenOff) {
     lock.lock();
     try {
@@ -146,16 +154,21 @@ final class EventCommands implements AutoCloseable {
     }
   }
 
-  /** Its standard input may be full as long as it does not read. */
+  /**
+   * Writes the event to the command's standard input, which may block until the command reads it.
+   */
   private static void feed(Process process, NodeEvent event) {
     try (OutputStream input = process.getOutputStream()) {
       input.write((event.toJson() + "\n").getBytes(UTF_8));
     } catch (IOException e) {
-      // it ended without reading all of it, which is its right
+      // The command exited without reading all its input, which is allowed.
     }
   }
 
-  /** What it has started beside itself is left alone once it has ended by itself. */
+  /**
+   * Kills the command and its descendants if it is still running. The background processes of a
+   * command that has exited are left alone.
+   */
   private static void kill(Process process) {
     if (process.isAlive()) {
       Stream.concat(process.descendants(), Stream.of(process.toHandle()))
@@ -165,7 +178,7 @@ final class EventCommands implements AutoCloseable {
   }
 
   private Process start(NodeEvent event) throws IOException {
-    // standard output is for the events
+    // Standard output is reserved for the events.
     List<String> words =
         List.of(
             "/bin/sh",
@@ -193,7 +206,7 @@ final class EventCommands implements AutoCloseable {
     return builder.redirectOutput(Redirect.DISCARD).start();
   }
 
-  /** Waits until it has run for all events. */
+  /** Waits until the command has run for all events. */
   @Override
   public void close() {
     lock.lock();

@@ -35,7 +35,7 @@ public final class LocksCommand extends NodeSubcommand {
     return ExitCode.DONE;
   }
 
-  /** The locks of shared arrays. */
+  /** Returns the report of the locks of clustered arrays. */
   private static Report locks(List<ArrayLocks> arrays) {
     Report.Builder report = Report.builder();
     if (arrays.isEmpty()) {

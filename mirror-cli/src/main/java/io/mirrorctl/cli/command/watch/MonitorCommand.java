@@ -82,7 +82,7 @@ public final class MonitorCommand extends NodeSubcommand {
               + " reported are not repeated.")
   private boolean reconnect;
 
-  /** For completion. */
+  /** The event names for shell completion. */
   static final class EventNames implements Iterable<String> {
     @Override
     public Iterator<String> iterator() {
@@ -158,7 +158,7 @@ public final class MonitorCommand extends NodeSubcommand {
         && event.severity().compareTo(least.orElse(Severity.DEBUG)) >= 0;
   }
 
-  /** People see bookkeeping only if they ask for it. */
+  /** Returns whether an event is printed. Text output includes debug events only on request. */
   private boolean isShown(NodeEvent event, Console console) {
     return !console.isForPeople()
         || event.severity() != Severity.DEBUG
@@ -222,12 +222,13 @@ public final class MonitorCommand extends NodeSubcommand {
   }
 
   /**
-   * Troubles already shown, so that they are not reported again when a node is back.
+   * The problems that have already been shown, so that they are not reported again after a
+   * reconnect.
    *
-   * <p>Threading: one thread.
+   * <p>Threading: not thread-safe.
    */
   static final class ToldTroubles {
-    /** After these an array may get into the same trouble anew. */
+    /** The events after which an array may develop the same problem again. */
     private static final Set<String> BETTER =
         Set.of("member-in-sync", "member-removed", "array-stopped");
 
@@ -240,7 +241,9 @@ public final class MonitorCommand extends NodeSubcommand {
       return event.event().startsWith("problem-") ? event.message().split(" ", 2)[0] : "";
     }
 
-    /** Whether an event is news; changes always are. */
+    /**
+     * Returns whether an event has not been shown yet. Events that report a change are always new.
+     */
     boolean isNew(NodeEvent event) {
       if (BETTER.contains(event.event())) {
         told.removeIf(trouble -> trouble.array().equals(event.array()));

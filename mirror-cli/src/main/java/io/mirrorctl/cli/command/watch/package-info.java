@@ -1,5 +1,5 @@
 /**
- * The commands that show what happens, and why.
+ * The commands that show what is happening and why.
  *
  * <p>Not API: may change in any release.
  */

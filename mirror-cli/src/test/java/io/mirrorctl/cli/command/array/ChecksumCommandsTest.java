@@ -31,7 +31,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import tools.jackson.databind.JsonNode;
 
-/** Checksums as operators meet them. */
+/** Tests the checksum features through the commands that operators use. */
 class ChecksumCommandsTest {
   private static final int BLOCK = 4096;
 
@@ -101,7 +101,7 @@ class ChecksumCommandsTest {
     assertThat(found.get("mendedBytes").asLong()).isZero();
 
     assertThat(done("check", "m", "--mend").out())
-        .contains("1 KiB differed and were mended", "mirrorctl replace m %s --with".formatted(a));
+        .contains("1 KiB differed and were repaired", "mirrorctl replace m %s --with".formatted(a));
 
     assertThat(done("check", "m").out()).endsWith("no differences\n");
     assertThat(detail().at("/members/1/wrongBlocks").asLong()).isOne();
@@ -124,7 +124,7 @@ class ChecksumCommandsTest {
 
     assertThat(failed("check", "m", "--mend").out())
         .contains(
-            "1 KiB differed, of which 512 bytes were mended; 8 KiB match their checksums on no disk",
+            "1 KiB differed, of which 512 bytes were repaired; 8 KiB match their checksums on no disk",
             "sectors 8..15 do not match their checksum, and no disk has a different copy",
             "sectors 32..32 differ: %s / %s; none matches the checksum".formatted(a, b),
             "mirrorctl repair m");
@@ -160,7 +160,7 @@ class ChecksumCommandsTest {
     assertThat(ended(2, rig.run("repair", "m", "--force")).err()).contains("requires --from");
   }
 
-  /** The words of a command that a text advises, as they are printed after {@code mirrorctl}. */
+  /** Returns the words after {@code mirrorctl} of a command that a text recommends. */
   private static Object[] advice(String text, String command) {
     Matcher advice = Pattern.compile("mirrorctl (" + command + ")").matcher(text);
     assertThat(advice.find()).as(text).isTrue();
@@ -175,7 +175,7 @@ class ChecksumCommandsTest {
     spoil(a, 3, "rot");
 
     String mended = failed(advice(failed("check", "m").out(), "check .*")).out();
-    assertThat(mended).contains("512 bytes differed and were mended");
+    assertThat(mended).contains("512 bytes differed and were repaired");
     String left = failed(advice(done("detail", "m").out(), "check .*(?= lists)")).out();
     done(advice(left, "repair .*"));
     done("check", "m");
@@ -186,7 +186,10 @@ class ChecksumCommandsTest {
     assertThat(done("detail", "m").out()).containsPattern("in-sync .*" + c).contains("faulty");
   }
 
-  /** The report is made up: a real check meets both kinds only while checksums are being made. */
+  /**
+   * The report is synthetic, because a real check finds both kinds only while checksums are being
+   * computed.
+   */
   @Test
   void theAdviceForDifferencesWithoutChecksumsWorksAsPrinted() throws IOException {
     rig.mirror();
@@ -268,7 +271,7 @@ class ChecksumCommandsTest {
     assertThat(Cli.run("examine", a, "--json").json().get("checksums").toString())
         .isEqualTo("{\"kept\":true,\"label\":true,\"verify_all\":true}");
     assertThat(done("grow", "m", "--size", "4M", "--force", "--dry-run").out())
-        .contains("checksums would be made anew");
+        .contains("checksums would be computed again");
     assertThat(failed("grow", "m", "--bitmap", "none").err()).contains("--checksums off");
     assertThat(done("grow", "m", "--checksums", "off").out()).startsWith("checksums: off\n");
     done("grow", "m", "--bitmap", "none");
@@ -341,7 +344,7 @@ class ChecksumCommandsTest {
     "create m A B --verify-reads all, needs --checksums",
     "create m A B --checksums --bitmap none, need a write-intent bitmap",
     "grow m --checksums off --verify-reads all, contradict",
-    "grow m --checksums on --size max, go alone"
+    "grow m --checksums on --size max, cannot be combined with other changes"
   })
   void whatCannotBeMeantIsRefused(String line, String why) {
     Object[] words = line.replace("A B", a + " " + b).split(" ");

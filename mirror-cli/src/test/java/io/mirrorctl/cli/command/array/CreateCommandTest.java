@@ -60,7 +60,10 @@ class CreateCommandTest {
     }
   }
 
-  /** As people turn one disk into a mirror: copy to the new one, then add the old one. */
+  /**
+   * This is how operators convert one disk into a mirror: they copy the data to the new disk, and
+   * then add the old one.
+   */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
   void aRoleCanStayVacantUntilADiskIsAdded(boolean isFirst) throws Exception {
@@ -105,7 +108,9 @@ class CreateCommandTest {
     assertThat(member.get("bblog_size").asInt()).isZero();
   }
 
-  /** Close before the claims and the data, where mdadm puts none. */
+  /**
+   * The log is directly before the ownership records and the data, where mdadm does not put one.
+   */
   @Test
   void aClusteredArrayGetsABadBlockLogIfItIsAskedFor() {
     var run = Cli.run("create", "vol0", first, second, "--cluster", "lab", "--bad-block-log");
@@ -295,14 +300,14 @@ class CreateCommandTest {
 
   @ParameterizedTest
   @CsvSource({
-    "--bitmap=clustered, name it by --cluster",
-    "--nodes=3, name it by --cluster",
+    "--bitmap=clustered, specify its name with --cluster",
+    "--nodes=3, specify its name with --cluster",
     "--bitmap=internal --cluster=lab, need a clustered bitmap",
     "--cluster=a/b, a name has letters",
     "--cluster=_lab, a name has letters",
     "--size=1000, a multiple of 1K",
     "--size=0, a multiple of 1K",
-    "--size=x, is no size",
+    "--size=x, is not a valid size",
     "--bitmap-chunk=0, a power of two",
     "--bitmap-chunk=100000, a power of two",
     "--bitmap-chunk=2K, a power of two from 4K",
@@ -310,7 +315,7 @@ class CreateCommandTest {
     "--bitmap-chunk=max, a power of two",
     "--cluster=lab --nodes=1, 2 to 256",
     "--cluster=lab --nodes=257, 2 to 256",
-    "--bitmap-chunk=64K --bitmap=none, do not go together",
+    "--bitmap-chunk=64K --bitmap=none, cannot be combined",
     "--bitmap=maybe, expected one of",
     "--write-mostly=/dev/null, name one of the members",
   })

@@ -33,7 +33,7 @@ class DryRunTest {
     rig.close();
   }
 
-  /** What the node says of the array, and what all disks hold. */
+  /** Returns the node's report of the array, and the contents of all disks. */
   private Map<String, Object> everything() throws IOException {
     Map<String, Object> all =
         new TreeMap<>(Map.of("detail", rig.run("detail", "m", "--json").out()));
@@ -71,13 +71,13 @@ class DryRunTest {
 
     assertThat(would("add", "m", next)).contains(next + " would be overwritten and become a spare");
     done("fail", "m", disks.get(1));
-    assertThat(would("add", "m", next)).contains("become a member in place of one that is missing");
+    assertThat(would("add", "m", next)).contains("become a member in place of a missing one");
     assertThat(would("re-add", "m", disks.get(1)))
-        .contains("come back as the member it was; only what changed");
+        .contains("be re-added in its former role; only what changed");
     done("remove", "m", disks.get(1));
     assertThat(would("add", "m", disks.get(1))).contains("only what changed since would be copied");
 
-    done("add", "m", next); // it is still free
+    done("add", "m", next); // The disk is still unused.
   }
 
   @Test
@@ -118,7 +118,7 @@ class DryRunTest {
     Path next = rig.file("next", NodeRig.DISK_BYTES);
 
     assertThat(would("replace", "m", disks.get(0), "--with", next))
-        .contains(next + " would be overwritten and filled while " + disks.get(0));
+        .contains(next + " would be overwritten and rebuilt while " + disks.get(0));
     assertThat(would("grow", "m", "--members", "3"))
         .contains("m would have 3 members instead of 2");
     assertThat(would("grow", "m", "--size", "1M", "--force"))

@@ -39,7 +39,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 
-/** Two nodes, with a real ZooKeeper between them, and what operators do with them. */
+/** Tests the operator commands on two nodes that share a real ZooKeeper. */
 class ClusterCommandsTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
@@ -115,7 +115,7 @@ class ClusterCommandsTest {
     return members(node).get("nodes").valueStream().map(n -> n.get("name").asString()).toList();
   }
 
-  /** The nodes that have the array in use, as one of them knows it. */
+  /** Returns the nodes that use the array, according to the given node. */
   private static List<String> slots(CommandRig node) {
     return node.done("detail", "m", "--json")
         .json()
@@ -132,9 +132,9 @@ class ClusterCommandsTest {
         .pollInterval(Duration.ofMillis(25));
   }
 
-  /** What a node has asked of ZooKeeper, except to renew its lease. */
+  /** Returns the counts of a node's ZooKeeper requests, excluding lease renewals. */
   private static List<Long> asked(CommandRig node) throws IOException, InterruptedException {
-    // the command would read there who is away
+    // The command itself would read the absent nodes from ZooKeeper.
     ClusterMembers.ZooKeeperUse use =
         new NodeClient(node.node().socket().orElseThrow())
             .ask(new NodeRequest.Members())
@@ -161,7 +161,7 @@ class ClusterCommandsTest {
     write(two, 2);
     names(one);
 
-    // not at once after the start, or after a connection that a busy machine has lost
+    // This may not hold immediately after the start, or after a busy machine has lost a connection.
     soon()
         .untilAsserted(() -> {
           List<List<Long>> before = List.of(asked(one), asked(two));
@@ -194,7 +194,7 @@ class ClusterCommandsTest {
     assertThat(one.done("status").out()).contains("slots 0 n1, 1 n2");
   }
 
-  /** Without what goes on meanwhile. */
+  /** Returns the output without the parts that change between runs. */
   private static String shown(Cli.Run run) {
     return run.out().replaceAll("(?m)^ZooKeeper : .*$|\"zookeeper\"\\s*:\\s*\\{[^}]*}", "");
   }
@@ -242,7 +242,7 @@ class ClusterCommandsTest {
     }
   }
 
-  /** No other node has the array then, and one disk is not there. */
+  /** Leaves the array running on no other node, with one disk missing. */
   private void loseArrayAndDisk(Path away) throws IOException {
     two.done("assemble", "m", disks.get(0), disks.get(1));
     write(two, 9);
@@ -256,7 +256,7 @@ class ClusterCommandsTest {
   void anArrayComesBackWithTheDiskThatItLostWithItsNode() throws IOException {
     Path away = directory.resolve("away");
     loseArrayAndDisk(away);
-    soon() // it tells of waits from a second on
+    soon() // The node reports waits that last at least one second.
         .untilAsserted(() ->
             assertThat(two.done("why").out())
                 .contains(disks.get(1).toString(), "assemble", "--run"));
@@ -297,7 +297,7 @@ class ClusterCommandsTest {
               }
             },
             Env.system().io());
-    // an event that shows that it listens
+    // This event shows that the monitor is listening.
     soon()
         .until(() -> {
           node.done("regroup");
@@ -383,11 +383,11 @@ class ClusterCommandsTest {
     assembleOnBoth();
     write(two, 7);
 
-    assertThat(two.done("leave", "--shutdown").out()).contains("its machine can go down");
+    assertThat(two.done("leave", "--shutdown").out()).contains("its host can be shut down");
 
     soon().until(() -> members(one).get("nodes").get(1).get("state").asString().equals("stopping"));
     assertThat(read(one)).isEqualTo(random(7));
-    assertThat(one.done("regroup").out()).contains("the regroup is over");
+    assertThat(one.done("regroup").out()).contains("the regroup has finished");
     two.done("leave", "--shutdown");
     assertThat(two.run("assemble", "m", disks.get(0), disks.get(1)).err()).contains("is stopping");
     two.close();
@@ -413,7 +413,8 @@ class ClusterCommandsTest {
     two.done("quorum-owner", "--none");
     assertThat(two.done("nodes").out()).contains("no owner");
     assertThat(one.run("quorum-owner").code()).isEqualTo(2);
-    assertThat(one.run("regroup", "--unreachable", "n1").err()).contains("it reaches itself");
+    assertThat(one.run("regroup", "--unreachable", "n1").err())
+        .contains("it cannot report itself as unreachable");
   }
 
   @Test

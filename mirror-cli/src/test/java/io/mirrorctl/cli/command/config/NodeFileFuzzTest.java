@@ -14,7 +14,7 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 import picocli.CommandLine.Model.CommandSpec;
 
-/** Whatever somebody takes for a configuration file. */
+/** Fuzzes the parser of configuration files with arbitrary input. */
 class NodeFileFuzzTest {
   private static final CommandSpec NODE =
       Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec();
@@ -24,7 +24,10 @@ class NodeFileFuzzTest {
     return FuzzTests.of(NodeFileFuzzTest.class);
   }
 
-  /** What is taken are options of the command; what is not is refused with the file's name. */
+  /**
+   * Checks that accepted input yields options of the command, and that rejected input is reported
+   * with the file's name.
+   */
   static void nodeFile(byte[] input) throws IOException {
     Path file = Files.createTempFile("node", ".yaml");
     try {

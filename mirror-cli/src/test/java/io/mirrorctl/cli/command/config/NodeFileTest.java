@@ -58,7 +58,7 @@ class NodeFileTest {
     Path file = write("name: n1\nnbd: 127.0.0.1:10809\narrays: [{name: vol, disks: [/dev/sdb]}]\n");
     Cli.Run good = Cli.run("node", "--config", file, "--check");
     assertThat(good.code()).as(good.err()).isZero();
-    assertThat(good.out()).isEqualTo("A node can start so.\n");
+    assertThat(good.out()).isEqualTo("A node can start with this configuration.\n");
 
     Cli.Run wrong = Cli.run("node", "--config", write("name: n1\nnbds: x\n"), "--check");
     assertThat(wrong.code()).isEqualTo(2);
@@ -195,32 +195,32 @@ class NodeFileTest {
       textBlock =
           """
           name: n1\\nnmae: n2                              | line 2: nmae: is not known here; did you mean name?
-          name: n1\\n\\nname: n2                           | line 3: name: is there a second time
-          name: [n1, n2]                                   | line 1: name: is a list, expected is a value
-          name:                                            | line 1: name: is empty, expected is a value
-          nbd: {a: 1}                                      | line 1: nbd: is a set of keys, expected is a value, or a list
-          nbd: [[a]]                                       | line 1: nbd: its items are single values
-          tls-client-certs: maybe                          | line 1: tls-client-certs: is maybe, expected is true or false
+          name: n1\\n\\nname: n2                           | line 3: name: appears more than once
+          name: [n1, n2]                                   | line 1: name: is a list, but must be a value
+          name:                                            | line 1: name: is empty, but must be a value
+          nbd: {a: 1}                                      | line 1: nbd: is a set of keys, but must be a value, or a list
+          nbd: [[a]]                                       | line 1: nbd: its items must be single values
+          tls-client-certs: maybe                          | line 1: tls-client-certs: is maybe, but must be true or false
           force: true                                      | line 1: force: is not known here
           config: x                                        | line 1: config: is not known here
           json: true                                       | line 1: json: is not known here
           - n1                                             | line 1: lines of the form KEY: VALUE
           a: [                                             | is not YAML
           name: n1\\n\tnbd: x                              | line 2: is not YAML: found character
-          name: *x                                         | line 1: name: anchors and aliases of YAML
+          name: *x                                         | line 1: name: YAML anchors and aliases
           name: n1\\n---\\nname: n2                        | a second document begins here
           disks: a.img                                     | line 1: disks: "a.img" is neither an absolute path nor
-          disks: {}                                        | line 1: disks: is a set of keys, expected is a list of disks
-          arrays: vol                                      | line 1: arrays: is a single value, expected is a list
+          disks: {}                                        | line 1: disks: is a set of keys, but must be a list of disks
+          arrays: vol                                      | line 1: arrays: is a single value, but must be a list
           arrays: [vol]                                    | line 1: arrays: has a single value as an item
           arrays: [{disks: /a}]                            | line 1: arrays: an array has no name
           arrays: [{name: v}]                              | line 1: arrays: array v needs either disks
-          arrays: [{name: v, nodes: 3}]                    | line 1: arrays.nodes: is not known; known are name,
+          arrays: [{name: v, nodes: 3}]                    | line 1: arrays.nodes: is not known; the known keys are name,
           arrays: [{name: v, disks: b.img}]                | line 1: arrays.disks: "b.img" is neither an absolute
-          arrays: [{name: v, uuid: 12}]                    | line 1: arrays.uuid: "12" is no UUID
+          arrays: [{name: v, uuid: 12}]                    | line 1: arrays.uuid: "12" is not a UUID
           arrays: [{name: a/b, disks: /a}]                 | line 1: arrays.name: "a/b" cannot be an array's name
-          arrays: [{name: v, disks: /a, run: maybe}]       | line 1: arrays.run: is maybe, expected is true or false
-          arrays:\\n- {name: v, disks: /a}\\n- {name: v, disks: /b} | line 3: arrays.name: v is the name of another array, in line 2
+          arrays: [{name: v, disks: /a, run: maybe}]       | line 1: arrays.run: is maybe, but must be true or false
+          arrays:\\n- {name: v, disks: /a}\\n- {name: v, disks: /b} | line 3: arrays.name: v is already the name of another array, in line 2
           """)
   void whatIsWrongIsNamedWithFileLineAndKey(String text, String message) throws IOException {
     String lines = text.replace("\\n", "\n");
@@ -277,7 +277,7 @@ class NodeFileTest {
                   - name: b
                     uuid: 447f425b-21f8-c7b7-7413-fd5d9af5dfdb
                 """))
-        .hasMessageContaining("line 5: arrays.uuid: is that of a, in line 2");
+        .hasMessageContaining("line 5: arrays.uuid: is already the UUID of a, in line 2");
   }
 
   @Test
@@ -295,7 +295,10 @@ class NodeFileTest {
     assertThat(typed.err()).contains("--session-timeout takes a time").doesNotContain("node.yaml");
   }
 
-  /** Somebody who believes that it counts for them has disks that differ one day. */
+  /**
+   * An operator who assumed that the option applies to those arrays would eventually get mismatched
+   * disks.
+   */
   @Test
   void coherentOnTheCommandLineIsNotForArraysOfTheFileAndSaysSo() throws IOException {
     String file = "name: n1\narrays:\n  - {name: v, disks: [/gone/a]%s}\n";
@@ -304,12 +307,12 @@ class NodeFileTest {
     Cli.Run silent = run(file.formatted(""), typed);
 
     assertThat(silent.err())
-        .contains("node.yaml line 3: --coherent does not count for v; add coherent: true")
+        .contains("node.yaml line 3: --coherent does not apply to v; add coherent: true")
         .as("it starts, as earlier releases did")
         .contains("node.sock");
     assertThat(run(file.formatted(", coherent: false"), typed).err())
         .contains("node.sock")
-        .doesNotContain("does not count");
+        .doesNotContain("does not apply");
     assertThat(run(file.formatted(""), "--coherent", "--assemble", "v=/gone/b", typed[1], typed[2]))
         .extracting(Cli.Run::err)
         .asString()
@@ -424,16 +427,16 @@ class NodeFileTest {
 
   @ParameterizedTest
   @CsvSource({
-    "'targets: [{name: iqn.2026-01.a:b, mode: both}]', 'no mode both: it is active-active'",
+    "'targets: [{name: iqn.2026-01.a:b, mode: both}]', 'unknown mode both: use active-active'",
     "'targets: [{name: iqn.2026-01.a:b, balanced: true}]', needs --mode active-active",
     "'targets: [{luns: vol}]', has no name",
-    "'targets: [{name: disks}]', is no iSCSI name",
-    "'targets: [{name: iqn.2026-01.a:b, lun: vol}]', 'known are name, luns, initiators'",
+    "'targets: [{name: disks}]', is not a valid iSCSI name",
+    "'targets: [{name: iqn.2026-01.a:b, lun: vol}]', 'the valid keys are name, luns, initiators'",
     "'targets: [{name: iqn.2026-01.a:b}, {name: iqn.2026-01.a:b}]', twice",
-    "'targets: [{name: iqn.2026-01.a:b, luns: [{lun: 3}]}]', lacks array",
+    "'targets: [{name: iqn.2026-01.a:b, luns: [{lun: 3}]}]', lacks the key array",
     "'targets: [{name: iqn.2026-01.a:b, luns: [{array: vol, lun: x}]}]', not an int",
     "'targets: [{name: iqn.2026-01.a:b, luns: [{array: vol, size: 3}]}]', targets.luns.size",
-    "'targets: [{name: iqn.2026-01.a:b, initiators: [host]}]', is no iSCSI name",
+    "'targets: [{name: iqn.2026-01.a:b, initiators: [host]}]', is not a valid iSCSI name",
     "'targets: [{name: iqn.2026-01.a:b, initiators: [{name: any, chap-user: u}]}]', need each"
   })
   void aTargetThatCannotBeMeantIsRefusedWithItsPlace(String text, String why) {

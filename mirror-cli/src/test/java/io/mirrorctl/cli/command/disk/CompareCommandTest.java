@@ -40,7 +40,7 @@ class CompareCommandTest {
 
     assertThat(run.code()).isZero();
     assertThat(run.out()).isEqualTo("identical: 23 MiB on 3 members\n");
-    assertThat(run.err()) // nothing, unless a busy machine takes 2 s
+    assertThat(run.err()) // The output is empty unless a busy machine takes 2 s.
         .matches("((compare of .*\n)*compare of 23 MiB: 100 %.*\n)?");
   }
 

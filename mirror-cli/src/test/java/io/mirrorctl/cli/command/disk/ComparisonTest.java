@@ -59,7 +59,8 @@ class ComparisonTest {
   void sectorsThatCannotBeReadAreFoundOneByOneAndTheRestIsCompared() throws IOException {
     List<SimDisk> disks = disks(2, 512);
     disks.get(0).inject(SimFault.reads(onDevice(0, 1), IoFailure.MEDIUM));
-    disks.get(0).inject(SimFault.reads(onDevice(8191, 3), IoFailure.MEDIUM)); // across pieces
+    // The range spans two pieces.
+    disks.get(0).inject(SimFault.reads(onDevice(8191, 3), IoFailure.MEDIUM));
     disks.get(1).inject(SimFault.reads(onDevice(9000, 1), IoFailure.MEDIUM));
     disks.get(1).corrupt((DATA_OFFSET + 9001) * 512, new byte[512]);
     disks.get(1).corrupt((DATA_OFFSET + 16375) * 512, new byte[512]);

@@ -45,7 +45,7 @@ class ExamineCommandTest {
           "Device Role",
           "Array State");
 
-  /** Added by an mdadm that runs where the array was made. */
+  /** The suffix that mdadm adds when it runs on the host where the array was created. */
   private static final String OF_ITS_HOST = "  (local to host node1)";
 
   @TempDir Path directory;
@@ -125,7 +125,7 @@ class ExamineCommandTest {
     assertThat(run.out()).contains("Events : 777", " - expected ");
     assertThat(run.err())
         .startsWith("mirrorctl: " + file + ": superblock is corrupt: sb_csum is ")
-        .endsWith("; what is shown cannot be relied on\n")
+        .endsWith("; the values shown are unreliable\n")
         .hasLineCount(1);
     assertThat(Cli.run("examine", "--json", file).json().get("problem").asString())
         .contains("sb_csum");
@@ -215,7 +215,7 @@ class ExamineCommandTest {
     return text.substring(0, text.indexOf(' ') + 1);
   }
 
-  /** Numbers without prefix or quotes, so that 0x101 and 257 are the same. */
+  /** Returns the value without a prefix or quotes, so that 0x101 and 257 compare as equal. */
   private static String plain(JsonNode node) {
     if (node.isArray()) {
       var text = new StringBuilder();

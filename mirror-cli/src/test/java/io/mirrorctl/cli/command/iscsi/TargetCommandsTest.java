@@ -72,7 +72,7 @@ class TargetCommandsTest {
       assertThat(target.path("iqn").asString()).isEqualTo(DISKS);
       assertThat(target.path("luns")).isEmpty();
       assertThat(target.path("initiators")).isEmpty();
-      assertThat(done(node.run("target", "list"))).contains("no LUNs", "nobody may log in");
+      assertThat(done(node.run("target", "list"))).contains("no LUNs", "no initiator may log in");
     }
   }
 
@@ -153,7 +153,7 @@ class TargetCommandsTest {
       }
       await()
           .until(
-              () -> // the client has left
+              () -> // The client has disconnected.
               node.run("target", "map", DISKS, "m", "--atomic").err().contains("there is data"));
       assertRefused(
           node.run("target", "map", DISKS, "m", "--atomic"), ExitCode.PROTECTED, "--force");

@@ -21,13 +21,13 @@ class ClusterOptionsTest {
           --zookeeper h:1                                              | without --cluster
           --session-timeout 3s                                         | without --cluster
           --cluster a/b --zookeeper h:1                                | cannot be a cluster's name
-          --cluster c --zookeeper h                                    | wanted host:port
+          --cluster c --zookeeper h                                    | expected a comma-separated list of host:port
           --zookeeper-root /r                                          | without --cluster
           --cluster c --zookeeper h:1/r --zookeeper-root /s            | name two roots; leave one out
-          --cluster c --zookeeper h:1/r,i:1/r                          | behind the last server
+          --cluster c --zookeeper h:1/r,i:1/r                          | after the last server
           --cluster c --zookeeper h:1 --zookeeper-root r               | path "r" does not begin with /
           --cluster c --zookeeper h:1 --zookeeper-root /zookeeper      | belongs to ZooKeeper itself
-          --cluster c --embedded-zookeeper d --zookeeper-root /r       | leave --zookeeper-root out
+          --cluster c --embedded-zookeeper d --zookeeper-root /r       | omit --zookeeper-root
           --cluster c --zookeeper h:1 --session-timeout soon           | --session-timeout takes a time
           --cluster c --zookeeper h:1 --session-timeout 10ms           | must be 1 s to 10 min
           --cluster c --zookeeper h:1 --fence reboot                   | --fence takes exec:CMD

@@ -71,7 +71,7 @@ class ServeDiskHttpTest {
 
   @Test
   void anEmptyAddressIsNone() {
-    // as an image's variable is switched off
+    // This is how the variable of a container image is switched off.
     var run = Cli.run("serve-disk", directory.resolve("gone"), "--nbd=127.0.0.1:0", "--http=");
 
     assertThat(run.err()).contains("gone").doesNotContain("HTTP");

@@ -44,7 +44,7 @@ class StateDirectoryTest {
         .isEqualTo(home.resolve(".local/state"));
   }
 
-  /** Else the state would be wherever the process was started. */
+  /** Otherwise the state would be stored in whichever directory the process was started in. */
   @ParameterizedTest
   @ValueSource(strings = {"?", ""})
   void aUserWithoutAHomeIsAskedForADirectory(String home) throws CommandException {

@@ -94,7 +94,7 @@ class EventCommandsTest {
         wait
         """
             .formatted(directory.resolve("next"), directory.resolve("child")));
-    do { // again if one was killed before it had begun
+    do { // Repeat if a command was killed before it had started.
       try (EventCommands commands = commands("sh " + script, Duration.ofSeconds(2), 10)) {
         commands.run(event(1));
         commands.run(event(2));
@@ -118,7 +118,7 @@ class EventCommandsTest {
             .formatted(out, go);
     try (EventCommands commands = commands(command, LONG, 2)) {
       commands.run(event(1));
-      Awaitility.await().until(() -> Files.exists(out)); // it is not in the queue any more
+      Awaitility.await().until(() -> Files.exists(out)); // The event is no longer in the queue.
       for (int number = 2; number <= 6; number++) {
         commands.run(event(number));
       }

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 
-/** What two nodes with a real ZooKeeper between them say of who has what, and who waits. */
+/** Tests how two nodes that share a real ZooKeeper report lock holders and waiters. */
 class InsightCommandsTest {
   @TempDir Path directory;
   private EmbeddedZooKeeper zookeeper;
@@ -147,7 +147,8 @@ class InsightCommandsTest {
     assertThat(Http.value(metrics, "mirrorctl_ready")).isOne();
     Set<String> documented = new TreeSet<>(Http.documented("mirrorctl_"));
     documented.removeAll(Http.documented("mirrorctl_served_"));
-    documented.removeAll(Http.documented("mirrorctl_iscsi_")); // of nodes without a cluster
+    // These metrics belong to standalone nodes.
+    documented.removeAll(Http.documented("mirrorctl_iscsi_"));
     assertThat(Http.names(metrics)).isEqualTo(documented);
     assertThat(MetricQueries.missing(metrics)).isEmpty();
   }
@@ -166,7 +167,7 @@ class InsightCommandsTest {
     one.done("sync", "summed", "--pause");
     one.done("grow", "summed", "--checksums", "on");
 
-    await().untilAsserted(() -> assertAllIsTold(metrics(one))); // a lease may just be over
+    await().untilAsserted(() -> assertAllIsTold(metrics(one))); // A lease may have just expired.
     two.done("leave");
     assertThat(Http.value(metrics(two), "mirrorctl_cluster_joined{cluster=\"c\"}")).isZero();
     HttpResponse<String> ready = Http.get(two.node().httpAddress().orElseThrow(), "/ready");
@@ -187,7 +188,7 @@ class InsightCommandsTest {
     assertThat(one.done("nodes").out()).containsPattern(name + " +lost +20");
     for (String meant : List.of(name, "2")) {
       assertThat(one.done("eject", meant, "--dry-run").out())
-          .contains(name + ", which died, would not be expected back");
+          .contains(name + ", which died, would no longer be expected to rejoin");
     }
     assertThat(one.done("eject", name).out()).contains("is not expected back any more");
     await().until(() -> !metrics(one).contains(up));

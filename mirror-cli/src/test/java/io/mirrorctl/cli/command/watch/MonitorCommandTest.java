@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** What {@code monitor} tells of troubles that were there before it. */
+/** Tests how {@code monitor} reports problems that existed before it started. */
 class MonitorCommandTest {
   @TempDir Path directory;
   private NodeRig rig;
@@ -72,7 +72,10 @@ class MonitorCommandTest {
     return out.toString().lines().map(JsonMapper.shared()::readTree).toList();
   }
 
-  /** As in {@code m array-degraded}, with a star behind it for a state. */
+  /**
+   * Returns the reported events in the form {@code m array-degraded}, with an asterisk appended for
+   * a state.
+   */
   private List<String> told() {
     return events().stream()
         .map(event ->
@@ -117,7 +120,7 @@ class MonitorCommandTest {
         .until(() -> {
           done("assemble", "m", disks.get(0), "--run");
           done("stop", "m");
-          return told().contains("m array-assembled"); // the monitor listens by now
+          return told().contains("m array-assembled"); // The monitor is now listening.
         });
 
     done("assemble", "m", disks.get(0), "--run");
@@ -156,7 +159,7 @@ class MonitorCommandTest {
         .until(() -> {
           rig.run("fail", "m", disks.get(1));
           rig.run("re-add", "m", disks.get(1), "--wait");
-          return told().contains("m member-failed"); // the monitor listens by now
+          return told().contains("m member-failed"); // The monitor is now listening.
         });
 
     assertThat(events())

@@ -67,7 +67,7 @@ class WhyCommandTest {
             """);
     rig.run("sync", "m", "--resume");
     assertThat(rig.run("wait", "m").code()).isZero();
-    Awaitility.await() // a slow disk may still be asked to clear bits
+    Awaitility.await() // A request to clear bits may still be in flight on a slow disk.
         .untilAsserted(() -> assertThat(rig.run("why").out()).isEqualTo(NOTHING_BLOCKED));
   }
 }
