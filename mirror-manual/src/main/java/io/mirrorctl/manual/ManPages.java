@@ -19,7 +19,7 @@ import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.Model.PositionalParamSpec;
 
-/** Writes the manual pages of all commands, in the language of {@code man(7)}; run by the build. */
+/** A build tool that generates the manual pages of all commands in {@code man(7)} format. */
 public final class ManPages {
   private static final String SECTION = "1";
 
@@ -28,9 +28,9 @@ public final class ManPages {
   private ManPages() {}
 
   /**
-   * Writes them.
+   * Generates the pages.
    *
-   * @param arguments the directory they go into, which is made
+   * @param arguments the output directory, which is created if necessary
    */
   public static void main(String[] arguments) throws IOException {
     write(Path.of(arguments[0]));
@@ -46,7 +46,7 @@ public final class ManPages {
     }
   }
 
-  /** All commands but hidden ones, each followed by those below it. */
+  /** Returns all commands that are not hidden, each followed by its subcommands. */
   static List<CommandSpec> shownBelow(CommandLine above) {
     return above.getSubcommands().values().stream()
         .filter(command -> !command.getCommandSpec().usageMessage().hidden())
@@ -112,7 +112,10 @@ public final class ManPages {
         command.positionalParameters().stream().map(ManPages::positionalInSynopsis);
     Stream<String> needed =
         command.options().stream()
-            .filter(option -> option.required() && option.group() == null) // else one of several
+            .filter(option ->
+                option.required()
+                    && option.group()
+                        == null) // An option in a group is only one of several alternatives.
             .map(option -> option.longestName() + " " + option.paramLabel());
     String more = command.subcommands().isEmpty() ? "" : " COMMAND";
     return Stream.of(
@@ -143,7 +146,7 @@ public final class ManPages {
     }
   }
 
-  /** All options but hidden ones, by name. */
+  /** Returns all options that are not hidden, sorted by name. */
   static List<OptionSpec> options(CommandSpec command) {
     return command.options().stream()
         .filter(option -> !option.hidden())
@@ -152,10 +155,10 @@ public final class ManPages {
   }
 
   /**
-   * An option with its value.
+   * Formats an option with its value.
    *
-   * @param name how its names are written
-   * @param value how that is written which stands for something else
+   * @param name formats the names of the option
+   * @param value formats the placeholder for the value
    */
   static String heading(
       OptionSpec option, UnaryOperator<String> name, UnaryOperator<String> value) {
@@ -187,7 +190,10 @@ public final class ManPages {
         others.stream().map(other -> other + "(" + SECTION + ")").collect(joining(", ")));
   }
 
-  /** The lines at the end of a command's help, unless all commands have them. */
+  /**
+   * Returns the footer lines of a command's help, unless they are the footer that all commands
+   * share.
+   */
   static List<String> examples(CommandSpec command) {
     String[] footer = command.usageMessage().footer();
     return Arrays.equals(footer, command.root().usageMessage().footer())

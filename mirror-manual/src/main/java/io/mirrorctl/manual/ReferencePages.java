@@ -34,8 +34,8 @@ import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Model.OptionSpec;
 
 /**
- * Writes the pages under {@code docs/reference} that the code gives, in Markdown; run by the build
- * with {@code -Preference}.
+ * A build tool that generates the Markdown pages under {@code docs/reference} from the code. The
+ * build runs it with {@code -Preference}.
  */
 public final class ReferencePages {
   private static final String SERVED_DISK = "mirrorctl_served_disk_";
@@ -45,9 +45,9 @@ public final class ReferencePages {
   private ReferencePages() {}
 
   /**
-   * Writes them.
+   * Generates the pages.
    *
-   * @param arguments the directory they go into
+   * @param arguments the output directory
    */
   public static void main(String[] arguments) throws IOException {
     for (Map.Entry<String, String> page : texts().entrySet()) {
@@ -55,7 +55,7 @@ public final class ReferencePages {
     }
   }
 
-  /** The pages, by the names of their files. */
+  /** Returns the text of each page, by file name. */
   static ImmutableMap<String, String> texts() {
     var pages = new ReferencePages();
     return ImmutableMap.of(
@@ -121,7 +121,7 @@ public final class ReferencePages {
         + (examples.isEmpty() ? "" : "\n```\n%s\n```\n".formatted(String.join("\n", examples)));
   }
 
-  /** All but those that many commands have. */
+  /** Returns the options of a command, except those that many commands share. */
   private static Stream<OptionSpec> ownOptions(CommandSpec command) {
     boolean asks = command.userObject() instanceof NodeSubcommand;
     return ManPages.options(command).stream()
@@ -181,7 +181,9 @@ public final class ReferencePages {
         targetKeys("allow"));
   }
 
-  /** The keys that are options of a command below {@code target}. */
+  /**
+   * Returns the table of the keys that correspond to the options of a {@code target} subcommand.
+   */
   private String targetKeys(String command) {
     CommandLine target = requireNonNull(all.getSubcommands().get("target"));
     return keys(
@@ -325,7 +327,7 @@ public final class ReferencePages {
     return escaped(String.join(" ", paragraphs));
   }
 
-  /** Plain text, in which nothing means anything to Markdown. */
+  /** Escapes plain text so that Markdown does not interpret it. */
   private static String escaped(String text) {
     return text.replaceAll("[\\\\|<*~]", "\\\\$0");
   }

@@ -3,7 +3,10 @@ package io.mirrorctl.manual;
 import java.util.List;
 import java.util.Locale;
 
-/** A page in the language of {@code man(7)}. Text is taken as it is: nothing in it is a request. */
+/**
+ * A builder for a page in {@code man(7)} format. Text is escaped, so that nothing in it is
+ * interpreted as a roff request.
+ */
 final class Roff {
   private final StringBuilder out = new StringBuilder();
 
@@ -11,7 +14,7 @@ final class Roff {
     line(
         ".TH \"%s\" \"%s\" \"\" \"mirrorctl\" \"mirrorctl manual\""
             .formatted(escaped(name.toUpperCase(Locale.ROOT)), section));
-    line(".ad l"); // names of disks are long, and justified lines get holes
+    line(".ad l"); // Disk names are long, so justified lines would have large gaps.
     line(".nh");
   }
 
@@ -20,17 +23,17 @@ final class Roff {
     line(".SH \"" + title + "\"");
   }
 
-  /** A paragraph of plain text. */
+  /** Adds a paragraph of plain text. */
   void paragraph(String text) {
     line(".PP");
     line(atLineStart(escaped(text)));
   }
 
   /**
-   * What something is.
+   * Adds a term with its definition.
    *
-   * @param heading made by {@link #bold} and {@link #italic}
-   * @param paragraphs of plain text
+   * @param heading the term, formatted with {@link #bold} and {@link #italic}
+   * @param paragraphs the definition as plain text
    */
   void entry(String heading, List<String> paragraphs) {
     line(".TP");
@@ -43,24 +46,24 @@ final class Roff {
     }
   }
 
-  /** Lines of plain text that stay lines. */
+  /** Adds lines of plain text and preserves their line breaks. */
   void lines(List<String> lines) {
     line(".nf");
     lines.forEach(text -> line(atLineStart(escaped(text))));
     line(".fi");
   }
 
-  /** Text to be typed. */
+  /** Formats text that the user types literally. */
   static String bold(String text) {
     return "\\fB" + escaped(text) + "\\fR";
   }
 
-  /** Text that stands for something else. */
+  /** Formats a placeholder. */
   static String italic(String text) {
     return "\\fI" + escaped(text) + "\\fR";
   }
 
-  /** The page. */
+  /** Returns the source of the page. */
   String text() {
     return out.toString();
   }
@@ -69,7 +72,10 @@ final class Roff {
     out.append(text).append('\n');
   }
 
-  /** What is copied out of a page is what was meant: a minus and no hyphen, a straight quote. */
+  /**
+   * Escapes text so that it can be copied from the page unchanged: a minus sign does not become a
+   * hyphen, and quotes stay straight.
+   */
   private static String escaped(String text) {
     return text.replace("\\", "\\e")
         .replace("-", "\\-")

@@ -4,7 +4,7 @@ import java.nio.file.Path;
 import org.assertj.core.api.SoftAssertions;
 import org.junit.jupiter.api.Test;
 
-/** The committed pages are those that the code gives now. */
+/** Tests that the committed reference pages match those generated from the current code. */
 class ReferencePagesTest {
   private static final Path COMMITTED = Path.of("../docs/reference");
 
