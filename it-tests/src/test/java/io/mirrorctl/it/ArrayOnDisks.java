@@ -20,13 +20,13 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** New arrays, on disks of zeroes that are taken to be equal. */
+/** Creates arrays for tests on zero-filled disks, which are assumed to be in sync. */
 final class ArrayOnDisks {
   private static final int SLOTS = 4;
 
   private ArrayOnDisks() {}
 
-  /** Sparse files of zeroes. */
+  /** Creates sparse, zero-filled files. */
   static List<Path> files(Path directory, long bytes, int count) throws IOException {
     var files = new ArrayList<Path>();
     for (int i = 0; i < count; i++) {
@@ -39,7 +39,7 @@ final class ArrayOnDisks {
     return files;
   }
 
-  /** Makes an array of files; clears bits some seconds after a write. */
+  /** Creates an array on files. Its bitmap bits are cleared a few seconds after a write. */
   static List<Path> create(
       Path directory, long bytes, int members, BitmapKind kind, long chunkBytes)
       throws IOException {
@@ -48,7 +48,7 @@ final class ArrayOnDisks {
     return files;
   }
 
-  /** Makes an array of devices; clears bits some seconds after a write. */
+  /** Creates an array on devices. Its bitmap bits are cleared a few seconds after a write. */
   static void create(List<? extends BlockDevice> devices, BitmapKind kind, long chunkBytes)
       throws IOException {
     var request =
@@ -71,7 +71,10 @@ final class ArrayOnDisks {
     }
   }
 
-  /** Bits are cleared at the third look of the bitmap's daemon, by default after 15 s. */
+  /**
+   * Sets the bitmap's sweep interval to one second. Bits are cleared by the third sweep, which by
+   * default takes 15 s.
+   */
   private static void sweepEverySecond(BlockDevice device) throws IOException {
     MemberMetadata metadata = MemberMetadata.read(device);
     if (metadata.bitmapArea().isEmpty()) {
@@ -91,7 +94,7 @@ final class ArrayOnDisks {
     device.flush();
   }
 
-  /** Opens files as devices while an action runs. */
+  /** Opens files as block devices for the duration of an action. */
   static void onFiles(List<Path> files, DeviceAccess access, Action action) throws IOException {
     var devices = new ArrayList<BlockDevice>();
     try {
@@ -106,7 +109,7 @@ final class ArrayOnDisks {
     }
   }
 
-  /** Something to do with open devices. */
+  /** An operation on open block devices. */
   @FunctionalInterface
   interface Action {
     void run(List<BlockDevice> devices) throws IOException;

@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Initiators write atomically through heads that are killed in the middle. */
+/** Tests atomic writes through heads that are killed while the writes are in progress. */
 @Tag("slow")
 class AtomicHeadsIT {
   private static final int BLOCK = 512;
@@ -26,7 +26,7 @@ class AtomicHeadsIT {
 
   @TempDir Path directory;
 
-  /** An initiator that writes ever higher numbers into all blocks, each time by one command. */
+  /** An initiator that writes increasing numbers, each to all blocks with a single command. */
   private static final class Writer {
     private final JointHeads.Lun lun;
     private volatile int sent;
@@ -36,7 +36,7 @@ class AtomicHeadsIT {
       this.lun = lun;
     }
 
-    /** Until the head is gone. */
+    /** Writes through the portal until its head dies. */
     private void writeTo(String portal) {
       try (LibiscsiSession session = login(portal, lun)) {
         int number = sent;
@@ -51,11 +51,14 @@ class AtomicHeadsIT {
           }
         }
       } catch (IOException e) {
-        // it was killed
+        // The head was killed.
       }
     }
 
-    /** What the others find is one of the numbers as a whole, and none that was replaced. */
+    /**
+     * Verifies that all blocks read through the portals hold the same number, and that this number
+     * is not one that was already overwritten.
+     */
     private void check(List<String> portals) throws IOException {
       byte[] found = new byte[BLOCK * BLOCKS];
       try (MultipathDisk disk =
@@ -114,7 +117,10 @@ class AtomicHeadsIT {
     }
   }
 
-  /** One node has the arrays then, as their end moves. */
+  /**
+   * Maps the LUNs with atomic writes. Only one node runs the arrays during this step, because it
+   * changes where they end.
+   */
   private static void mapWithAtomicWrites(JointHeads heads)
       throws IOException, InterruptedException {
     int _ = heads.head(1).node().terminate();

@@ -23,10 +23,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What goes wrong on a host that has an array attached, and its way out. */
+/** Tests failures on a host that has an array attached, and the recovery from them. */
 @Tag("slow")
 class AttachFaultsIT {
-  /** Of Linux, from sector 2048 on. */
+  /** A partition table entry for a Linux partition that starts at sector 2048. */
   private static final byte[] ONE_PARTITION = {
     0, 0, 0, 0, (byte) 0x83, 0, 0, 0, 0, 8, 0, 0, 0, 0x20, 0, 0
   };
@@ -84,7 +84,7 @@ class AttachFaultsIT {
     return directory.resolve("run/attach/v/device");
   }
 
-  /** The number of the process that serves the device. */
+  /** Returns the ID of the process that serves the device. */
   private static String process() throws IOException {
     String state = Files.readString(directory.resolve("run/attach/v/state"));
     return state.replaceAll("(?s).*process=([0-9]+).*", "$1");
@@ -95,7 +95,7 @@ class AttachFaultsIT {
         mountPoint.resolve(name), "content", StandardOpenOption.CREATE, StandardOpenOption.SYNC);
   }
 
-  /** A program called sleep that has a file open. */
+  /** Starts a {@code sleep} process that holds a file open. */
   private static Background reader(Path file) {
     var command = List.of("sh", "-c", "exec sleep 1000 <\"$0\"", file.toString());
     Background reader = Background.start(command, directory.resolve("reader.log"));
@@ -125,13 +125,16 @@ class AttachFaultsIT {
     try (var _ = reader(device())) {
       Tool.Output refused = mirrorctl("detach", "v").runToAnyEnd();
       assertThat(refused.status()).isEqualTo(1);
-      assertThat(refused.err()).contains("(sleep) has /dev/loop").contains("open; end it first");
+      assertThat(refused.err()).contains("(sleep) has /dev/loop").contains("open; stop it first");
       assertThat(Mounts.isMountPoint(mountPoint)).isTrue();
     }
     mirrorctl("detach", "v").run();
   }
 
-  /** As a container has; a disk taken from under a mounted file system destroys what it writes. */
+  /**
+   * Containers have such mounts. Removing the disk beneath a mounted file system destroys the data
+   * that the file system writes.
+   */
   @Test
   void aMountThatIsNotSeenFromHereKeepsItAttached() throws IOException {
     Tool.of("umount", mountPoint).run();
@@ -154,7 +157,8 @@ class AttachFaultsIT {
   }
 
   /**
-   * Another array may have got the device when somebody looks after one whose process was killed.
+   * By the time an attachment whose process was killed is cleaned up, its device may belong to
+   * another array.
    */
   @Test
   void whileTheLastDataIsWrittenItHasNoDeviceAnyMore() throws IOException {
@@ -186,17 +190,17 @@ class AttachFaultsIT {
     try (var looking = Background.start(List.of("sleep", "1000"), directory.resolve("look.log"))) {
       looking.await(
           "the end of the attachment",
-          () -> mirrorctl("attach", "--list").run().out().contains("its process has ended"));
+          () -> mirrorctl("attach", "--list").run().out().contains("its process has exited"));
     }
     mirrorctl("detach", "v").run();
     assertThat(Tool.of("cat", over.resolve("loop/backing_file")).runToAnyEnd().out().strip())
-        .isNotEqualTo("/"); // which is a loop device that nobody takes away
+        .isNotEqualTo("/"); // That would be a leaked loop device.
     attach("--at", mountPoint).run();
 
     assertThat(file).hasContent("content");
   }
 
-  /** The search path with a program of this name that does something else. */
+  /** Returns a search path in which the named program is replaced by a script. */
   private static String pathWith(String program, String script) throws IOException {
     Path programs = Files.createDirectories(directory.resolve("instead-of-" + program));
     Path file = Files.writeString(programs.resolve(program), "#!/bin/sh\n" + script + "\n");
@@ -244,7 +248,7 @@ class AttachFaultsIT {
     assertThat(one.join().err() + other.join().err()).contains("has it attached already");
   }
 
-  /** Whoever follows the advice must not lose what is there. */
+  /** A user who follows the advice must not lose existing data. */
   @Test
   @Tag("nightly")
   void nobodyIsToldToMakeAFileSystemOverPartitions() throws IOException {
@@ -293,7 +297,7 @@ class AttachFaultsIT {
     }
   }
 
-  /** The directory of running programs is memory on most hosts, and others write there, too. */
+  /** On most hosts the runtime directory is held in memory, and other programs also write to it. */
   @Test
   @Tag("nightly")
   void withoutRoomForItsFilesItFailsAndSaysSo() throws IOException {
@@ -306,7 +310,7 @@ class AttachFaultsIT {
       Tool.Output failed = attach().environment("MIRRORCTL_RUNTIME_DIRECTORY", full).runToAnyEnd();
 
       assertThat(failed.status()).isEqualTo(1);
-      assertThat(failed.err()).containsAnyOf("is there room in " + full, "No space left");
+      assertThat(failed.err()).containsAnyOf("is there free space in " + full, "No space left");
     } finally {
       Tool.of("umount", full).run();
     }

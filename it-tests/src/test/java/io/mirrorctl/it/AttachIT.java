@@ -26,7 +26,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** File systems on arrays that this host has attached, whose nodes are killed. */
+/** Tests file systems on attached arrays while the nodes that serve the arrays are killed. */
 class AttachIT {
   @TempDir Path directory;
   private Path mountPoint;
@@ -116,7 +116,7 @@ class AttachIT {
     }
   }
 
-  /** Returns when the attached device has grown, too. */
+  /** Grows the array, and waits until the attached device has also grown. */
   private void grow(String array, List<Path> disks, long bytes, NodeProcess by) {
     long before = size(array);
     disks.forEach(disk -> Tool.of("truncate", "--size=" + bytes, disk).run());
@@ -134,7 +134,7 @@ class AttachIT {
     return node.ready().nbd().getFirst();
   }
 
-  /** Writes files before, during and after something; every other one is not synced. */
+  /** Writes files before, during and after a fault. Every second file is not synced. */
   private void writeWhile(Runnable trouble) {
     var over = new AtomicBoolean();
     var written = new AtomicInteger();

@@ -11,11 +11,11 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A program that runs beside the test: a server, a node. What it prints goes to a log file, which
- * every failure shows.
+ * A program, such as a server or a node, that runs in the background during a test. Its output goes
+ * to a log file, which is included in every failure message.
  */
 public final class Background implements AutoCloseable {
-  /** Only what hangs takes so long, however busy the machine is. */
+  /** A timeout that only a hung program exceeds, however busy the machine is. */
   private static final Duration PATIENCE = GiveUp.AFTER;
 
   private final List<String> command;
@@ -29,9 +29,11 @@ public final class Background implements AutoCloseable {
   }
 
   /**
-   * Starts a program. One that is not installed is {@linkplain HostNeeds#unmet a need not met}.
+   * Starts a program. A program that is not installed is reported as {@linkplain HostNeeds#unmet an
+   * unmet host requirement}.
    *
-   * @param log takes what it prints, behind what is there already; its state is kept beside that
+   * @param log the file to which the program's output is appended; the program's state is stored
+   *     next to this file
    */
   public static Background start(List<String> command, Path log) {
     var builder = new ProcessBuilder(command);
@@ -50,8 +52,8 @@ public final class Background implements AutoCloseable {
   }
 
   /**
-   * Waits until the program has got somewhere. If it ends before, or does not get there in time,
-   * the test fails and the program is killed.
+   * Waits until a condition holds. If the program exits first or the wait times out, the test fails
+   * and the program is killed.
    */
   public void await(String what, Condition condition) {
     long start = System.nanoTime();
@@ -79,7 +81,9 @@ public final class Background implements AutoCloseable {
     }
   }
 
-  /** A Java program that still runs prints into its log where its threads are; others are left. */
+  /**
+   * Makes a running Java program write a thread dump to its log. Other programs are not affected.
+   */
   void dumpThreads() {
     if (!process.isAlive() || !command.getFirst().endsWith("/java")) {
       return;
@@ -100,7 +104,7 @@ public final class Background implements AutoCloseable {
         cause);
   }
 
-  /** Everything it printed so far. */
+  /** Returns the program's output so far. */
   public String log() {
     try {
       return Files.readString(log);
@@ -117,24 +121,24 @@ public final class Background implements AutoCloseable {
     return process.isAlive();
   }
 
-  /** SIGKILL; returns when it is gone. */
+  /** Sends SIGKILL and waits until the program has exited. */
   public void kill() {
     process.destroyForcibly();
     waitForEnd();
   }
 
-  /** SIGTERM; returns its exit status when it has ended, which it must in time. */
+  /** Sends SIGTERM and returns the exit status. The program must exit within the timeout. */
   public int terminate() {
     process.destroy();
     return waitForEnd();
   }
 
-  /** SIGSTOP: it stands still, its connections stay open. */
+  /** Sends SIGSTOP. The program is suspended, but its connections stay open. */
   public void pause() {
     signal("STOP");
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   public void resume() {
     signal("CONT");
   }
@@ -155,15 +159,19 @@ public final class Background implements AutoCloseable {
     }
   }
 
-  /** Ends it gently if it still runs; fails, and ends it by force, if that does not help. */
+  /**
+   * Stops the program gracefully if it is still running. If the program does not exit, this method
+   * kills it and fails the test.
+   */
   @Override
   public void close() {
     process.destroy();
-    Tool.of("sh", "-c", "kill -s CONT " + pid()).runToAnyEnd(); // a paused one ends only then
+    // A paused program exits only after it is resumed.
+    Tool.of("sh", "-c", "kill -s CONT " + pid()).runToAnyEnd();
     waitForEnd();
   }
 
-  /** Something to wait for; an exception means not yet. */
+  /** A condition to wait for. An exception means that the condition does not hold yet. */
   @FunctionalInterface
   public interface Condition {
     boolean holds() throws IOException;

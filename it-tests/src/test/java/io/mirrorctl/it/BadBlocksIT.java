@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two nodes, and a disk with sectors that take no write. */
+/** Tests two nodes that share a disk with unwritable sectors. */
 @Tag("slow")
 class BadBlocksIT {
   private static final long DISK_BYTES = 16 << 20;
@@ -81,11 +81,12 @@ class BadBlocksIT {
   private List<Path> writeWithBadPlaces() throws Exception {
     List<Path> disks = create();
     long data = MemberFiles.superblock(disks.getFirst()).dataOffset();
-    DiskFault[] bad = // one in each unit, as half of them are read from the other disk
+    DiskFault[]
+        bad = // Each unit has a bad sector, because half of the units are read from the other disk.
         LongStream.range(0, UNITS)
-            .mapToObj(
-                unit -> DiskFault.onWrite(data + unit * UNIT / SectorRange.SECTOR_BYTES + 100))
-            .toArray(DiskFault[]::new);
+                .mapToObj(
+                    unit -> DiskFault.onWrite(data + unit * UNIT / SectorRange.SECTOR_BYTES + 100))
+                .toArray(DiskFault[]::new);
     try (var faulty = FuseFaultyFile.inFrontOf(disks.getFirst(), directory.resolve("faulty"), bad);
         var nodes = new ClusterNodes(directory, Duration.ofSeconds(10))) {
       String assemble = "m=%s,%s".formatted(faulty.path(), disks.get(1));

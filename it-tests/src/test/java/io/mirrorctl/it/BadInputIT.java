@@ -26,7 +26,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What is wrong with disks is said clearly, with the right exit code, and nothing is written. */
+/**
+ * Tests that unusable disks are reported clearly and with the correct exit status, and that nothing
+ * is written to them.
+ */
 @Tag("slow")
 class BadInputIT {
   private static final long DISK_BYTES = 16 << 20;

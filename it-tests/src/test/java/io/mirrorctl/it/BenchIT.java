@@ -8,7 +8,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The benchmark script with nbdkit in the place of a node: does it measure, and clean up? */
+/**
+ * Tests that the benchmark script takes measurements and cleans up, using nbdkit in place of a
+ * node.
+ */
 @Tag("slow")
 class BenchIT {
   private static final Path SCRIPT = Path.of("src/bench/run");

@@ -26,7 +26,7 @@ import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * A Chromium without a window, as wide as a telephone, which shows one page. Threading: one thread.
+ * A headless Chromium that shows one page at the width of a phone screen. Threading: one thread.
  */
 final class Browser implements AutoCloseable {
   private static final List<String> PROGRAMS =
@@ -49,7 +49,8 @@ final class Browser implements AutoCloseable {
   }
 
   /**
-   * Starts it; skips the test where there is none, on CI too: it is too large to install for this.
+   * Starts the browser. If Chromium is not installed, the test is skipped, even on CI, because
+   * Chromium is too large to install for this purpose.
    */
   static Browser start(Path directory) throws IOException, InterruptedException {
     String program =
@@ -96,7 +97,10 @@ final class Browser implements AutoCloseable {
     }
   }
 
-  /** Debian starts it by a script, whose end alone would leave it running. */
+  /**
+   * Stops the browser. Debian starts Chromium through a script, and stopping only the script would
+   * leave the browser running.
+   */
   private static void end(Background process) {
     List<ProcessHandle> all =
         ProcessHandle.of(process.pid()).stream().flatMap(ProcessHandle::descendants).toList();
@@ -116,7 +120,7 @@ final class Browser implements AutoCloseable {
         .orElseThrow(() -> new IOException("the browser has no page"));
   }
 
-  /** Puts messages together. */
+  /** Reassembles WebSocket messages from their fragments. */
   private static final class Listener implements WebSocket.Listener {
     private final BlockingQueue<JsonNode> answers;
     private final StringBuilder text = new StringBuilder();
@@ -155,24 +159,24 @@ final class Browser implements AutoCloseable {
     }
   }
 
-  /** Goes to another page. */
+  /** Navigates to another page. */
   void open(String address) throws InterruptedException {
     JsonNode _ = ask("Page.navigate", Map.of("url", address));
   }
 
-  /** The value of an expression in the page, as text. */
+  /** Evaluates an expression in the page and returns its value as text. */
   String value(String expression) throws InterruptedException {
     JsonNode answer =
         ask("Runtime.evaluate", Map.of("expression", "String(%s)".formatted(expression)));
     return answer.path("result").path("result").path("value").asString("");
   }
 
-  /** What people read. */
+  /** Returns the visible text of the page. */
   String text() throws InterruptedException {
     return value("document.body.innerText");
   }
 
-  /** Waits until they read this. */
+  /** Waits until the page shows the given text. */
   void await(String shown) {
     Awaitility.await(shown).until(() -> text().contains(shown));
   }

@@ -16,13 +16,13 @@ import java.util.Arrays;
 import java.util.List;
 import java.util.OptionalLong;
 
-/** The array {@code m} with checksums, whose data are letters. */
+/** Test helpers for the array {@code m}, which has checksums and is filled with letters. */
 final class ChecksumArrays {
   static final int MIB = 1 << 20;
 
   private ChecksumArrays() {}
 
-  /** Makes the files a and b, and the array on them. */
+  /** Creates the files a and b, and the array on them. */
   static List<Path> create(Path directory, Object... more) {
     List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
     Tool.of("truncate", "-s", "16M", disks.get(0), disks.get(1)).run();
@@ -31,7 +31,7 @@ final class ChecksumArrays {
     return disks;
   }
 
-  /** Starts a node without a cluster. */
+  /** Starts a standalone node. */
   static NodeProcess alone(Path directory, String name, List<Path> disks) {
     return NodeProcess.startIn(
         directory.resolve(name + ".state"),
@@ -83,15 +83,16 @@ final class ChecksumArrays {
   }
 
   /**
-   * After another program has filled the first MiB: the checksums are void, blame nothing, and are
-   * made anew from its data.
+   * Asserts that, after another program has filled the first MiB, the checksums are invalid, report
+   * no errors, and are recomputed from that program's data.
    */
   static void assertMadeAnew(Path directory, List<Path> disks, char letter) throws Exception {
     assertThat(MemberFiles.mirrorctl("examine", disks.get(0)).run().out())
-        .contains("Data Checksums : void");
+        .contains("Data Checksums : invalid");
     try (NodeProcess node = alone(directory, "after", disks)) {
       assertHolds(node, 0, letter);
-      assertThat(awaitCovered(node).notices()).anyMatch(n -> n.contains("checksums are made anew"));
+      assertThat(awaitCovered(node).notices())
+          .anyMatch(n -> n.contains("checksums are being recomputed"));
       assertThat(mend(node).mismatches()).isEmpty();
       assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();
 

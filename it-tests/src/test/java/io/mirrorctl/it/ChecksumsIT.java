@@ -11,7 +11,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes as processes, whose disks change by themselves. */
+/** Tests node processes whose disks are silently corrupted. */
 class ChecksumsIT {
   @TempDir Path directory;
 
@@ -22,7 +22,7 @@ class ChecksumsIT {
       ChecksumArrays.write(node, 0, 'x');
       ChecksumArrays.awaitCovered(node);
       assertThat(node.terminate()).as(node.log()).isZero();
-      MemberFiles.spoil(disks.get(0), 0); // the read goes to one of the two
+      MemberFiles.spoil(disks.get(0), 0); // The read goes to one of the two disks.
       MemberFiles.spoil(disks.get(1), 8192);
       node.restart();
 
@@ -38,7 +38,10 @@ class ChecksumsIT {
     MemberFiles.assertEqualAndClean(disks);
   }
 
-  /** Takes a minute: nodes make checksums of what they wrote only after a rest. */
+  /**
+   * This test takes a minute, because nodes compute the checksums of written data only after an
+   * idle period.
+   */
   @Tag("slow")
   @Test
   void whatTwoNodesWroteGetsChecksumsByWhichACheckMends() throws Exception {
@@ -58,7 +61,7 @@ class ChecksumsIT {
               .run()
               .out();
 
-      assertThat(said).contains("8 KiB differed and were mended");
+      assertThat(said).contains("8 KiB differed and were repaired");
       ChecksumArrays.assertHolds(two, 0, 'x');
       ChecksumArrays.assertHolds(one, 8 * MIB, 'y');
       nodes.endCleanly();

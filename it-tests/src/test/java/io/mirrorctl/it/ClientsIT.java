@@ -22,7 +22,10 @@ import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The programs people use, against a real node; afterwards the members are equal. */
+/**
+ * Tests common NBD clients against a real node, and verifies that the members are identical
+ * afterwards.
+ */
 class ClientsIT {
   private static final int EINVAL = 22;
   private static final int ENOSPC = 28;
@@ -157,7 +160,7 @@ class ClientsIT {
                 "--verify_fatal=1",
                 "--fsync=32",
                 "--randseed=5")
-            .directory(directory) // fio leaves a file behind
+            .directory(directory) // fio leaves a file behind.
             .run();
 
     assertThat(run.out()).contains("err= 0");
@@ -174,7 +177,10 @@ class ClientsIT {
         "h.flush()");
   }
 
-  /** libnbd refuses such requests itself unless told not to; then the answer is the server's. */
+  /**
+   * By default libnbd rejects such requests itself. With that check disabled, the response comes
+   * from the server.
+   */
   @Test
   void requestsThatMakeNoSenseGetErrorsAndTheConnectionLives() {
     nbdsh(
@@ -256,7 +262,7 @@ class ClientsIT {
     }
   }
 
-  /** Announces a write of a megabyte, sends half of it and is gone. */
+  /** Starts a write of one megabyte, sends half of the data and disconnects. */
   private static Void halfAWrite() throws IOException {
     RawNbd.connect(array.nbdSocket(), ServedArray.NAME).sendHalfAWrite(34 << 20, 1 << 20);
     return null;

@@ -20,13 +20,15 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes as processes that share an array, and one that dies or sleeps while it writes. */
+/**
+ * Tests node processes that share an array while one of them dies or is suspended during writes.
+ */
 class ClusterIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long PART = 4 << 20;
   private static final long ENOUGH = 200;
 
-  /** Above all that a writer counts to. */
+  /** A value above any number that a writer reaches. */
   private static final long NEWER = 1L << 40;
 
   @TempDir Path directory;

@@ -22,8 +22,8 @@ import java.util.concurrent.Callable;
 import org.awaitility.Awaitility;
 
 /**
- * Nodes as processes on this host that share the array {@code m}, each with its own way to the
- * disks; the first one brings ZooKeeper along.
+ * A group of node processes on this host that share the array {@code m}, each through its own path
+ * to the disks. The first node also runs ZooKeeper.
  */
 final class ClusterNodes implements AutoCloseable {
   private static final Duration PATIENCE = GiveUp.AFTER;
@@ -33,8 +33,10 @@ final class ClusterNodes implements AutoCloseable {
   private final List<NodeProcess> nodes = new ArrayList<>();
 
   /**
-   * @param directory for sockets, logs and ZooKeeper's data
-   * @param session 8 s or more outlast a machine that stands still for 5 s
+   * Creates an empty group of nodes.
+   *
+   * @param directory the directory for sockets, logs and ZooKeeper's data
+   * @param session the session timeout; 8 s or more tolerates a machine that stalls for 5 s
    */
   ClusterNodes(Path directory, Duration session) {
     this.directory = directory;
@@ -44,7 +46,7 @@ final class ClusterNodes implements AutoCloseable {
   /**
    * Starts a node.
    *
-   * @param more what its command has beside its name, its cluster and where it is reached
+   * @param more command-line arguments in addition to the node's name, cluster and addresses
    */
   NodeProcess start(String name, Object... more) {
     List<Object> arguments = new ArrayList<>(List.of("--cluster", "c", "--name", name));
@@ -62,18 +64,18 @@ final class ClusterNodes implements AutoCloseable {
     return node;
   }
 
-  /** SIGKILL, for good. */
+  /** Kills a node with SIGKILL. The node is not restarted. */
   void kill(NodeProcess node) {
     node.kill();
     nodes.remove(node);
   }
 
-  /** A client of the array; it waits longer for an answer than a node waits for a disk. */
+  /** Connects a client to the array. The client's timeout is longer than a node's disk timeout. */
   static NbdDevice connect(NodeProcess node) throws IOException {
     return connect(node, "m");
   }
 
-  /** The same of another array. */
+  /** Connects a client to the named array; see {@link #connect(NodeProcess)}. */
   static NbdDevice connect(NodeProcess node, String array) throws IOException {
     return NbdDevice.connect(
         NbdUri.parse(node.ready().uri(array)),
@@ -83,7 +85,10 @@ final class ClusterNodes implements AutoCloseable {
         Env.system());
   }
 
-  /** An array that comes back by itself is shown a little before clients find it. */
+  /**
+   * Waits until the node exports the array. An array that restarts automatically appears in the
+   * status shortly before clients can connect to it.
+   */
   static void awaitExport(NodeProcess node) {
     soon(
         "clients are let in",
@@ -107,17 +112,17 @@ final class ClusterNodes implements AutoCloseable {
     return ask(node, new NodeRequest.Detail(array));
   }
 
-  /** Who has the array in use: {@code n1 active}. */
+  /** Returns the nodes that use the array, in the form {@code n1 active}. */
   static List<String> slots(NodeProcess node) throws IOException, InterruptedException {
     return detail(node).slots().stream().map(slot -> slot.node() + " " + slot.state()).toList();
   }
 
-  /** What the members of the array are to it. */
+  /** Returns the states of the array's members, as this node sees them. */
   static List<String> states(NodeProcess node) throws IOException, InterruptedException {
     return detail(node).members().stream().map(ArrayDetail.Member::state).toList();
   }
 
-  /** Who is in the cluster, as this node sees it. */
+  /** Returns the members of the cluster, as this node sees them. */
   static List<ClusterMembers.Member> members(NodeProcess node)
       throws IOException, InterruptedException {
     return ask(node, new NodeRequest.Members()).nodes();
@@ -138,8 +143,9 @@ final class ClusterNodes implements AutoCloseable {
   }
 
   /**
-   * Ends all that were not killed, the one with ZooKeeper last; none has anything to complain. Each
-   * copies to its end before: it may have taken over from another, and else leaves bits set.
+   * Stops all nodes that were not killed, ending with the node that runs ZooKeeper, and verifies
+   * that none reports a problem. Each node first finishes its resync, because it may have taken
+   * over from another node and would otherwise leave bits set.
    */
   void endCleanly() throws IOException, InterruptedException {
     for (NodeProcess node : nodes.reversed()) {

@@ -22,14 +22,14 @@ import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Runs the {@link ClustermdScenarios}. Several of them share two nodes and lose one of them at the
- * same moment, each in the middle of what it does.
+ * Runs the {@link ClustermdScenarios}. Several scenarios share a pair of nodes and lose one of the
+ * nodes at the same moment, each in the middle of its operation.
  */
 @Tag("slow")
 class ClustermdIT {
   private static final int ON_ONE_PAIR = 8;
 
-  /** At the same time; most of what they do is to wait. */
+  /** The number of node pairs that run concurrently. They spend most of their time waiting. */
   private static final int PAIRS = 4;
 
   private static final List<Loss> LOSSES = List.of(Loss.values());
@@ -40,10 +40,13 @@ class ClustermdIT {
   /** Scenarios that lose the same node in the same way. */
   private record Batch(Loss loss, List<Scenario> scenarios) {}
 
-  /** How one of them ended; without a failure it went well. */
+  /** The result of a scenario. The scenario passed if there is no failure. */
   private record End(Scenario scenario, Loss loss, String failure) {}
 
-  /** Each scenario meets one loss, and each loss at least one scenario. */
+  /**
+   * Each scenario is run with one kind of node loss, and each kind of loss is used in at least one
+   * scenario.
+   */
   @Test
   void scenariosLoseANodeInOneWayEach() {
     List<Scenario> all = Seeds.areAll() ? ClustermdScenarios.all() : ClustermdScenarios.some();
@@ -60,7 +63,7 @@ class ClustermdIT {
     run(batches);
   }
 
-  /** {@code -Dscenario=REGEX} and {@code -Dloss=REGEX} choose some of them. */
+  /** {@code -Dscenario=REGEX} and {@code -Dloss=REGEX} select a subset of the combinations. */
   @Tag("nightly")
   @Test
   void everyScenarioLosesANodeInEveryWay() {
@@ -138,7 +141,7 @@ class ClustermdIT {
     };
   }
 
-  /** A line for each scenario, with the losses that it met. */
+  /** Reports one line for each scenario, with the kinds of node loss that it was run with. */
   private static void report(List<End> ends) {
     Map<Scenario, StringBuilder> rows = new LinkedHashMap<>();
     var failures = new StringBuilder();

@@ -5,8 +5,8 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * The scenarios of md's own tests for clusters (clustermd_tests of mdadm), each with a node that is
- * lost in the middle. Those for raid10 run on three members.
+ * The scenarios of md's own cluster tests (clustermd_tests in mdadm), each extended with the loss
+ * of a node in the middle. The raid10 scenarios run on three members.
  */
 final class ClustermdScenarios {
   private ClustermdScenarios() {}
@@ -15,7 +15,10 @@ final class ClustermdScenarios {
     return Stream.concat(both("r1", "a b"), both("r10", "a b c")).toList();
   }
 
-  /** Those of two members in which a node takes over a copy, or a disk is exchanged. */
+  /**
+   * Returns the two-member scenarios in which a node takes over a copy operation or a disk is
+   * replaced.
+   */
   static List<Scenario> some() {
     Set<String> names =
         Set.of(

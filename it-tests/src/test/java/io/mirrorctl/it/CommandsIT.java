@@ -15,11 +15,11 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Commands as users run them, from the launcher to the exit code. */
+/** Tests commands as users run them, from the launcher to the exit status. */
 class CommandsIT {
   @TempDir Path directory;
 
-  /** Services and containers often have none. */
+  /** Services and containers often have no locale. */
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(strings = {"", "C"})
@@ -78,7 +78,7 @@ class CommandsIT {
 
   @Test
   void aReportThatAFullDiskDoesNotTakeIsAFailure() {
-    Launched.of("help").run(); // which may build it
+    Launched.of("help").run(); // This first run may build the program.
 
     var output =
         Tool.of("sh", "-c", "exec \"$0\" help > /dev/full", Launched.command().getFirst())

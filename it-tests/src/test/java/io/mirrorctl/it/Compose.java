@@ -14,11 +14,12 @@ import org.snakeyaml.engine.v2.api.Load;
 import org.snakeyaml.engine.v2.api.LoadSettings;
 
 /**
- * A compose file, as far as those of this project go: whatever it says is either here or an error,
- * so a test that starts its services has tried all of it.
+ * A parsed compose file, limited to the features that this project's files use. Every setting is
+ * either represented here or rejected as an error, so a test that starts the services exercises the
+ * whole file.
  *
- * @param directory where the file is; paths in it begin there
- * @param networks by name, whether each is closed to the outside
+ * @param directory the directory of the file, against which its paths are resolved
+ * @param networks whether each network is isolated from the outside, by network name
  */
 record Compose(
     Path directory,
@@ -38,11 +39,11 @@ record Compose(
           "stop_grace_period");
 
   /**
-   * One container.
+   * The definition of one container.
    *
-   * @param volumes as {@code source:target} or {@code source:target:ro}
-   * @param ports as {@code address:port:port} of the container
-   * @param init whether a small first process reaps and signals the others
+   * @param volumes the volumes, as {@code source:target} or {@code source:target:ro}
+   * @param ports the container's published ports, as {@code address:port:port}
+   * @param init whether a small init process reaps the other processes and forwards signals to them
    */
   record Service(
       String name,
@@ -55,9 +56,9 @@ record Compose(
       boolean init) {}
 
   /**
-   * Reads a file.
+   * Reads a compose file.
    *
-   * @param variables for {@code ${NAME}}
+   * @param variables the values to substitute for {@code ${NAME}}
    */
   static Compose read(Path file, Map<String, String> variables) throws IOException {
     String text =

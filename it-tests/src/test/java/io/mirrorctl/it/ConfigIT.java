@@ -14,7 +14,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node that is started by a configuration file alone, as a service is after a reboot. */
+/** Tests a node that is started from only a configuration file, as a service is after a reboot. */
 class ConfigIT {
   @TempDir Path directory;
 
@@ -55,7 +55,8 @@ class ConfigIT {
   @Tag("slow")
   @Test
   void whatANodeSaysOfItselfBringsBackWhatItHasNow() throws Exception {
-    Path a = directory.resolve("a # 1.img"); // a comment, if it were not quoted
+    // Without quoting, part of this name would be parsed as a comment.
+    Path a = directory.resolve("a # 1.img");
     Path b = directory.resolve("b.img");
     Path c = directory.resolve("c.img");
     MemberFiles.create(16 << 20, a, b);

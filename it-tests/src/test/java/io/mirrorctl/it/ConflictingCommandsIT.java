@@ -35,9 +35,9 @@ import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Two operators on two nodes give commands about the same array at the same moment: each gets what
- * he asked for or a clear answer, nothing hangs, both nodes see the same array after it, and its
- * members are equal at the end.
+ * Tests two operators on two nodes who issue commands for the same array concurrently. Each command
+ * succeeds or fails with a clear message, nothing hangs, both nodes then see the same array, and
+ * the members are identical at the end.
  */
 @Tag("slow")
 class ConflictingCommandsIT {
@@ -51,12 +51,12 @@ class ConflictingCommandsIT {
   private final List<Path> disks = new ArrayList<>();
   private final List<Operator> operators = new ArrayList<>();
 
-  /** Non-faulty members when anybody last looked. */
+  /** The members that were not faulty at the most recent status query. */
   private List<String> members = List.of();
 
   private final List<String> story = new ArrayList<>();
 
-  /** Who sits at a node. */
+  /** An operator who issues commands to one node. */
   private record Operator(NodeProcess node) {
     ArrayDetail ask(NodeRequest<ArrayDetail> request) throws IOException, InterruptedException {
       return new NodeClient(node.ready().socket()).ask(request);
@@ -213,12 +213,15 @@ class ConflictingCommandsIT {
                 .toList();
         return;
       } catch (IOException e) {
-        // it has not the array
+        // This node does not run the array.
       }
     }
   }
 
-  /** What is told of the array where it is in use; what is faulty may be known to some only. */
+  /**
+   * Returns the state of the array as the operator's node reports it, if that node runs the array.
+   * Faulty members may be known to only some nodes.
+   */
   private Optional<String> seenBy(Operator operator) throws InterruptedException {
     try {
       ArrayDetail seen = detail(operator.node());
@@ -247,7 +250,9 @@ class ConflictingCommandsIT {
         });
   }
 
-  /** Through each node that has it; every other one reads it. */
+  /**
+   * Writes through each node that runs the array, and reads the data through every other such node.
+   */
   private void writeThroughEach(SplittableRandom random) throws Exception {
     for (Operator writer : operators) {
       if (!writer.hasArray()) {

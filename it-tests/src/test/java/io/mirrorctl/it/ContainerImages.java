@@ -13,8 +13,9 @@ import java.util.function.Supplier;
 import org.testcontainers.DockerClientFactory;
 
 /**
- * The container images of the tests, built once by the commands that people use, from the jar under
- * test. Without a Docker Engine {@linkplain HostNeeds#unmet a need is not met}.
+ * The container images for the tests. They are built once from the jar under test, with the
+ * commands that users run. A missing Docker Engine is reported as {@linkplain HostNeeds#unmet an
+ * unmet host requirement}.
  */
 final class ContainerImages {
   private static final Path CHECKOUT = Path.of("..").toAbsolutePath().normalize();
@@ -25,7 +26,7 @@ final class ContainerImages {
 
   private ContainerImages() {}
 
-  /** Their names, by the variables that compose files have for them. */
+  /** Returns the image names, keyed by the variables that compose files use for them. */
   static ImmutableMap<String, String> built() {
     return BUILT.get();
   }

@@ -21,8 +21,8 @@ import org.testcontainers.containers.Network;
 import org.testcontainers.lifecycle.Startables;
 
 /**
- * The services of a compose file as containers: nodes {@code n1} and so on that share the array
- * {@code vol}, ZooKeeper servers {@code zk1} and so on, and perhaps disk servers.
+ * The services of a compose file, running as containers: nodes ({@code n1} and so on) that share
+ * the array {@code vol}, ZooKeeper servers ({@code zk1} and so on), and optionally disk servers.
  */
 final class ContainerNodes extends ArrayNodes {
   static final String ARRAY = "vol";
@@ -53,7 +53,8 @@ final class ContainerNodes extends ArrayNodes {
   /**
    * Starts all services.
    *
-   * @param directory gets a directory for each volume of the file, and for the sockets of each node
+   * @param directory the parent of the directories that are created for each volume of the file and
+   *     for the sockets of each node
    */
   static ContainerNodes start(Path directory, Compose compose, Duration session)
       throws IOException {
@@ -93,7 +94,7 @@ final class ContainerNodes extends ArrayNodes {
     return new ServiceContainer(service, command, networks, binds, user());
   }
 
-  /** A directory in which the user of the image may write. */
+  /** Returns a directory that is writable by the image's user. */
   static Path shared(Path path) throws IOException {
     if (!Files.exists(path)) {
       Files.createDirectory(path);
@@ -102,7 +103,10 @@ final class ContainerNodes extends ArrayNodes {
     return path;
   }
 
-  /** Only root may use the control sockets of others. */
+  /**
+   * Returns the user to run the containers as. Only root may use the control sockets of other
+   * users.
+   */
   static String user() throws IOException {
     Object id = Files.getAttribute(Path.of("/proc/self"), "unix:uid");
     return id.equals(0)
@@ -133,7 +137,7 @@ final class ContainerNodes extends ArrayNodes {
     return containers.get(name(node));
   }
 
-  /** The container of a node ends and another one takes its place, as for a new release. */
+  /** Replaces a node's container with a new one, as in an upgrade. */
   void replace(int node) throws IOException {
     ServiceContainer old = node(node);
     int status = old.terminate();
@@ -146,7 +150,7 @@ final class ContainerNodes extends ArrayNodes {
     next.start();
   }
 
-  /** The ZooKeeper server that leads the others, once there is one. */
+  /** Waits until the ZooKeeper ensemble has a leader, and returns it. */
   ServiceContainer leader() throws InterruptedException {
     var leader = new AtomicReference<ServiceContainer>();
     await(
@@ -175,7 +179,7 @@ final class ContainerNodes extends ArrayNodes {
     }
   }
 
-  /** What all containers have printed, for a failure. */
+  /** Returns the output of all containers, for use in a failure message. */
   String logs() {
     var text = new StringBuilder();
     containers.forEach((name, container) ->

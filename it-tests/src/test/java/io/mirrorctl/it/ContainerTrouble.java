@@ -10,34 +10,39 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
-/** Does to containers what happens to them, and waits until all nodes share the array again. */
+/**
+ * A fault injector for containers. After each fault it waits until all nodes share the array again.
+ */
 final class ContainerTrouble {
   private final ContainerNodes nodes;
   private final Duration session;
   private final SplittableGenerator random;
 
   enum Blow {
-    /** A node's processes die; the engine starts them again. */
+    /** A node's processes die, and the container engine restarts them. */
     CRASH,
-    /** A node stands still for longer than its session, as on a host that swaps. */
+    /** A node stalls for longer than its session timeout, as on a host that is swapping. */
     PAUSE,
-    /** A node does not reach ZooKeeper, or anybody else, for longer than its session. */
+    /** A node cannot reach ZooKeeper or any other host for longer than its session timeout. */
     CUT_FROM_ZOOKEEPER,
-    /** The leader of the ensemble is killed, and comes back when the others have a new one. */
+    /**
+     * The leader of the ensemble is killed, and is restarted once the other servers have elected a
+     * new leader.
+     */
     LOSE_THE_LEADER,
     /** All nodes are replaced by new containers, one after the other. */
     UPGRADE,
-    /** One node does not reach a disk that the others reach. */
+    /** One node cannot reach a disk that the other nodes can reach. */
     CUT_FROM_A_DISK,
-    /** A disk server dies; the engine starts it again. */
+    /** A disk server dies, and the container engine restarts it. */
     DISK_SERVER_CRASH
   }
 
-  /** What can happen where members are files. */
+  /** The faults that apply when the members are files. */
   static final List<Blow> ON_FILES =
       List.of(Blow.CRASH, Blow.PAUSE, Blow.CUT_FROM_ZOOKEEPER, Blow.LOSE_THE_LEADER, Blow.UPGRADE);
 
-  /** What can happen where they are on disk servers. */
+  /** The faults that apply when the members are on disk servers. */
   static final List<Blow> ON_SERVERS =
       List.of(Blow.CUT_FROM_A_DISK, Blow.DISK_SERVER_CRASH, Blow.PAUSE, Blow.CRASH);
 
@@ -87,7 +92,7 @@ final class ContainerTrouble {
       }
       case DISK_SERVER_CRASH -> {
         nodes.service(random.nextBoolean() ? "disk-a" : "disk-b").crash();
-        Thread.sleep(session); // it is back before the nodes give it up, or after
+        Thread.sleep(session); // The disk may return before or after the nodes fail it.
       }
     }
     nodes.awaitAll();
@@ -108,12 +113,15 @@ final class ContainerTrouble {
     return life.get().orElseThrow();
   }
 
-  /** Returns when the others go on without it; its next life may have begun by then. */
+  /**
+   * Waits until the other nodes continue without this incarnation. The node's next incarnation may
+   * have started by then.
+   */
   private void awaitOut(Incarnation life, String why) throws InterruptedException {
     nodes.await("the others go on without %s, as %s".formatted(life, why), () -> nodes.isOut(life));
   }
 
-  /** Those that all nodes had lost are people's to take back. */
+  /** Re-adds the disks that all nodes had lost, which is an operator's task. */
   private boolean takeBackDisks() throws InterruptedException {
     try {
       for (ArrayDetail.Member member : nodes.detail(0).members()) {
@@ -123,7 +131,7 @@ final class ContainerTrouble {
       }
       return nodes.detail(0).members().stream().allMatch(m -> m.state().equals("in-sync"));
     } catch (IOException e) {
-      return false; // the node is not there, or not the disk
+      return false; // The node or the disk is unavailable.
     }
   }
 }

@@ -20,9 +20,10 @@ import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Three nodes and three ZooKeeper servers, each in a container, under clients that keep account and
- * fio, while containers die, stand still, lose networks and are replaced: nothing that was
- * acknowledged is lost, the nodes come back by themselves, and the members end up equal.
+ * Tests three nodes and three ZooKeeper servers, each in a container, under load from fio and from
+ * clients that record their writes. Containers die, stall, lose networks and are replaced. No
+ * acknowledged write may be lost, the nodes must rejoin automatically, and the members must be
+ * identical at the end.
  */
 @Tag("slow")
 class ContainersIT {
@@ -34,7 +35,10 @@ class ContainersIT {
   private static final Path HOSTS = Path.of("src/test/resources/container/hosts.yaml");
   private static final Duration LONG = Duration.ofSeconds(Long.getLong("containers.seconds", 600));
 
-  /** fio's words for data that are not what it wrote; all else is a node that failed. */
+  /**
+   * Matches fio's messages for data that differs from what it wrote. Any other error means that a
+   * node failed.
+   */
   private static final Pattern WRONG =
       Pattern.compile("verify: bad|verify failed|bad magic|bad header|Invalid or incomplete");
 
@@ -85,7 +89,7 @@ class ContainersIT {
     MemberFiles.assertEqualAndClean(List.of(disks.resolve("a"), disks.resolve("b")));
   }
 
-  /** Each blow once, and then by chance until the time is over. */
+  /** Injects each fault once, and then random faults until the time is up. */
   private void run(Path file, List<Blow> blows, Duration length)
       throws IOException, InterruptedException {
     long seed = Long.getLong("containers.seed", System.nanoTime());
@@ -109,7 +113,7 @@ class ContainersIT {
     MemberFiles.assertEqualAndClean(List.of(disks.resolve("a"), disks.resolve("b")));
   }
 
-  /** As the documentation says. */
+  /** Creates the array as the documentation describes. */
   private static void createArray(Path disks) throws IOException {
     List<Object> command =
         new ArrayList<>(List.of("docker", "run", "--rm", "-v", disks + ":/disks"));
@@ -157,7 +161,10 @@ class ContainersIT {
     }
   }
 
-  /** Through the published port of one node, and back through that of another. */
+  /**
+   * Writes with fio through the published port of one node, and verifies the data through the port
+   * of another node.
+   */
   private static void fioFindsWhatItWrote(ContainerNodes nodes, SplittableGenerator random)
       throws InterruptedException {
     nodes.await(
@@ -171,7 +178,7 @@ class ContainersIT {
         });
   }
 
-  /** Whether the node served it to the end. */
+  /** Runs fio, and returns whether the node served the whole run. */
   private static boolean fio(ServiceContainer node, int seed, String... more) {
     List<Object> command =
         new ArrayList<>(
@@ -215,7 +222,7 @@ class ContainersIT {
       nodes.awaitInSync(node);
       return true;
     } catch (IOException e) {
-      return false; // the node is away
+      return false; // The node is unreachable.
     }
   }
 
@@ -224,11 +231,14 @@ class ContainersIT {
       client.check(node);
       return true;
     } catch (IOException e) {
-      return false; // the node is away
+      return false; // The node is unreachable.
     }
   }
 
-  /** Each node may have taken over from another, and then copies what that one left. */
+  /**
+   * Stops the nodes cleanly. Each node may have taken over from another node, and then resyncs the
+   * chunks that the other node left dirty.
+   */
   private static void endCleanly(ContainerNodes nodes) throws InterruptedException {
     for (int node = 0; node < nodes.count(); node++) {
       int ending = node;

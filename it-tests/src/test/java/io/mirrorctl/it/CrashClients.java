@@ -3,7 +3,10 @@ package io.mirrorctl.it;
 import java.io.IOException;
 import java.util.List;
 
-/** How the clients that write until their node dies reach its array. */
+/**
+ * The method by which the clients of a crash test, which write until their node dies, connect to
+ * the array.
+ */
 interface CrashClients {
 
   /** NBD clients. */
@@ -16,9 +19,12 @@ interface CrashClients {
         return List.of(first, array.connect());
       };
 
-  /** Two connections; a flush on one of them covers what was written on the other. */
+  /** Opens two connections. A flush on either connection also covers the writes on the other. */
   List<RawDisk> connect(ServedArray array) throws IOException;
 
-  /** To be called after each start of the node: sees that it knows what it has to know. */
+  /**
+   * Verifies that the node has the state that the clients require. Call this method after each
+   * start of the node.
+   */
   default void started(ServedArray array) throws IOException, InterruptedException {}
 }

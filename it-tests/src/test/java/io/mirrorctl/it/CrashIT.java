@@ -18,9 +18,9 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
 /**
- * SIGKILL of a real node while clients write: what they were promised is there, the bitmap covers
- * all that differs, and a resync by it makes the members equal. {@code -Dcrash.seed=N} repeats the
- * choices of a run, though not what the machine made of them.
+ * Kills a real node with SIGKILL while clients write. Durable writes must survive, the bitmap must
+ * cover all differences, and a bitmap-based resync must make the members identical. {@code
+ * -Dcrash.seed=N} repeats the random choices of a run, but not the machine's timing.
  */
 class CrashIT {
   private static final long MEMBER_BYTES = 32 << 20;
@@ -47,7 +47,10 @@ class CrashIT {
     onDisksWithCaches(members, kind, chunkBytes, rounds);
   }
 
-  /** Would a left-out flush be noticed? Both disks say that they have flushed, and have not. */
+  /**
+   * Verifies that the test would detect a missing flush. Both disks acknowledge flushes without
+   * performing them.
+   */
   @Tag("slow")
   @Test
   void disksThatDoNotFlushAreFoundOut() throws IOException {

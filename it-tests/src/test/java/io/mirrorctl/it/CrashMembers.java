@@ -16,22 +16,28 @@ import java.util.function.UnaryOperator;
 import java.util.random.RandomGenerator;
 import java.util.stream.IntStream;
 
-/** The members of an array whose node will be killed, as the node and as the test reach them. */
+/**
+ * The members of an array whose node will be killed, with access to them for both the node and the
+ * test.
+ */
 interface CrashMembers extends AutoCloseable {
 
-  /** As the node names them. */
+  /** Returns the disks under the names that the node uses. */
   List<?> disks();
 
-  /** What happens to the members at the moment at which the node has died. */
+  /** Simulates the effect of the node's crash on the members. */
   void cut(RandomGenerator random) throws IOException, InterruptedException;
 
-  /** Looks at the members past the node. */
+  /** Accesses the members directly, bypassing the node. */
   void look(ArrayOnDisks.Action action) throws IOException;
 
   @Override
   void close() throws IOException;
 
-  /** Files: the kernel keeps what the dead node has written. */
+  /**
+   * Returns members that are files, for which the kernel preserves everything that the dead node
+   * wrote.
+   */
   static CrashMembers files(List<Path> files) {
     return new CrashMembers() {
       @Override
@@ -53,10 +59,10 @@ interface CrashMembers extends AutoCloseable {
   }
 
   /**
-   * Disks of another machine, behind NBD, that lose power together with the node: of what was not
-   * flushed each sector is kept or lost.
+   * Returns members that are NBD exports of another machine and lose power together with the node.
+   * Each unflushed sector is either kept or lost.
    *
-   * @param shown how the node sees each disk
+   * @param shown how each disk is presented to the node
    */
   static CrashMembers losingPower(
       Path socket, List<SimDisk> disks, UnaryOperator<BlockDevice> shown) throws IOException {

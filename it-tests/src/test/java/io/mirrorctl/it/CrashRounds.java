@@ -10,8 +10,8 @@ import java.util.List;
 import java.util.SplittableRandom;
 
 /**
- * Kills the node of one array again and again while clients write, and looks each time at what is
- * left.
+ * A test driver that repeatedly kills the node of one array while clients write, and verifies the
+ * remaining data after each kill.
  */
 final class CrashRounds {
   private static final int PIECE = 1 << 20;
@@ -32,22 +32,22 @@ final class CrashRounds {
     this.random = new SplittableRandom(seed);
   }
 
-  /** Sectors in which members differed after the kills. */
+  /** Returns the number of sectors in which the members differed after the kills. */
   long differences() {
     return differences;
   }
 
-  /** Bits that were set after the kills, on the first member. */
+  /** Returns the number of bits that were set on the first member after the kills. */
   long dirtyChunks() {
     return dirtyChunks;
   }
 
-  /** Writes that had to survive, over all kills. */
+  /** Returns the number of writes that had to survive, summed over all kills. */
   long durableWrites() {
     return durableWrites;
   }
 
-  /** Runs the rounds and ends with a clean stop. */
+  /** Runs the rounds and then stops the node cleanly. */
   void run(int rounds, String... options) throws IOException, InterruptedException {
     try (ServedArray array = ServedArray.start(directory, members.disks(), options)) {
       clients.started(array);
@@ -72,9 +72,10 @@ final class CrashRounds {
   }
 
   /**
-   * Kills the node at a moment of chance.
+   * Kills the node at a random moment.
    *
-   * @param promised whether a durable write comes first, so that a run of few rounds asks for one
+   * @param promised whether to wait for a durable write first, so that even a run with few rounds
+   *     verifies one
    */
   private void killWhileWriting(ServedArray array, boolean promised)
       throws IOException, InterruptedException {
@@ -83,7 +84,8 @@ final class CrashRounds {
       if (promised) {
         ledger.awaitDurableWrite(GiveUp.AFTER);
       }
-      // long ones reach the clearing of bits, short ones hit the resync of the round before
+      // Long delays reach the clearing of bits. Short delays interrupt the resync from the previous
+      // round.
       Thread.sleep(random.nextInt(5) == 0 ? 3500 + random.nextInt(1500) : 20 + random.nextInt(700));
       array.node().kill();
       writers.join();
@@ -115,7 +117,10 @@ final class CrashRounds {
     }
   }
 
-  /** Lets the resync end: nothing a client has read may change by it, and members are equal. */
+  /**
+   * Waits for the resync to finish, and verifies that it changed no data that a client has read and
+   * that the members are identical.
+   */
   private void settle(ServedArray array) throws IOException, InterruptedException {
     array.awaitIdle();
     assertThat(ledger.violations(onConnection(array, CrashRounds::contents)))
@@ -131,7 +136,7 @@ final class CrashRounds {
     T send(RawDisk connection) throws IOException;
   }
 
-  /** Does something as one of the clients. */
+  /** Runs a request on a client connection. */
   private <T> T onConnection(ServedArray array, Request<T> request) throws IOException {
     List<RawDisk> connections = clients.connect(array);
     try {
@@ -143,14 +148,14 @@ final class CrashRounds {
     }
   }
 
-  /** Which write each sector of the array holds. */
+  /** Returns the write that each sector of the array holds. */
   static long[] contents(ServedArray array) throws IOException {
     try (RawNbd connection = array.connect()) {
       return contents(connection);
     }
   }
 
-  /** The same for a client. */
+  /** Returns the write that each sector holds, as read through the given connection. */
   static long[] contents(RawDisk connection) throws IOException {
     int perPiece = PIECE / WriteLedger.SECTOR;
     long[] contents = new long[(int) (connection.size() / WriteLedger.SECTOR)];

@@ -8,8 +8,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executors;
 
 /**
- * Clients that write at random until their node dies: several threads on two connections, with
- * overlaps, on a few hot places that move and all over the array.
+ * Clients that write randomly until their node dies. Several threads on two connections issue
+ * overlapping writes, both to a few moving hot spots and across the whole array.
  */
 final class CrashWriters implements AutoCloseable {
   private static final int THREADS = 6;
@@ -33,7 +33,7 @@ final class CrashWriters implements AutoCloseable {
     return start(CrashClients.NBD.connect(array), ledger, random);
   }
 
-  /** Has clients write on two connections, which are theirs from now on. */
+  /** Starts clients that write on two connections and take ownership of them. */
   static CrashWriters start(
       List<RawDisk> connections, WriteLedger ledger, SplittableRandom random) {
     var writers = new CrashWriters(connections, ledger);
@@ -53,7 +53,7 @@ final class CrashWriters implements AutoCloseable {
         step(connection, random);
       }
     } catch (IOException e) {
-      // the node was killed, as planned
+      // The node was killed, as planned.
     }
   }
 
@@ -91,12 +91,15 @@ final class CrashWriters implements AutoCloseable {
     }
   }
 
-  /** Returns when all have noticed that the node is dead; fails if one had another trouble. */
+  /**
+   * Waits until all writers have noticed that the node is dead. Fails if a writer encountered any
+   * other error.
+   */
   void join() {
     threads.forEach(CompletableFuture::join);
   }
 
-  /** Lets the requests in flight end, and no more begin. */
+  /** Lets the requests in flight complete, and starts no new ones. */
   void stop() {
     stopped = true;
     join();

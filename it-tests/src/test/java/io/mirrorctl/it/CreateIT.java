@@ -18,7 +18,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** What create writes, in the eyes of mdadm and of the kernel. */
+/** Tests that mdadm and the kernel accept the metadata that {@code create} writes. */
 class CreateIT {
   private static final Splitter WORDS = Splitter.on(' ').omitEmptyStrings();
 
@@ -130,7 +130,10 @@ class CreateIT {
         .containsEntry("mismatch_cnt", "0");
   }
 
-  /** What the kernel makes of an array whose members differ, unless they are assumed clean. */
+  /**
+   * Returns the kernel's view of an array whose members differ, unless they are assumed to be
+   * clean.
+   */
   private Map<String, String> kernelOn(String options) throws IOException {
     Path first = disk("a");
     Path second = disk("b");
@@ -186,7 +189,7 @@ class CreateIT {
     return fields;
   }
 
-  /** All values of a label, in their order. */
+  /** Returns all values of a label, in order. */
   private static List<String> values(String text, String label) {
     return text.lines()
         .map(String::strip)

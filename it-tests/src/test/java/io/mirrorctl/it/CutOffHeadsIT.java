@@ -6,7 +6,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Heads of LUNs lose ZooKeeper, each other, or both, under {@link HeadRounds}. */
+/**
+ * Runs {@link HeadRounds} in which the heads of LUNs lose their connections to ZooKeeper, to each
+ * other, or both.
+ */
 @Tag("slow")
 class CutOffHeadsIT {
   @TempDir Path directory;

@@ -20,13 +20,16 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** One of two nodes loses its connection to a disk server, which the other one still reaches. */
+/**
+ * Tests that one of two nodes loses its connection to a disk server that the other node can still
+ * reach.
+ */
 @Tag("slow")
 class CutWayIT {
   private static final long PART = 4 << 20;
   private static final long ENOUGH = 100;
 
-  /** What a node says that has had its session cut. */
+  /** The message of a node whose session with the disk server has been terminated. */
   private static final String CUT = "there is no connection to its server";
 
   @TempDir Path directory;
@@ -63,7 +66,10 @@ class CutWayIT {
     return ReleasedProgram.of(ReleasedProgram.SECOND).command();
   }
 
-  /** The node gives up the array and comes back, and no disk fails; returns what it has said. */
+  /**
+   * Breaks the node's connection, and verifies that the node leaves the array and rejoins it
+   * without any disk being failed. Returns the node's output.
+   */
   private String lose(List<String> serverProgram, List<String> otherProgram) throws Exception {
     cutWhileBothWrite(serverProgram, otherProgram);
 

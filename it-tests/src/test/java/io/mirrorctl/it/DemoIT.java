@@ -17,7 +17,9 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.json.JsonMapper;
 
 class DemoIT {
-  /** For a machine with much else to do; alone it takes a third of a minute. */
+  /**
+   * The timeout allows for a heavily loaded machine. On an idle machine the demo takes 20 seconds.
+   */
   private static final Duration LIMIT = GiveUp.AFTER;
 
   private static final int SIGTERM_STATUS = 128 + 15;
@@ -30,7 +32,7 @@ class DemoIT {
     scratch = Files.createDirectory(directory.resolve("tmp"));
   }
 
-  /** Where the user's own nodes keep what they know. */
+  /** Returns the state directory of the user's own nodes. */
   private Path usersState() {
     return directory.resolve("state");
   }

@@ -1,45 +1,48 @@
 package io.mirrorctl.it;
 
 /**
- * An error that a {@link FuseFaultyFile} answers with.
+ * An error that a {@link FuseFaultyFile} injects.
  *
- * @param request which requests fail, in blkdebug's words: read, write, write-zeroes, discard,
- *     flush
- * @param sector fails requests that touch this sector of 512 bytes; -1 fails all
- * @param errno the error's number: 5 is EIO
- * @param once whether the error goes away after it was met once, as a bad sector does when the disk
- *     has written it anew
+ * @param request the type of request that fails, as blkdebug names it: read, write, write-zeroes,
+ *     discard or flush
+ * @param sector the 512-byte sector whose requests fail, or -1 to fail all requests
+ * @param errno the error number; 5 is EIO
+ * @param once whether the error disappears after it has occurred once, as a bad sector does when
+ *     the disk rewrites it
  */
 public record DiskFault(String request, long sector, int errno, boolean once) {
   private static final int EIO = 5;
   private static final int ENOSPC = 28;
 
-  /** Reads of the sector fail with EIO. */
+  /** Returns a fault that fails reads of the sector with EIO. */
   public static DiskFault onRead(long sector) {
     return new DiskFault("read", sector, EIO, false);
   }
 
-  /** Writes of the sector fail with EIO. */
+  /** Returns a fault that fails writes to the sector with EIO. */
   public static DiskFault onWrite(long sector) {
     return new DiskFault("write", sector, EIO, false);
   }
 
-  /** Every flush fails with EIO, and so does closing the file, which flushes too. */
+  /**
+   * Returns a fault that fails every flush with EIO. Closing the file also fails, because it
+   * flushes.
+   */
   public static DiskFault onFlush() {
     return new DiskFault("flush", -1, EIO, false);
   }
 
-  /** Writes of the sector fail with ENOSPC. */
+  /** Returns a fault that fails writes to the sector with ENOSPC. */
   public static DiskFault noSpaceOn(long sector) {
     return new DiskFault("write", sector, ENOSPC, false);
   }
 
-  /** The same error, met once. */
+  /** Returns a copy of this fault that occurs only once. */
   public DiskFault onlyOnce() {
     return new DiskFault(request, sector, errno, true);
   }
 
-  /** As options of blkdebug. */
+  /** Formats this fault as blkdebug options. */
   String toOptions(int index) {
     String rule = ",inject-error." + index + ".";
     return rule

@@ -9,7 +9,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
 
-/** {@code mirrorctl serve-disk} as a process of its own, which serves once this object exists. */
+/** A {@code mirrorctl serve-disk} process. It is ready to serve as soon as this object exists. */
 final class DiskProcess implements AutoCloseable {
   private final Path disk;
   private final Path log;
@@ -24,12 +24,12 @@ final class DiskProcess implements AutoCloseable {
     start();
   }
 
-  /** Serves the file at a Unix socket beside it, or where the further options say. */
+  /** Serves the file on a Unix socket next to it, or at the address that the options specify. */
   static DiskProcess start(Path disk, Object... options) {
     return startBy(Jvm.mirrorctl(), disk, options);
   }
 
-  /** The same by another program, such as an earlier release. */
+  /** Serves the file like {@link #start}, but with another program, such as an earlier release. */
   static DiskProcess startBy(List<String> program, Path disk, Object... options) {
     Path log = disk.resolveSibling(disk.getFileName() + ".log");
     var command = new ArrayList<>(program);
@@ -66,7 +66,7 @@ final class DiskProcess implements AutoCloseable {
     return disk;
   }
 
-  /** A value of the ready line. */
+  /** Returns a field of the server's ready line. */
   String field(String key) {
     return Stream.of(ready.split(" ", -1))
         .filter(field -> field.startsWith(key + "="))
@@ -75,12 +75,15 @@ final class DiskProcess implements AutoCloseable {
         .substring(key.length() + 1);
   }
 
-  /** The URL under which nodes have it. */
+  /** Returns the URL at which nodes access the disk. */
   String url() {
     return "nbd+unix:///%s?socket=%s.sock".formatted(disk.getFileName(), disk);
   }
 
-  /** Which incarnation of the node, and all before it, is refused; and of which cluster. */
+  /**
+   * Returns the incarnation up to which the node is fenced, and the cluster to which the fence
+   * applies.
+   */
   Optional<String> fenced(int node) throws IOException {
     Path state = Path.of(field("state"));
     if (!Files.exists(state)) {
@@ -93,17 +96,17 @@ final class DiskProcess implements AutoCloseable {
         .findFirst();
   }
 
-  /** SIGKILL. */
+  /** Kills the server with SIGKILL. */
   void kill() {
     process.kill();
   }
 
-  /** The same command once more. */
+  /** Starts the server again with the same command. */
   void restart() {
     start();
   }
 
-  /** SIGTERM; its exit status. */
+  /** Sends SIGTERM and returns the exit status. */
   int terminate() {
     return process.terminate();
   }

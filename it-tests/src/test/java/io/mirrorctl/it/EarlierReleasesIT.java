@@ -34,7 +34,10 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Nodes of earlier releases and of this one take arrays over from each other, also in use. */
+/**
+ * Tests that nodes of earlier releases and of this release take over arrays from each other,
+ * including arrays that are in use.
+ */
 @Tag("slow")
 @Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class EarlierReleasesIT {
@@ -55,7 +58,7 @@ class EarlierReleasesIT {
     running.reversed().forEach(NodeProcess::close);
   }
 
-  /** A node with the state that its predecessors of this name have left. */
+  /** Starts a node with the state that earlier nodes of the same name left behind. */
   private NodeProcess start(ReleasedProgram program, String name, Object... more) {
     List<Object> arguments = new ArrayList<>(List.of("node", "--name", name));
     arguments.addAll(List.of("--socket", directory.resolve(name + ".sock")));
@@ -224,7 +227,7 @@ class EarlierReleasesIT {
       try (PlainInitiator owner = PlainInitiator.loginPatiently(oldPortal)) {
         owner.reserve(7);
         owner.write(0, 'x');
-        if (together) { // each head gives way to a change of the other one
+        if (together) { // Each head has to yield to a change that the other head makes.
           register(newPortal, 8);
           assertThat(owner.keys()).containsExactlyInAnyOrder(7L, 8L);
         }
@@ -257,7 +260,7 @@ class EarlierReleasesIT {
     return start(program, name, options);
   }
 
-  /** Registers a second initiator port, which sees the first one's reservation. */
+  /** Registers a second initiator port, which sees the first port's reservation. */
   private static void register(Endpoint portal, long key) throws IOException {
     try (PlainInitiator other = PlainInitiator.login(portal, 2)) {
       assertThat(other.holder()).containsExactly(7L);
@@ -324,7 +327,7 @@ class EarlierReleasesIT {
       ClusterNodes.ask(present, new NodeRequest.Stop("m"));
       ClusterNodes.awaitInSync(released);
       assertThat(released.terminate()).as(released.log()).isZero();
-      assertThat(assemble(present).out()).contains("checksums are made anew");
+      assertThat(assemble(present).out()).contains("checksums are being recomputed");
       ChecksumArrays.awaitCovered(present);
       assertThat(ChecksumArrays.mend(present).mismatches()).isEmpty();
       ChecksumArrays.assertHolds(present, 0, 'y');

@@ -17,10 +17,13 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node that is told to stop before it serves. */
+/** Tests a node that receives SIGTERM before it is ready to serve. */
 @Tag("slow")
 class EarlySigtermIT {
-  /** What Java says if it is told to end in some moments before it comes to the program. */
+  /**
+   * The message that the JVM prints if it receives SIGTERM at certain moments before it starts the
+   * program.
+   */
   private static final String JAVA_WAS_STARTING = "Error occurred during initialization of VM";
 
   private static final long DISK_BYTES = 16 << 20;
@@ -59,7 +62,7 @@ class EarlySigtermIT {
       CompletableFuture<SocketChannel> client =
           CompletableFuture.supplyAsync(() -> {
             try {
-              return server.accept(); // and never a word
+              return server.accept(); // The server never responds.
             } catch (IOException e) {
               throw new AssertionError(e);
             }
@@ -89,7 +92,8 @@ class EarlySigtermIT {
       try (Background node =
           start(MemberFiles.assemble("m", first), MemberFiles.assemble("n", second))) {
         if (round == 0) {
-          node.await("socket", () -> Files.exists(socket())); // between nothing and ready
+          // The node has started but is not ready yet.
+          node.await("socket", () -> Files.exists(socket()));
         } else {
           Thread.sleep(random.nextInt(2000));
         }
@@ -97,7 +101,10 @@ class EarlySigtermIT {
         if (!node.log().contains(JAVA_WAS_STARTING)) {
           assertThat(status)
               .as("round %d, seed %d: %s", round, seed, node.log())
-              .isIn(0, SIGTERM_STATUS); // the latter as long as the program is being loaded
+              .isIn(
+                  0,
+                  SIGTERM_STATUS); // The second status occurs while the program is still being
+                                   // loaded.
         }
         if (status != 0) {
           assertThat(node.log()).as("round %d, seed %d", round, seed).doesNotContain("ready");

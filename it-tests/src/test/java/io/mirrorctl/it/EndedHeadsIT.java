@@ -6,7 +6,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Heads of LUNs end in order, are relieved, or lose their disks, under {@link HeadRounds}. */
+/**
+ * Runs {@link HeadRounds} in which the heads of LUNs stop cleanly, hand over the master role, or
+ * lose their disks.
+ */
 @Tag("slow")
 class EndedHeadsIT {
   @TempDir Path directory;

@@ -13,9 +13,10 @@ import java.util.Scanner;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A mirror in this process, for {@code src/bench/ways}, which starts this file with the classes of
- * {@code mirrorctl}. Arguments: the bytes to use, the members. For each line {@code KIND BYTES
- * DEPTH SECONDS} on standard input it answers with the requests a second.
+ * A benchmark of an in-process mirror for {@code src/bench/ways}, which runs this file with the
+ * classes of {@code mirrorctl}. The arguments are the number of bytes to use and the members. For
+ * each line {@code KIND BYTES DEPTH SECONDS} on standard input, the program prints the number of
+ * requests per second.
  */
 public final class EngineBench {
   private EngineBench() {}

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** A member that answers some requests with errors, or vanishes, under a real node. */
+/** Tests a real node with a member that fails some requests or disappears. */
 class FaultIT {
   private static final long MEMBER_BYTES = 16 << 20;
   private static final int PIECE = 1 << 20;
@@ -58,12 +58,15 @@ class FaultIT {
     return Arrays.copyOfRange(data, at, Math.min(data.length, at + PIECE));
   }
 
-  /** A sector of the array as a sector of its members. */
+  /** Converts a sector of the array to the corresponding sector of its members. */
   private long onMember(long sector) {
     return superblock.dataOffset() + sector;
   }
 
-  /** Bad sectors so that clients meet some of them, whichever member each unit is read from. */
+  /**
+   * Returns bad sectors that are placed so that clients hit some of them, whichever member each
+   * unit is read from.
+   */
   private DiskFault[] oneInEachReadUnit() {
     return LongStream.range(0, data.length / PIECE)
         .mapToObj(unit -> DiskFault.onRead(onMember(unit * PIECE / WriteLedger.SECTOR + 100)))
@@ -120,7 +123,8 @@ class FaultIT {
     RawNbd client = connect(array);
 
     assertAllDataIsRight(client);
-    var scrub = array.check(); // reads the units that clients read from the other member
+    // The check also reads the units that clients read from the other member.
+    var scrub = array.check();
 
     assertThat(scrub.complete()).isTrue();
     assertThat(scrub.mismatchBytes()).isZero();
@@ -129,7 +133,7 @@ class FaultIT {
     assertThat(array.member(images.get(1)).readErrors()).isZero();
   }
 
-  /** A scrub reads every member, also where clients read another one. */
+  /** A check reads every member, including the ranges that clients read from another member. */
   @Tag("slow")
   @Test
   void aCheckTriesToMendEveryReadErrorItMeets() throws Exception {
@@ -138,7 +142,7 @@ class FaultIT {
 
     array.check();
 
-    assertThat(array.member(disk).state()).isEqualTo("faulty"); // the sector stays bad
+    assertThat(array.member(disk).state()).isEqualTo("faulty"); // The sector stays bad.
   }
 
   @Tag("slow")
@@ -220,7 +224,7 @@ class FaultIT {
   @Test
   void aFlushErrorFailsTheMemberAndTheFlushSucceeds() throws Exception {
     Path disk = faulty(0, DiskFault.onFlush());
-    // the assembly flushes, too, and may already have had enough of this disk
+    // The assembly also flushes, so it may already have failed this disk.
     ServedArray array = serve(disk, images.get(1));
     RawNbd client = connect(array);
 

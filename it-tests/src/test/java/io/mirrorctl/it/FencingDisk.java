@@ -22,7 +22,10 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.UUID;
 
-/** A file behind a disk server in this process, which refuses fenced nodes. The disk can fail. */
+/**
+ * A file that is exported by an in-process disk server, which rejects fenced nodes. A test can make
+ * the disk fail.
+ */
 final class FencingDisk implements AutoCloseable {
   private static final Duration LAST_REQUESTS = Duration.ofSeconds(5);
 
@@ -45,21 +48,21 @@ final class FencingDisk implements AutoCloseable {
             Env.system());
   }
 
-  /** Host and port of the server. */
+  /** Returns the host and port of the server. */
   String address() {
     return server.addresses().getFirst().toString();
   }
 
   /**
-   * How nodes name it.
+   * Returns the URI by which nodes refer to the disk.
    *
-   * @param by the address by which they reach the server
+   * @param by the address at which the nodes reach the server
    */
   static String uri(String by) {
     return "nbd://%s/disk".formatted(by);
   }
 
-  /** Every request ends with an error from now on. */
+  /** Makes every subsequent request fail. */
   void fail() {
     failing = true;
   }

@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes as processes that share an array, one of which has no fence command. */
+/** Tests node processes that share an array when one of them has no fence command. */
 @Tag("slow")
 class FencingIT {
   @TempDir Path directory;

@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** An ext4 file system on an array whose node is killed while files are written. */
+/** Tests an ext4 file system on an array whose node is killed while files are being written. */
 class FileSystemIT {
   @TempDir Path directory;
 
@@ -35,7 +35,7 @@ class FileSystemIT {
         var end = CompletableFuture.supplyAsync(() -> writeFiles(mount.root(), synced));
         await().until(() -> synced.size() >= 20 || end.isDone());
         assertThat(synced).as("files when the writer ended: %s", end).hasSizeGreaterThan(19);
-        do { // the bits of a write are cleared some seconds after it
+        do { // The bits of a write are cleared a few seconds after the write.
           array.node().resume();
           array.node().pause();
         } while (MemberFiles.dirtyChunks(members.getFirst()) == 0 && !end.isDone());
@@ -46,7 +46,7 @@ class FileSystemIT {
       array.node().restart();
       array.awaitIdle();
       try (var mount = NbdMount.connect(array.uri(), directory.resolve("after"))) {
-        mount.mount(); // replays the journal
+        mount.mount(); // Mounting replays the journal.
         for (var file : synced.entrySet()) {
           assertThat(Files.readAllBytes(mount.root().resolve(file.getKey())))
               .as("%s, which was fsynced", file.getKey())
@@ -96,9 +96,9 @@ class FileSystemIT {
   }
 
   /**
-   * Writes files, each of them fsynced with its directory, until the disk is gone.
+   * Writes files, and fsyncs each file and its directory, until the disk fails.
    *
-   * @return what ended it
+   * @return the error that stopped the writing
    */
   private static Optional<IOException> writeFiles(Path root, Map<String, Long> synced) {
     try {

@@ -9,8 +9,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * A file that shows the content of an image and answers chosen requests with errors: the FUSE
- * export of qemu-storage-daemon with blkdebug below it. It takes direct I/O and keeps its size.
+ * A file that exposes the content of an image and fails selected requests. It is a FUSE export of
+ * qemu-storage-daemon on top of blkdebug. It supports direct I/O and has a fixed size.
  */
 public final class FuseFaultyFile implements AutoCloseable {
   private final Path mountPoint;
@@ -22,9 +22,9 @@ public final class FuseFaultyFile implements AutoCloseable {
   }
 
   /**
-   * Puts errors in front of an image.
+   * Exposes an image as a file that injects the given faults.
    *
-   * @param mountPoint the file to be read and written; made by this call
+   * @param mountPoint the file to read and write, which this method creates
    */
   public static FuseFaultyFile inFrontOf(Path image, Path mountPoint, DiskFault... faults) {
     HostNeeds.requirePrograms("qemu-storage-daemon", "fusermount3");
@@ -56,17 +56,17 @@ public final class FuseFaultyFile implements AutoCloseable {
     return new FuseFaultyFile(mountPoint, daemon);
   }
 
-  /** The file with the errors. */
+  /** Returns the path of the file that injects the faults. */
   public Path path() {
     return mountPoint;
   }
 
-  /** Takes the disk away: from now on every request fails, as on a disk that was pulled. */
+  /** Makes every subsequent request fail, as if the disk had been unplugged. */
   public void vanish() {
     daemon.kill();
   }
 
-  /** Ends the daemon and takes the mount away; the image stays. */
+  /** Stops the daemon and removes the mount. The image is kept. */
   @Override
   public void close() {
     daemon.close();

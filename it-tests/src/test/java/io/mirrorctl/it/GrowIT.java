@@ -17,7 +17,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** An array that two nodes have in use gets another size, and then another kind of bitmap. */
+/** Tests resizing an array that two nodes are using, and then changing its type of bitmap. */
 @Tag("slow")
 class GrowIT {
   private static final int BLOCK = 4096;

@@ -10,7 +10,10 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A client of libnbd listens itself, starts the server, and hands the socket to it. */
+/**
+ * Tests socket activation, in which a libnbd client creates the listening socket, starts the
+ * server, and passes the socket to it.
+ */
 class HandedSocketIT {
   private static final long SIZE = 8 << 20;
 

@@ -11,20 +11,21 @@ import java.util.List;
 import java.util.SplittableRandom;
 
 /**
- * Initiators use LUNs that two nodes serve together, as multipath does, while one node after the
- * other is in trouble. No acknowledged write is lost. {@code -Dcrash.seed=N} makes other choices.
+ * A test driver in which initiators use LUNs that two nodes serve together, as multipath does,
+ * while faults are injected into one node after the other. No acknowledged write may be lost.
+ * {@code -Dcrash.seed=N} selects different random choices.
  */
 final class HeadRounds {
   private static final long SEED = Long.getLong("crash.seed", 1);
 
-  /** Bytes of a disk all of which is read after each trouble. */
+  /** The size in bytes of a disk that is read completely after each fault. */
   private static final long SMALL = 6 << 20;
 
   private final JointHeads heads;
   private final List<SharedLun> luns;
   private final SplittableRandom random = new SplittableRandom(SEED);
 
-  /** Something that happens to a head. */
+  /** A fault and the head that it affects. */
   private record Round(HeadTrouble trouble, int victim) {}
 
   private HeadRounds(JointHeads heads, List<SharedLun> luns) {
@@ -32,16 +33,20 @@ final class HeadRounds {
     this.luns = luns;
   }
 
-  /** The heads take turns in these troubles. With all {@link Seeds}, each head gets into each. */
+  /**
+   * Injects these faults into the heads in turn. When all {@link Seeds} are run, each head gets
+   * each fault.
+   */
   static void run(Path directory, HeadTrouble... troubles)
       throws IOException, InterruptedException {
     run(directory, (Seeds.areAll() ? 2 : 1) * troubles.length, List.of(troubles));
   }
 
   /**
-   * Each head gets into each of these troubles, if there are rounds enough, and some more.
+   * Injects each of these faults into each head, if there are enough rounds, and then further
+   * faults.
    *
-   * @param directory for all files; its path must be short enough for a socket
+   * @param directory the directory for all files; its path must be short enough for a socket
    */
   static void run(Path directory, int rounds, List<HeadTrouble> troubles)
       throws IOException, InterruptedException {

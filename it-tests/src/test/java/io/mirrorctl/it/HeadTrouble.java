@@ -7,7 +7,9 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
 
-/** What can become of one of two nodes that serve LUNs together, and how it comes back. */
+/**
+ * A fault that affects one of two nodes that serve LUNs together, and the recovery from that fault.
+ */
 enum HeadTrouble {
   KILLED {
     @Override
@@ -20,7 +22,7 @@ enum HeadTrouble {
       heads.head(victim).node().restart();
     }
   },
-  /** In order, as before an update. */
+  /** The node stops cleanly, as before an upgrade. */
   ENDED {
     @Override
     void begin(JointHeads heads, int victim) {
@@ -32,7 +34,7 @@ enum HeadTrouble {
       heads.head(victim).node().restart();
     }
   },
-  /** It goes on, and an operator has the other one lead. */
+  /** The node keeps running, and an operator makes the other node the master. */
   RELIEVED {
     @Override
     void begin(JointHeads heads, int victim) throws IOException, InterruptedException {
@@ -114,13 +116,16 @@ enum HeadTrouble {
 
   abstract void begin(JointHeads heads, int victim) throws IOException, InterruptedException;
 
-  /** Begins it, and returns when the other node leads all LUNs, if it comes to that. */
+  /**
+   * Injects the fault and, if it causes a failover, waits until the other node is the master of all
+   * LUNs.
+   */
   void strike(JointHeads heads, int victim) throws IOException, InterruptedException {
     begin(heads, victim);
     awaitMove(heads, victim);
   }
 
-  /** Returns when the other node leads all LUNs, if it comes to that. */
+  /** Waits until the other node is the master of all LUNs, if this fault causes a failover. */
   void awaitMove(JointHeads heads, int victim) {
     if (moves()) {
       await("the other node is the master")
@@ -132,12 +137,12 @@ enum HeadTrouble {
 
   abstract void end(JointHeads heads, int victim) throws IOException, InterruptedException;
 
-  /** Whether the other node becomes the master of all LUNs. */
+  /** Returns whether this fault makes the other node the master of all LUNs. */
   boolean moves() {
     return this != WITHOUT_INTERLINK;
   }
 
-  /** Whether the node is known to be no master any more. */
+  /** Returns whether the node is known to no longer be a master. */
   boolean isLost(JointHeads heads, int victim) throws IOException, InterruptedException {
     return heads.head(1 - victim).isAlone();
   }

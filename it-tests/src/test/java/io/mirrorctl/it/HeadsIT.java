@@ -17,7 +17,7 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The node that serves a cluster's iSCSI targets is killed while an initiator writes. */
+/** Tests killing the node that serves a cluster's iSCSI targets while an initiator writes. */
 class HeadsIT {
   private static final String ARRAY = "m";
   private static final String TARGET = PlainInitiator.TARGET;
@@ -37,7 +37,7 @@ class HeadsIT {
         "--zookeeper",
         zookeeper.connectString(),
         "--session-timeout",
-        "9s", // a machine that halts for 5 s ends none
+        "9s", // No session expires if the machine stalls for 5 s.
         "--socket",
         directory.resolve(name + ".sock"),
         "--iscsi",
@@ -51,7 +51,10 @@ class HeadsIT {
     var _ = new NodeClient(node.ready().socket()).ask(new NodeRequest.ChangeTarget(change));
   }
 
-  /** What an initiator was told to be there for good; the next write may be there or not. */
+  /**
+   * The writes that were acknowledged to an initiator as durable. The next write may or may not
+   * have reached the disk.
+   */
   private static final class Written {
     private int count;
 
@@ -99,7 +102,7 @@ class HeadsIT {
         try {
           written.writeOn(initiator);
         } catch (IOException e) {
-          killer.join(); // the connection is gone
+          killer.join(); // The connection was lost.
         }
       }
       assertThat(written.count).isPositive();

@@ -100,7 +100,7 @@ class HostShutdownIT {
 
       Awaitility.await("the exit").atMost(GiveUp.AFTER).until(() -> !attachment.isAlive());
       assertThat(Tool.of(mirrorctl("attach", "--list", "--json")).run().out())
-          .contains("its process has ended", "\"device\" : null");
+          .contains("its process has exited", "\"device\" : null");
       assertThat(device()).doesNotExist();
       Tool.of(mirrorctl("detach", "v")).run();
     }

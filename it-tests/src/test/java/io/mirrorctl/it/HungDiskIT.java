@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Arrays with a disk that neither answers nor fails. */
+/** Tests arrays with a hung disk, which neither responds nor fails. */
 class HungDiskIT {
   private static final long MEMBER_BYTES = 32 << 20;
   private static final int MIB = 1 << 20;
@@ -52,7 +52,7 @@ class HungDiskIT {
     }
   }
 
-  /** Without a time-out nothing but the other disk can have answered. */
+  /** Because there is no timeout, only the other disk can have served the read. */
   @Test
   void aStoppedServerHoldsUpNoReadAndIsFailedAtOnce() throws Exception {
     List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);

@@ -9,8 +9,9 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * Two initiators that keep all others from writing by a persistent reservation. One sends the data
- * of a write along, the other waits until the target asks for it.
+ * Two initiators that hold a persistent reservation, which prevents all others from writing. One
+ * sends the data of a write with the command, and the other waits until the target requests the
+ * data.
  */
 final class IscsiClients implements CrashClients {
   private static final String TARGET = "iqn.2026-01.com.example:disks";

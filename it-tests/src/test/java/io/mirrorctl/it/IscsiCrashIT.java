@@ -13,9 +13,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * SIGKILL of a real node while initiators write to a LUN: what was answered to a write with FUA or
- * to SYNCHRONIZE CACHE is true afterwards, and the reservation of the LUN still stands. {@code
- * -Dcrash.seed=N} makes other choices.
+ * Kills a real node with SIGKILL while initiators write to a LUN. Data that was acknowledged by a
+ * write with FUA or by SYNCHRONIZE CACHE must survive, and so must the LUN's reservation. {@code
+ * -Dcrash.seed=N} selects different random choices.
  */
 @Tag("slow")
 class IscsiCrashIT {

@@ -21,21 +21,27 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Initiators that people use, against a real node; afterwards the members are equal. */
+/**
+ * Tests common iSCSI initiators against a real node, and verifies that the members are identical
+ * afterwards.
+ */
 class IscsiIT {
   private static final String TARGET = "iqn.2026-01.com.example:disks";
 
-  /** Has to prove who it is; all others need not. */
+  /** The only initiator that has to authenticate. */
   private static final String GUARDED = "iqn.2026-01.com.example:guarded";
 
   /**
-   * One takes a block for as large as a disk's sector, which is eight blocks here. The other has
-   * blocks of 0xff written, and wants to read zeroes.
+   * The libiscsi tests that are expected to fail. One assumes that a block is as large as a disk
+   * sector, which is eight blocks here. The other writes blocks of 0xff and expects to read zeroes.
    */
   private static final List<String> FAILING =
       List.of("GetLBAStatus.UnmapSingle", "WriteSame10.UnmapUntilEnd");
 
-  /** What they test the LUN does not have, or was not allowed: see the script. */
+  /**
+   * The suites that test features that the LUN does not have or that were not permitted; see the
+   * script.
+   */
   private static final String[] SKIPPED_SUITES = {
     "PreventAllow", "ReadOnly", "Sanitize", "StartStopUnit"
   };
@@ -169,7 +175,9 @@ class IscsiIT {
     assertThat(said).doesNotContain("failed").contains("read 57344/57344 bytes");
   }
 
-  /** libiscsi's own tests of targets; src/iscsi/conformance runs them with LUNs of all kinds. */
+  /**
+   * Runs libiscsi's own target tests. src/iscsi/conformance runs them against all kinds of LUNs.
+   */
   @Tag("slow")
   @Test
   void libiscsisTestsOfTargetsPass() throws IOException {

@@ -14,9 +14,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * The project that docs/java.md shows runs all its samples, with Maven alone. Maven takes the
- * modules of this build from a local repository that ends with the test. All else comes from the
- * one that this build uses, and what is missing there from Maven Central.
+ * Tests that the project shown in docs/java.md runs all its samples using only Maven. Maven
+ * resolves this build's modules from a temporary local repository. All other artifacts come from
+ * the repository that this build uses or, if they are missing there, from Maven Central.
  */
 @Tag("slow")
 class JavaPageIT {

@@ -29,18 +29,19 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Two nodes that serve targets together, each a process, with an interlink between them, and a
- * ZooKeeper in this one. What each of them says to the other one and to ZooKeeper can be cut.
+ * A fixture of two node processes that serve targets together over an interlink, with a ZooKeeper
+ * server in the test process. Each node's connections to the other node and to ZooKeeper can be
+ * cut.
  *
- * <p>Each target has a mode and an array of its own. Disk servers refuse nodes that are dead.
+ * <p>Each target has its own mode and array. The disk servers reject dead nodes.
  */
 final class JointHeads implements AutoCloseable {
-  /** A machine that halts for 5 s ends none. */
+  /** Long enough that no session expires if the machine stalls for 5 s. */
   private static final Duration SESSION = Duration.ofSeconds(9);
 
   private static final long DISK_BYTES = 16 << 20;
 
-  /** Where a node listens for the other one, which finds a proxy in front of it. */
+  /** The address on which a node listens for the other node, which connects through a proxy. */
   private static final String BEHIND = "127.0.0.2";
 
   private final Path directory;
@@ -49,7 +50,7 @@ final class JointHeads implements AutoCloseable {
   private final Certificates certificates;
   private final List<Head> heads = new ArrayList<>();
 
-  /** What the second node runs; null for the present program. */
+  /** The release that the second node runs, or null for the current build. */
   private final @Nullable ReleasedProgram second;
 
   /** LUN 0 of a target. */
@@ -59,14 +60,14 @@ final class JointHeads implements AutoCloseable {
     }
   }
 
-  /** A node, and its ways to ZooKeeper and to the other node. */
+  /** A node and its connections to ZooKeeper and to the other node. */
   final class Head implements AutoCloseable {
     final TcpProxy link = new TcpProxy(zookeeper.connectString());
 
-    /** By which the other node connects to this one. */
+    /** The proxy through which the other node connects to this node. */
     final TcpProxy interlink = TcpProxy.beforeSamePortOf(BEHIND);
 
-    /** To the second disk of each array. */
+    /** The proxies to the second disk of each array. */
     private final List<TcpProxy> ways =
         luns.stream().map(lun -> new TcpProxy(lun.disks().get(1).address())).toList();
 
@@ -80,7 +81,8 @@ final class JointHeads implements AutoCloseable {
     }
 
     private void start() throws IOException {
-      // it knows itself by one address, and the other node by that of the proxy
+      // The node resolves its own name to its listen address, and the other node's name to the
+      // proxy.
       Path hosts = directory.resolve(name + ".hosts");
       var known = new ArrayList<>(List.of("127.0.0.1 localhost " + hostName()));
       heads.forEach(head -> known.add((head == this ? BEHIND : "127.0.0.1") + " " + head.name));
@@ -114,7 +116,10 @@ final class JointHeads implements AutoCloseable {
       return FencingDisk.uri(ways.get(luns.indexOf(lun)).connectString());
     }
 
-    /** It reaches the second disk of no array any more, which the other node does. */
+    /**
+     * Cuts this node's path to the second disk of every array. The other node still reaches those
+     * disks.
+     */
     void cutDisks() {
       ways.forEach(TcpProxy::cut);
     }
@@ -135,35 +140,35 @@ final class JointHeads implements AutoCloseable {
       return ask(new NodeRequest.Heads());
     }
 
-    /** Whether it is the master of all LUNs. */
+    /** Returns whether this node is the master of all LUNs. */
     boolean isMaster() throws IOException, InterruptedException {
       return status().luns().stream().allMatch(lun -> lun.master().equals(Optional.of(name)));
     }
 
-    /** Whether it knows that the other one is away. */
+    /** Returns whether this node knows that the other node is down. */
     boolean isAlone() throws IOException, InterruptedException {
       return status().heads().stream().filter(head -> !head.state().equals("away")).count() == 1;
     }
 
-    /** Whether it has no array in use. */
+    /** Returns whether this node has no array in use. */
     boolean hasNoArray() throws IOException, InterruptedException {
       for (Lun lun : luns) {
         try {
           var _ = ask(new NodeRequest.Detail(lun.array()));
           return false;
         } catch (CommandException e) {
-          // as it should be
+          // This is expected.
         }
       }
       return true;
     }
 
-    /** Leaves the array to the other node. */
+    /** Stops the array on this node, so that only the other node uses it. */
     void stopArray(Lun lun) throws IOException, InterruptedException {
       var _ = ask(new NodeRequest.Stop(lun.array()));
     }
 
-    /** Makes an array smaller or larger, with what lies behind its new end. */
+    /** Shrinks or grows an array, discarding any data beyond its new end. */
     void resize(Lun lun, long bytes) throws IOException, InterruptedException {
       var _ =
           ask(
@@ -171,12 +176,12 @@ final class JointHeads implements AutoCloseable {
                   lun.array(), OptionalInt.empty(), OptionalLong.of(bytes), true, true));
     }
 
-    /** Whether it hears the other one over the interlink. */
+    /** Returns whether this node is connected to the other node over the interlink. */
     boolean isLinked() throws IOException, InterruptedException {
       return status().link().filter(link -> link.state().equals("up")).isPresent();
     }
 
-    /** Whether it knows that both serve all LUNs. */
+    /** Returns whether this node reports that both nodes serve all LUNs. */
     private boolean seesAllUp() throws IOException, InterruptedException {
       HeadsStatus now = status();
       return isLinked()
@@ -184,7 +189,7 @@ final class JointHeads implements AutoCloseable {
           && now.luns().stream().allMatch(lun -> lun.master().isPresent());
     }
 
-    /** Returns when it has nothing left to copy. */
+    /** Waits until this node has nothing left to copy. */
     private void awaitIdle() throws IOException, InterruptedException {
       for (Lun lun : luns) {
         var _ =
@@ -237,13 +242,13 @@ final class JointHeads implements AutoCloseable {
     return start(directory, modes, DISK_BYTES);
   }
 
-  /** The same with disks of another size. */
+  /** Starts both nodes, with disks of the given size. */
   static JointHeads start(Path directory, List<TargetMode> modes, long diskBytes)
       throws IOException, InterruptedException {
     return start(new JointHeads(directory, modes, diskBytes, null));
   }
 
-  /** The same with a second node of an earlier release. */
+  /** Starts both nodes, with the second node running an earlier release. */
   static JointHeads start(Path directory, List<TargetMode> modes, ReleasedProgram second)
       throws IOException, InterruptedException {
     return start(new JointHeads(directory, modes, DISK_BYTES, second));
@@ -292,24 +297,24 @@ final class JointHeads implements AutoCloseable {
     return luns;
   }
 
-  /** The portals, that of this head first. */
+  /** Returns the portals, starting with that of the given head. */
   List<String> portals(int first) {
     return List.of(heads.get(first).portal, heads.get(1 - first).portal);
   }
 
-  /** Returns when both heads serve all LUNs, and are connected. */
+  /** Waits until both heads serve all LUNs and are connected to each other. */
   void awaitAllUp() {
     for (Head head : heads) {
       await("all is up").ignoreExceptions().atMost(GiveUp.AFTER).until(head::seesAllUp);
     }
   }
 
-  /** The nodes hear nothing of each other any more but by ZooKeeper. */
+  /** Cuts the interlink, so that the nodes can communicate only through ZooKeeper. */
   void cutInterlink() {
     heads.forEach(head -> head.interlink.cut());
   }
 
-  /** The same, and no connection breaks. */
+  /** Blocks all traffic on the interlink without closing any connection. */
   void silenceInterlink() {
     heads.forEach(head -> head.interlink.hold());
   }
@@ -318,17 +323,17 @@ final class JointHeads implements AutoCloseable {
     heads.forEach(head -> head.interlink.restore());
   }
 
-  /** A disk of each array answers with errors from now on. */
+  /** Makes one disk of each array return errors from now on. */
   void failDisks() {
     luns.forEach(lun -> lun.disks().get(1).fail());
   }
 
-  /** The disks are good again. */
+  /** Stops the injected disk errors. */
   void mendDisks() {
     luns.forEach(lun -> lun.disks().get(1).heal());
   }
 
-  /** Returns when all disks belong to their arrays; takes back those that have failed. */
+  /** Re-adds failed disks, and waits until all disks are members of their arrays again. */
   void awaitDisks() {
     for (Lun lun : luns) {
       await("both disks of " + lun.array())
@@ -347,7 +352,7 @@ final class JointHeads implements AutoCloseable {
     return members.stream().filter(member -> member.state().equals("in-sync")).count() == 2;
   }
 
-  /** What the nodes have said, for a failure. */
+  /** Returns the logs of the nodes, for a failure message. */
   String logs() {
     var text = new StringBuilder();
     for (Head head : heads) {
@@ -356,10 +361,13 @@ final class JointHeads implements AutoCloseable {
     return text.toString();
   }
 
-  /** Ends both nodes, which have nothing to complain; the disks of each array are equal then. */
+  /**
+   * Stops both nodes, and asserts that they report no errors and that the disks of each array are
+   * identical.
+   */
   void endCleanly() throws IOException, InterruptedException {
     for (Head head : heads) {
-      head.awaitIdle(); // what a dead one left may still be copied
+      head.awaitIdle(); // The resync after a node's death may still be running.
     }
     for (Head head : heads) {
       assertThat(head.node.terminate()).as(logs()).isZero();

@@ -24,9 +24,9 @@ class JointHeadsIT {
   @TempDir Path directory;
 
   /**
-   * {@code -Dcrash.rounds=N} for another number than 300, {@code -Dcrash.trouble=PART} for those
-   * alone whose names have it. Short forms: {@link CutOffHeadsIT}, {@link EndedHeadsIT}, {@link
-   * KilledHeadsIT}.
+   * {@code -Dcrash.rounds=N} sets the number of rounds (default 300). {@code -Dcrash.trouble=PART}
+   * selects only the faults whose names contain PART. The short variants are {@link CutOffHeadsIT},
+   * {@link EndedHeadsIT} and {@link KilledHeadsIT}.
    */
   @Tag("nightly")
   @Test
@@ -47,7 +47,7 @@ class JointHeadsIT {
           MultipathDisk by2 = connect(portals.subList(1, 2), lun, 2)) {
         assertPasses(by1, by2, 1);
 
-        heads.cutInterlink(); // and they have to come to an agreement without it
+        heads.cutInterlink(); // The heads must then reach agreement without the interlink.
         await().ignoreExceptions().until(() -> !heads.head(1).isLinked());
         heads.restoreInterlink();
         assertPasses(by1, by2, 2);
@@ -70,7 +70,8 @@ class JointHeadsIT {
               "iqn.2026-01.com.example:h",
               1,
               Duration.ofSeconds(30))) {
-        await().until(() -> size(session) == small && sense(session).isEmpty()); // all is told
+        // All unit attentions have been reported.
+        await().until(() -> size(session) == small && sense(session).isEmpty());
 
         heads.head(1).resize(lun, NodeRequest.Grow.LARGEST);
 
@@ -85,13 +86,16 @@ class JointHeadsIT {
     return session.command(0, "00 00000000 00", new byte[0], 0).sense();
   }
 
-  /** By READ CAPACITY; 0 if there is something else to be told first. */
+  /** Returns the size from READ CAPACITY, or 0 if the target reports another condition first. */
   private static long size(LibiscsiSession session) throws IOException {
     ByteBuffer last = session.command(0, "25 00 00000000 0000 00 00", new byte[0], 8).data();
     return last.hasRemaining() ? (last.getInt(0) + 1L) * last.getInt(4) : 0;
   }
 
-  /** As firmware and hypervisors send them: more than the disk says that one should move. */
+  /**
+   * Firmware and hypervisors send commands that exceed the transfer length that the disk
+   * advertises.
+   */
   @Test
   void commandsOfAnyLengthGoThroughEachHead() throws IOException, InterruptedException {
     List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
@@ -118,7 +122,7 @@ class JointHeadsIT {
     }
   }
 
-  /** In an upgrade one head is of the new release and the other one is not. */
+  /** During an upgrade, only one of the heads runs the new release. */
   @Test
   void aHeadServesBesideOneOfAnEarlierRelease() throws IOException, InterruptedException {
     List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
@@ -151,7 +155,7 @@ class JointHeadsIT {
     return MultipathDisk.connect(portals, lun.target(), "iqn.2026-01.com.example:h" + isid, isid);
   }
 
-  /** What is written by one disk is read by the other. */
+  /** Asserts that data written through one disk can be read through the other. */
   private static void assertPasses(MultipathDisk from, MultipathDisk to, int content)
       throws IOException {
     byte[] data = new byte[WriteLedger.BLOCK];
@@ -195,7 +199,7 @@ class JointHeadsIT {
         .forEach(portal -> command.add("iscsi://%s/%s/0".formatted(portal, lun.target())));
     try (MultipathDisk disk =
         MultipathDisk.connect(heads.portals(first), lun.target(), "iqn.2026-01.com.example:h", 1)) {
-      // libiscsi 1.19 compares one block more with zeroes than it has zeroed
+      // libiscsi 1.19 expects zeroes in one more block than it has zeroed.
       assertThat(disk.writeZeroes(0, 1 << 20)).isZero();
     }
     String said = Tool.of(command).runToAnyEnd().out();

@@ -12,7 +12,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What two nodes say of the port groups of one LUN: each the same, to the last byte. */
+/** Tests that two nodes report byte-identical port group data for one LUN. */
 @Tag("slow")
 class JointPortGroupsIT {
   private static final String REPORT = "a3 0a 00000000 000000ff 00 00";
@@ -20,7 +20,9 @@ class JointPortGroupsIT {
   private static final String SET = "a4 0a 00000000 00000008 00 00";
   private static final int NO_GROUP = 9;
 
-  /** The first group is unavailable, and the second one optimized, in both formats. */
+  /**
+   * The response in both formats when the first group is unavailable and the second is optimized.
+   */
   private static final String FIRST_IS_AWAY =
       "0  00000018GROUPS0  0000001c103c0000GROUPS"
           .replace("GROUPS", "038f00010000000100000001[08]08f00020000000100000002");
@@ -37,7 +39,7 @@ class JointPortGroupsIT {
         Duration.ofSeconds(30));
   }
 
-  /** Status, sense and data, after what there is to tell. */
+  /** Returns the status, sense and data of a command, after any pending unit attentions. */
   private static String answer(LibiscsiSession node, String cdb, byte[] out) throws IOException {
     LibiscsiSession.Answer answer;
     do {
@@ -52,19 +54,25 @@ class JointPortGroupsIT {
     return answer(node, REPORT, new byte[0]) + answer(node, REPORT_EXTENDED, new byte[0]);
   }
 
-  /** Wants a group to be optimized. */
+  /** Requests that a port group become optimized. */
   private static String set(LibiscsiSession node, int group) throws IOException {
     return answer(node, SET, new byte[] {0, 0, 0, 0, 0, 0, 0, (byte) group});
   }
 
-  /** What both say; they say it at once, and need no time to agree. */
+  /**
+   * Returns the response that both nodes give. They must agree immediately, without time to
+   * converge.
+   */
   private static String same(LibiscsiSession one, LibiscsiSession other) throws IOException {
     String said = report(one);
     assertThat(report(other)).isEqualTo(said);
     return said;
   }
 
-  /** Initiators at both nodes choose the master, in turns; each choice comes by both nodes. */
+  /**
+   * Initiators at the two nodes take turns selecting the master. Each selection is sent through
+   * both nodes.
+   */
   private static void compareChoices(JointHeads heads, JointHeads.Lun lun) throws IOException {
     try (LibiscsiSession one = login(heads, lun, 0);
         LibiscsiSession other = login(heads, lun, 1)) {

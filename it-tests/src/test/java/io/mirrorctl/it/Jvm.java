@@ -9,14 +9,19 @@ import java.io.UncheckedIOException;
 import java.nio.file.Path;
 import java.util.List;
 
-/** Commands that start this test's Java, with options for processes that live for seconds. */
+/**
+ * Builds command lines that start the JVM of this test, with options suited to short-lived
+ * processes.
+ */
 final class Jvm {
-  /** The launcher's build: with its archive of classes, a process starts in half the time. */
+  /** The launcher's build. Its class data archive halves the startup time of a process. */
   private static final Supplier<Path> BUILD = Suppliers.memoize(Jvm::build);
 
   private Jvm() {}
 
-  /** Runs {@code mirrorctl}, and needs no shell for it as {@link Launched} does. */
+  /**
+   * Returns the command that runs {@code mirrorctl}. Unlike {@link Launched}, it needs no shell.
+   */
   static List<String> mirrorctl() {
     return java(
         "-XX:SharedArchiveFile=" + BUILD.get().resolve("mirrorctl.jsa"),
@@ -27,7 +32,7 @@ final class Jvm {
         Main.class.getName());
   }
 
-  /** Runs a class of the tests. */
+  /** Returns the command that runs a test class. */
   static List<String> running(Class<?> main) {
     return java("-cp", classPath(), main.getName());
   }
@@ -38,13 +43,15 @@ final class Jvm {
         .add("--enable-native-access=ALL-UNNAMED", "-XX:+ExitOnOutOfMemoryError", "-Xmx512m")
         .add("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
         .add("-Djdk.reflect.useNativeAccessorOnly=true")
-        .add("-Xlog:disable") // nothing about the archive in the logs that tests read
+        .add("-Xlog:disable") // Keeps messages about the archive out of the logs that tests read.
         .add("-Dmirrorctl.log=" + System.getProperty("mirrorctl.log", "warn"))
         .add(arguments)
         .build();
   }
 
-  /** Of this test, whose runner starts from a jar that only points at it. */
+  /**
+   * Returns the class path of this test. The test runner starts from a jar that only references it.
+   */
   static String classPath() {
     return System.getProperty("surefire.test.class.path", System.getProperty("java.class.path"));
   }

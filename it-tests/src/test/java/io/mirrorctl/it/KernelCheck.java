@@ -10,9 +10,9 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * The md driver of Debian's kernel as a judge: it assembles copies of member images in a virtual
- * machine, resyncs them and scrubs them. Takes 15 to 90 s, and at its first run downloads some 700
- * MB into {@code $KC_CACHE}, by default {@code /tmp/md-kernel-check-cache}. Needs root and Debian.
+ * Verifies member images with the md driver of Debian's kernel, which assembles, resyncs and scrubs
+ * copies of them in a virtual machine. A run takes 15 to 90 s. The first run downloads about 700 MB
+ * into {@code $KC_CACHE}, by default {@code /tmp/md-kernel-check-cache}. Requires root and Debian.
  */
 public final class KernelCheck {
   private static final String VERDICT = "KERNEL-CHECK ";
@@ -25,22 +25,22 @@ public final class KernelCheck {
     this.members = members;
   }
 
-  /** A check of the members of one array: images, plain or packed by xz. */
+  /** Creates a check for the members of one array, given as plain or xz-compressed images. */
   public static KernelCheck of(Path... members) {
     return new KernelCheck(List.of(members));
   }
 
-  /** The node id, 1 or 2, that the kernel takes in the cluster of a clustered array. */
+  /** Sets the node ID, 1 or 2, that the kernel uses for a clustered array. */
   public KernelCheck asNode(int id) {
     return option("-n", id);
   }
 
-  /** Demands this content of the whole array after any resync. */
+  /** Requires the whole array to have this SHA-256 hash after any resync. */
   public KernelCheck expectSha256(String sha256) {
     return option("-s", sha256);
   }
 
-  /** Keeps the members as the kernel left them, m0.img and so on, in a directory. */
+  /** Saves the members as the kernel left them in a directory, as m0.img and so on. */
   public KernelCheck keepIn(Path directory) {
     return option("-o", directory);
   }
@@ -62,7 +62,7 @@ public final class KernelCheck {
     return this;
   }
 
-  /** Runs the check, which must end well, and returns what the kernel made of the members. */
+  /** Runs the check, which must succeed, and returns the kernel's results. */
   public Map<String, String> run() {
     HostNeeds.requireRoot();
     HostNeeds.requirePrograms("apt-get", "qemu-system-x86_64", "mke2fs", "xz");
@@ -80,7 +80,7 @@ public final class KernelCheck {
     }
   }
 
-  /** The values of the verdict in the script's output; fails if the kernel refused the members. */
+  /** Parses the verdict in the script's output. Fails if the kernel rejected the members. */
   static Map<String, String> verdict(String output) {
     String verdict =
         output.lines().filter(line -> line.startsWith(VERDICT)).reduce("", (a, b) -> b);

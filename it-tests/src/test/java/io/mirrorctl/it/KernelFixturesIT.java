@@ -28,7 +28,10 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 
-/** Arrays of the Linux kernel under a real node, and arrays of ours under the real kernel. */
+/**
+ * Tests arrays written by the Linux kernel on a real node, and arrays written by mirrorctl on the
+ * real kernel.
+ */
 @Tag("slow")
 class KernelFixturesIT {
   @TempDir Path directory;
@@ -37,7 +40,7 @@ class KernelFixturesIT {
     return KernelFixture.all().stream();
   }
 
-  /** The engine alone does the same with all fixtures in every build. */
+  /** Every build runs the same test with all fixtures against the engine alone. */
   static Stream<KernelFixture> powerCuts() {
     String end = Seeds.areAll() ? "-powercut" : "-clustered-powercut";
     return fixtures().filter(fixture -> fixture.toString().endsWith(end));
@@ -88,7 +91,10 @@ class KernelFixturesIT {
     assertThat(sha256(before)).isEqualTo(facts.at("/kernel_check/sha256").asString());
   }
 
-  /** What a node of ours wrote, left behind when it was killed, and resynced or did not. */
+  /**
+   * Uses the members that a mirrorctl node left when it was killed during writes, with or without a
+   * subsequent resync.
+   */
   @ParameterizedTest
   @CsvSource({"CLUSTERED, false"})
   void theKernelTakesWhatOurNodeHasWritten(BitmapKind kind, boolean resynced)
@@ -104,7 +110,7 @@ class KernelFixturesIT {
     killedNode(kind, resynced);
   }
 
-  /** One disk has been told that the other one is leaving, and nobody went on by that. */
+  /** One superblock marks the other disk as leaving, but no node has acted on that change. */
   @Test
   @Tag("nightly")
   void theKernelKnowsNothingOfALeavingMemberAndKeepsNoWordOfIt() throws IOException {

@@ -6,7 +6,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Heads of LUNs are killed or stopped, under {@link HeadRounds}. */
+/** Runs {@link HeadRounds} in which the heads of LUNs are killed or stopped. */
 @Tag("slow")
 class KilledHeadsIT {
   @TempDir Path directory;

@@ -5,7 +5,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.stream.Stream;
 
-/** The command as users run it: by the launcher, in a process of its own. */
+/** Runs {@code mirrorctl} as users do: through the launcher, in a separate process. */
 final class Launched {
   private static final Path LAUNCHER =
       Path.of("../mirror-cli/bin/mirrorctl").toAbsolutePath().normalize();
@@ -13,12 +13,12 @@ final class Launched {
 
   private Launched() {}
 
-  /** A run of the command, not yet started. */
+  /** Returns an invocation of the command that has not been started yet. */
   static Tool of(Object... arguments) {
     return Tool.of(command(arguments)).limit(WITH_A_BUILD);
   }
 
-  /** What such a run is started by. */
+  /** Returns the command line for such an invocation. */
   static List<String> command(Object... arguments) {
     return Stream.concat(Stream.of(LAUNCHER), Stream.of(arguments)).map(Object::toString).toList();
   }

@@ -19,9 +19,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * The script {@code mirror-cli/bin/mirrorctl} in a checkout that holds nothing else, with a Maven
- * and JDKs that only say what they were asked to do. It runs in a mount namespace of its own, where
- * {@code /usr/lib/jvm} holds the JDKs of the test.
+ * Tests the script {@code mirror-cli/bin/mirrorctl} in an otherwise empty checkout, with stubs for
+ * Maven and the JDKs that only print their arguments. The script runs in a separate mount
+ * namespace, in which {@code /usr/lib/jvm} contains the test's JDKs.
  */
 class LauncherIT {
   private static final Path SCRIPT = Path.of("../mirror-cli/bin/mirrorctl");
@@ -81,7 +81,8 @@ class LauncherIT {
 
   @AfterEach
   void removeTheLinksToThePrograms() {
-    Tool.of("rm", "-r", programs).run(); // JUnit warns of every link that leaves its directory
+    // JUnit warns about every link that points outside its directory.
+    Tool.of("rm", "-r", programs).run();
   }
 
   @Test
@@ -170,7 +171,7 @@ class LauncherIT {
 
     assertThat(running).doesNotExist();
     try (var copies = Files.list(checkout.resolve("mirror-cli/target/run"))) {
-      assertThat(copies).hasSize(2); // the newest copy and the link to it
+      assertThat(copies).hasSize(2); // The newest copy and the link to it.
     }
   }
 
@@ -283,7 +284,9 @@ class LauncherIT {
         .doesNotContain("TieredStopAtLevel");
   }
 
-  /** Else a young generation of gigabytes is filled before anything is collected. */
+  /**
+   * Otherwise the JVM fills a young generation of several gigabytes before its first collection.
+   */
   @Test
   void serversKeepLittleMemoryUnlessTheUserWantsItOtherwise() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
@@ -323,7 +326,7 @@ class LauncherIT {
         .doesNotContain("TieredStopAtLevel");
   }
 
-  /** Java refuses to start with two. */
+  /** Java refuses to start with two garbage collectors. */
   @Test
   void whoChoosesACollectorGetsNoSecondOne() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
@@ -384,7 +387,7 @@ class LauncherIT {
                 .run()
                 .out())
         .contains("-XX:AOTCache=mine")
-        .doesNotContain("SharedArchiveFile"); // Java refuses both
+        .doesNotContain("SharedArchiveFile"); // Java rejects the two options together.
   }
 
   private static Path archive(Path runs) throws IOException {

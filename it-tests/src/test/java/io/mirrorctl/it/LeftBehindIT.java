@@ -34,13 +34,13 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /**
- * What dead nodes left behind, ours and those of Linux, in the hands of a cluster of ours: all
- * dirty slots are adopted and copied, and then the kernel takes the members. Among them the three
- * cases in which Linux 6.1 itself loses data.
+ * Tests that a mirrorctl cluster recovers arrays left by dead mirrorctl or Linux nodes. All dirty
+ * slots are adopted and resynced, and the kernel then accepts the members. The tests include the
+ * three cases in which Linux 6.1 itself loses data.
  */
 @Tag("slow")
 class LeftBehindIT {
-  /** A machine that halts for 5 s ends none. */
+  /** Long enough that no session expires if the machine stalls for 5 s. */
   private static final Duration SESSION = Duration.ofSeconds(9);
 
   private static final long DISK_BYTES = 32 << 20;
@@ -69,7 +69,7 @@ class LeftBehindIT {
     assertKernelTakes(left.files, left.content);
   }
 
-  /** The members, equal and with what both nodes had returned of them. */
+  /** Returns the members, now identical, and the content that both nodes read from them. */
   private Left adopt(KernelFixture fixture) throws IOException, InterruptedException {
     List<Path> files = new ArrayList<>();
     for (int member = 0; member < fixture.members(); member++) {
@@ -88,7 +88,10 @@ class LeftBehindIT {
     return new Left(files, sha256(content));
   }
 
-  /** Where the members differ, either of them may be right, and nothing else. */
+  /**
+   * Asserts that each sector matches one of the members. Where the members differ, either copy is
+   * acceptable.
+   */
   private static void assertEachSectorIsOfAMember(KernelFixture fixture, byte[] content) {
     byte[] first = fixture.image(0);
     byte[] second = fixture.image(1);
@@ -122,14 +125,14 @@ class LeftBehindIT {
       byte[] block = new byte[4096];
       Arrays.fill(block, (byte) 1);
       try (RawNbd client = nodes.connect(1)) {
-        do { // the bits of a write are cleared some seconds after it
+        do { // The bits of a write are cleared a few seconds after the write.
           nodes.node(1).resume();
           assertThat(client.write(0, block, true)).isZero();
           nodes.node(1).pause();
         } while (dirtySlots(files) == 0);
         nodes.node(1).kill();
       }
-      MemberFiles.spoil(files.get(1), 4096); // as by a write that reached one member
+      MemberFiles.spoil(files.get(1), 4096); // Simulates a write that reached only one member.
       assertThat(differingSectors(files)).isEqualTo(8);
 
       Awaitility.await().atMost(GiveUp.AFTER).until(() -> nodes.sharesWith(0, 1));
@@ -186,12 +189,13 @@ class LeftBehindIT {
       for (LedgerClient writer : writers) {
         Awaitility.await().atMost(GiveUp.AFTER).until(() -> writer.writes() > 300);
       }
-      do { // the bits of a write are cleared some seconds after it
+      do { // The bits of a write are cleared a few seconds after the write.
         for (int node = 0; node < 2; node++) {
           nodes.node(node).resume();
         }
         for (int node = 0; node < 2; node++) {
-          try (RawNbd client = nodes.connect(node)) { // the writers may both be at one node
+          try (RawNbd client =
+              nodes.connect(node)) { // Both writers may be connected to the same node.
             assertThat(client.write((16L + node) << 20, new byte[4096], false)).isZero();
           }
         }
@@ -222,7 +226,10 @@ class LeftBehindIT {
     }
   }
 
-  /** Makes the second member differ in these chunks, and sets their bits in a slot, on both. */
+  /**
+   * Makes the second member differ in these chunks, and sets their bits in one slot on both
+   * members.
+   */
   private static void leaveDirty(List<Path> files, int slot, int... chunks) throws IOException {
     for (Path file : files) {
       long start = bitsOf(file, slot);
@@ -286,7 +293,7 @@ class LeftBehindIT {
     }
   }
 
-  /** Lets all be copied and all nodes leave. */
+  /** Waits until all copying has finished, and makes all nodes leave. */
   private static void endInSync(SharedNodes nodes) throws IOException, InterruptedException {
     for (int node = 0; node < nodes.count(); node++) {
       if (nodes.node(node).isAlive()) {

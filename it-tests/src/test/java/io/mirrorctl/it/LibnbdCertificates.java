@@ -7,7 +7,10 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 
-/** An authority with a server's and a client's certificate, under the names that libnbd expects. */
+/**
+ * A certificate authority with a server certificate and a client certificate, under the file names
+ * that libnbd expects.
+ */
 final class LibnbdCertificates {
   private final Path directory;
 
@@ -15,7 +18,7 @@ final class LibnbdCertificates {
     this.directory = directory;
   }
 
-  /** Makes them anew, for the server {@code localhost}. */
+  /** Creates new certificates for the server {@code localhost}. */
   static LibnbdCertificates make(Path directory) {
     var files = new LibnbdCertificates(directory);
     try {
@@ -49,7 +52,7 @@ final class LibnbdCertificates {
     Tool.of(command).directory(directory).run();
   }
 
-  /** Where they are. */
+  /** Returns the directory that contains the certificates. */
   Path directory() {
     return directory;
   }
@@ -58,14 +61,14 @@ final class LibnbdCertificates {
     return directory.resolve("ca-cert.pem");
   }
 
-  /** A directory with the authority only, for clients without a certificate. */
+  /** Returns a directory that contains only the authority, for clients without a certificate. */
   Path anonymous() throws IOException {
     Path anonymous = Files.createDirectories(directory.resolve("anonymous"));
     Files.copy(authority(), anonymous.resolve("ca-cert.pem"));
     return anonymous;
   }
 
-  /** Options of a node that demands clients' certificates. */
+  /** Returns the options for a node that requires client certificates. */
   List<Object> ofNode() {
     return List.of(
         "--tls-cert",
@@ -77,7 +80,7 @@ final class LibnbdCertificates {
         "--tls-client-certs");
   }
 
-  /** Options of a command or node that reaches disks over TLS. */
+  /** Returns the options for a command or node that accesses disks over TLS. */
   List<Object> ofDisks() {
     return List.of(
         "--disk-tls-ca",

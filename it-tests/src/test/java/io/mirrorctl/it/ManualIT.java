@@ -17,9 +17,9 @@ import org.junit.jupiter.api.io.CleanupMode;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Types the manual's blocks of commands that show no output; {@link OperatingIT} has the others.
- * Each command must succeed. Directories of the host become directories of the test, disks become
- * files, and hosts become loopback addresses.
+ * Runs the manual's command blocks that show no output; {@link OperatingIT} covers the others. Each
+ * command must succeed. Host directories are replaced by test directories, disks by files, and
+ * hosts by loopback addresses.
  */
 @Tag("slow")
 class ManualIT {
@@ -29,7 +29,10 @@ class ManualIT {
   private static final String NET =
       "127.%d.%d.".formatted(100 + PROCESS / 256 % 100, PROCESS % 256);
 
-  /** {@code ready LOG} waits for the last server that was started. */
+  /**
+   * Shell definitions for the scripts. {@code ready LOG} waits for the most recently started
+   * server.
+   */
   private static final String PRELUDE =
       """
       exec 2>&1
@@ -51,14 +54,14 @@ class ManualIT {
   @TempDir(cleanup = CleanupMode.ON_SUCCESS)
   Path directory;
 
-  /** What a shell prints for these parts of a script. */
+  /** Runs these script fragments in a shell and returns its output. */
   private String type(String... parts) throws IOException {
     for (String place : List.of("bin", "etc/mirrorctl", "dev/disk/by-id")) {
       Files.createDirectories(directory.resolve(place));
     }
     program("mirrorctl", "exec '%s' \"$@\"".formatted(Launched.command().getFirst()));
-    program("systemctl", "echo systemctl \"$@\""); // UnitsTest looks at the units
-    Launched.of("--version").run(); // which may build it
+    program("systemctl", "echo systemctl \"$@\""); // UnitsTest checks the units.
+    Launched.of("--version").run(); // This may trigger the build.
     String script =
         String.join("\n", parts)
             .replaceAll(
@@ -142,7 +145,8 @@ class ManualIT {
             "truncate -s 128M /dev/disk/by-id/NEW /dev/disk/by-id/OLD",
             "mirrorctl grow vol --size max --wait",
             Manual.block("mounting.md", "attach vol --nbd"),
-            // not mounted: that needs CAP_SYS_RESOURCE, which containers lack. AttachIT has XFS
+            // The file system is unmounted, because an online resize needs CAP_SYS_RESOURCE, which
+            // containers lack. AttachIT covers XFS.
             "e2fsck -fp /run/mirrorctl/attach/vol/device",
             Manual.block("mounting.md", "resize2fs"),
             "mount /run/mirrorctl/attach/vol/device /data",
@@ -154,7 +158,10 @@ class ManualIT {
 
     assertThat(printed)
         .containsSubsequence(
-            "vol is degraded", "OLD holds all data", "the file is kept", "A node can start so.")
+            "vol is degraded",
+            "OLD holds all data",
+            "the file is kept",
+            "A node can start with this configuration.")
         .doesNotContain("the state is unknown")
         .doesNotContainPattern("mirrored:\nvol is ");
     assertThat(directory.resolve("etc/mirrorctl/n1.yaml")).content().contains("/NEW", "/OLD");
@@ -172,7 +179,9 @@ class ManualIT {
             "cat n1.log");
 
     assertThat(printed)
-        .contains("A node can start so.", Manual.block("reference.md", "ready name="));
+        .contains(
+            "A node can start with this configuration.",
+            Manual.block("reference.md", "ready name="));
     assertThat(directory.resolve("etc/mirrorctl/on-event")).isExecutable();
   }
 

@@ -29,7 +29,10 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** mdadm reads what the codecs wrote, and sees every field as it was meant. */
+/**
+ * Tests that mdadm reads the metadata that the codecs write, and interprets every field as
+ * intended.
+ */
 class MdadmReadsOurFormatIT {
   private static final String ARRAY_UUID = "447f425b:21f8c7b7:7413fd5d:9af5dfdb";
   private static final String DEVICE_UUID = "00010203:04050607:08090a0b:0c0d0e0f";
@@ -111,7 +114,7 @@ class MdadmReadsOurFormatIT {
 
   @Test
   void aMemberWithAnInternalBitmapAndBadBlocks() {
-    HostNeeds.requireRoot(); // mdadm lists bad blocks to nobody else
+    HostNeeds.requireRoot(); // mdadm lists bad blocks only for root.
     MemberLayout layout = layout(64 * MIB_SECTORS, BitmapKind.INTERNAL, 0, 65536);
     Superblock s = superblock(layout).with(Feature.BAD_BLOCKS).build();
     var bad = List.of(new SectorRange(3000, 3008), new SectorRange(4096, 5000));
@@ -283,7 +286,10 @@ class MdadmReadsOurFormatIT {
     return Tool.of(command).environment("TZ", "UTC").run();
   }
 
-  /** What mdadm says of the superblock, by its own names, without remarks and trailing blanks. */
+  /**
+   * Returns the superblock fields that mdadm prints, by mdadm's field names, without remarks and
+   * trailing blanks.
+   */
   private static Map<String, String> examine(MemberImage image) {
     Map<String, String> fields = fields(mdadm("--examine", image.file()).out().lines().toList());
     fields.computeIfPresent("Checksum", (_, text) -> text.replaceFirst("^[0-9a-f]+ - ", ""));
@@ -291,7 +297,10 @@ class MdadmReadsOurFormatIT {
     return fields;
   }
 
-  /** What mdadm says of the bitmap: first of all of it, then of each slot of a clustered one. */
+  /**
+   * Returns the bitmap fields that mdadm prints: first the common fields, then those of each slot
+   * of a clustered bitmap.
+   */
   private static List<Map<String, String>> examineBitmap(MemberImage image, int sectorBytes) {
     try (var device = SectorLoopDevice.attach(image.file(), sectorBytes)) {
       var parts = new ArrayList<List<String>>(List.of(new ArrayList<>()));

@@ -15,7 +15,9 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.TreeSet;
 
-/** Compares the members of an array with one another, past every engine. All must be in sync. */
+/**
+ * Compares the members of an array directly, without using the engine. All members must be in sync.
+ */
 final class MemberAudit {
   private static final int PIECE = 1 << 20;
 
@@ -26,7 +28,7 @@ final class MemberAudit {
     this.devices = devices;
   }
 
-  /** Reads the metadata of members that nobody writes to. */
+  /** Reads the metadata of members that no process is writing. */
   static MemberAudit of(List<? extends BlockDevice> devices) throws IOException {
     var audit = new MemberAudit(devices);
     for (BlockDevice device : devices) {
@@ -42,12 +44,12 @@ final class MemberAudit {
     throw new AssertionError("no superblock: " + metadata.get(member));
   }
 
-  /** Bits that are set, over all slots of a member. */
+  /** Returns the number of set bits in all slots of a member. */
   long dirtyChunks(int member) throws IOException {
     return slots(member).stream().mapToLong(SlotImage::dirtyChunks).sum();
   }
 
-  /** Slots of a member in which bits are set. */
+  /** Returns the number of slots of a member that have set bits. */
   long dirtySlots(int member) throws IOException {
     return slots(member).stream().filter(slot -> slot.dirtyChunks() > 0).count();
   }
@@ -64,7 +66,7 @@ final class MemberAudit {
     return slots;
   }
 
-  /** Array sectors in which the members differ, in the order of the array. */
+  /** Returns the array sectors in which the members differ, in ascending order. */
   List<Long> differences() throws IOException {
     var differing = new ArrayList<Long>();
     long size = superblock(0).size() * SectorRange.SECTOR_BYTES;
@@ -101,8 +103,9 @@ final class MemberAudit {
   }
 
   /**
-   * What a resync by this bitmap would miss: chunks in which members differ and whose bit is clear
-   * on one of them. Without a bitmap, all of them unless the superblocks ask for a full resync.
+   * Returns the chunks that a bitmap-based resync would miss: those in which the members differ and
+   * whose bit is clear on one of them. Without a bitmap, returns all differing chunks unless the
+   * superblocks request a full resync.
    */
   List<String> missedByTheBitmap(List<Long> differences) throws IOException {
     var missed = new ArrayList<String>();

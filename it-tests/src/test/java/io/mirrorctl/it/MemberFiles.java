@@ -21,18 +21,18 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
 
-/** Member files of new arrays, and what is in them while nobody uses them. */
+/** Creates the member files of new arrays, and inspects them while they are not in use. */
 final class MemberFiles {
   static final long CHUNK_BYTES = 256 << 10;
 
   private MemberFiles() {}
 
-  /** Makes sparse files and an array with an internal bitmap on them; all of them hold zeroes. */
+  /** Creates zero-filled sparse files, and an array with an internal bitmap on them. */
   static List<Path> create(long bytes, Path... files) {
     return create(BitmapKind.INTERNAL, bytes, files);
   }
 
-  /** The same with a clustered bitmap of four slots. */
+  /** Creates an array like {@link #create}, but with a clustered bitmap of four slots. */
   static List<Path> createShared(long bytes, Path... files) {
     return create(BitmapKind.CLUSTERED, bytes, files);
   }
@@ -52,14 +52,14 @@ final class MemberFiles {
     }
   }
 
-  /** Bits that are set, over all slots. */
+  /** Returns the number of set bits in all slots. */
   static long dirtyChunks(Path file) throws IOException {
     try (BlockDevice device = FileDevice.open(file, new DeviceAccess.ReadOnly())) {
       return MemberAudit.of(List.of(device)).dirtyChunks(0);
     }
   }
 
-  /** No slot of any member has a bit set, and their data areas are equal. */
+  /** Asserts that no slot of any member has a bit set, and that the data areas are identical. */
   static void assertEqualAndClean(List<Path> files) throws IOException {
     for (Path file : files) {
       assertThat(dirtyChunks(file)).as("bits set on %s", file).isZero();
@@ -67,7 +67,7 @@ final class MemberFiles {
     mirrorctl("compare", files.get(0), files.get(1)).run();
   }
 
-  /** Changes some bytes of the data area, behind everybody's back. */
+  /** Corrupts some bytes of the data area by writing directly to the file. */
   static void spoil(Path file, long offset) throws IOException {
     long start = superblock(file).dataOffset() * SectorRange.SECTOR_BYTES;
     byte[] other = new byte[4096];
@@ -77,7 +77,7 @@ final class MemberFiles {
     }
   }
 
-  /** Whether the data areas are equal. */
+  /** Returns whether the data areas are identical. */
   static boolean sameData(Path a, Path b) throws IOException {
     Superblock own = superblock(a);
     long start = own.dataOffset() * SectorRange.SECTOR_BYTES;
@@ -89,12 +89,12 @@ final class MemberFiles {
     }
   }
 
-  /** The value of {@code --assemble}. */
+  /** Returns the value for {@code --assemble}. */
   static String assemble(String name, List<Path> files) {
     return name + "=" + String.join(",", files.stream().map(Path::toString).toList());
   }
 
-  /** The command with these arguments as a process of its own. */
+  /** Returns an invocation of {@code mirrorctl} with these arguments in a separate process. */
   static Tool mirrorctl(Object... arguments) {
     var command = new ArrayList<Object>(Jvm.mirrorctl());
     command.addAll(List.of(arguments));

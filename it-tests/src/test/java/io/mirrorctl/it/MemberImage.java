@@ -14,7 +14,10 @@ import java.nio.channels.FileChannel;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 
-/** A sparse file with the metadata of a member, put together by hand: no data, no engine. */
+/**
+ * A sparse file with manually constructed member metadata. It contains no data and is created
+ * without the engine.
+ */
 final class MemberImage {
   private final Path file;
 
@@ -22,7 +25,7 @@ final class MemberImage {
     this.file = file;
   }
 
-  /** A new file of that many sectors with a superblock. */
+  /** Creates a file of the given number of sectors that contains a superblock. */
   static MemberImage create(Path file, long sectors, Superblock superblock) {
     var image = new MemberImage(file);
     image.write(sectors * SectorRange.SECTOR_BYTES - 1, ByteBuffer.allocate(1));
@@ -32,7 +35,7 @@ final class MemberImage {
     return image;
   }
 
-  /** Writes one slot: its header, and ones for the chunks that are dirty. */
+  /** Writes one slot: its header, and set bits for the dirty chunks. */
   MemberImage slot(BitmapArea area, int slot, BitmapHeader header, long... dirtyChunks) {
     long at = area.slotOffsetBytes(slot);
     write(at, BitmapHeaderCodec.encode(header));

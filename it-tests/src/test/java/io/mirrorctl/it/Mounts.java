@@ -11,8 +11,9 @@ final class Mounts {
   private Mounts() {}
 
   /**
-   * A shell for this script in a mount namespace of its own. The namespace drops its copies of the
-   * tests' mounts first, as they would keep the devices of other tests in use.
+   * Returns the command that runs this script in a separate mount namespace. The namespace first
+   * drops its copies of the tests' mounts, because they would keep the devices of other tests in
+   * use.
    */
   static List<String> shellApart(String script) {
     String drop = "awk '$2 ~ /junit/ { print $2 }' /proc/mounts | xargs -r umount -lq; ";
@@ -28,7 +29,7 @@ final class Mounts {
     }
   }
 
-  /** Takes a mount away, also one whose server is gone. Does nothing if there is none. */
+  /** Unmounts a path, even if its server has exited. Does nothing if the path is not mounted. */
   static void detach(Path path) {
     if (isMountPoint(path)) {
       Tool.of("umount", "--lazy", path).run();

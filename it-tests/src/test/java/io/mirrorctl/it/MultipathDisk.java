@@ -13,18 +13,18 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * LUN 0 of a target behind several paths, used as Linux's multipath does: by the best path there
- * is, or by the first one that works. A path that does not answer, or on which the LUN is not
- * ready, is left, and the command goes on by another one, as often as it takes.
+ * A multipath client for LUN 0 of a target, which behaves like Linux multipath. It uses either the
+ * best available path or the first working path. If a path does not respond or its LUN is not
+ * ready, the command is retried on another path, as often as necessary.
  *
- * <p>One request is in flight at a time; the others wait.
+ * <p>Only one request is in flight at a time; the others wait.
  */
 final class MultipathDisk implements RawDisk {
   private static final Duration ANSWER_LIMIT = Duration.ofSeconds(5);
 
   /**
-   * From the loss of a connection until its command goes by another path: what the manual asks of
-   * initiators.
+   * The delay between the loss of a connection and the retry of its command on another path, as the
+   * manual recommends for initiators.
    */
   private static final Duration RECOVERY = Duration.ofSeconds(5);
 
@@ -38,7 +38,7 @@ final class MultipathDisk implements RawDisk {
 
   private static final String MISCOMPARE = "e/1d00";
 
-  /** The command is not to be repeated, as it may have been done. */
+  /** The sense code for a command that must not be retried, because it may have been executed. */
   private static final String UNKNOWN_END = "4/4400";
 
   private static final int PORT_GROUP = 0x15;
@@ -53,7 +53,7 @@ final class MultipathDisk implements RawDisk {
   private int blockSize;
   private long size;
 
-  /** One way to the target, with a session when there is one. */
+  /** One path to the target, with its session if it has one. */
   private static final class Path {
     private final String portal;
     private final String target;
@@ -68,7 +68,7 @@ final class MultipathDisk implements RawDisk {
       this.isid = isid;
     }
 
-    /** Sends a command, after what the target has to tell first. */
+    /** Sends a command, after consuming any pending unit attentions. */
     private Answer send(String cdb, byte[] out, int inLength) throws IOException {
       if (session == null) {
         session = LibiscsiSession.login(portal, target, initiator, isid, ANSWER_LIMIT);
@@ -93,7 +93,10 @@ final class MultipathDisk implements RawDisk {
       return send("00 00000000 00", new byte[0], 0).status() == RawIscsi.GOOD;
     }
 
-    /** The access state of its port group; the best if the target knows no groups. */
+    /**
+     * Returns the access state of the path's port group, or the best state if the target has no
+     * port groups.
+     */
     private int state() throws IOException {
       ByteBuffer groups = ask("a3 0a 00000000 00001000 00 00");
       int own = group(ask("12 01 83 1000 00"));
@@ -105,7 +108,7 @@ final class MultipathDisk implements RawDisk {
       return 0;
     }
 
-    /** From the designators of the LUN. */
+    /** Returns the port group from the LUN's designators. */
     private static int group(ByteBuffer page) {
       for (int at = 4; at + 8 <= page.limit(); at += 4 + page.get(at + 3)) {
         if ((page.get(at + 1) & 0x3f) == PORT_GROUP) {
@@ -121,16 +124,16 @@ final class MultipathDisk implements RawDisk {
   }
 
   /**
-   * Finds the LUN, to be used by the path that the target likes best.
+   * Connects to the LUN, and uses the path that the target prefers.
    *
-   * @param isid of the first path; the others have the next ones
+   * @param isid the ISID of the first path; the other paths use the following values
    */
   static MultipathDisk connect(List<String> portals, String target, String initiator, int isid)
       throws IOException {
     return connect(new MultipathDisk(true), portals, target, initiator, isid);
   }
 
-  /** The same to be used by the first path that works, whatever the target likes. */
+  /** Connects to the LUN, and uses the first working path regardless of the target's preference. */
   static MultipathDisk connectInOrder(
       List<String> portals, String target, String initiator, int isid) throws IOException {
     return connect(new MultipathDisk(false), portals, target, initiator, isid);
@@ -149,16 +152,16 @@ final class MultipathDisk implements RawDisk {
     return disk;
   }
 
-  /** How often it has gone from one path to another. */
+  /** Returns the number of path switches so far. */
   int moves() {
     return moves.get();
   }
 
   /**
-   * Has the LUN carry out any command, see {@link LibiscsiSession#command}.
+   * Sends an arbitrary command to the LUN; see {@link LibiscsiSession#command}.
    *
-   * @return what ends it, but not what is to be heard before it, nor what says that it has to go by
-   *     another path, or later
+   * @return the final response, which is never a unit attention or a request to retry later or on
+   *     another path
    */
   synchronized Answer command(String cdb, byte[] out, int inLength) throws IOException {
     long end = System.nanoTime() + GiveUp.AFTER.toNanos();
@@ -187,8 +190,8 @@ final class MultipathDisk implements RawDisk {
   }
 
   /**
-   * The same by each path, all of which work: for the LUN they are initiators of their own. It may
-   * be done twice.
+   * Sends a command on every path, because the LUN treats each path as a separate initiator. All
+   * paths must work. The command may be executed twice.
    */
   synchronized void commandByEach(String cdb, byte[] out) throws IOException {
     for (Path path : paths) {
@@ -196,7 +199,8 @@ final class MultipathDisk implements RawDisk {
           await()
               .atMost(GiveUp.AFTER)
               .pollDelay(Duration.ZERO)
-              .ignoreExceptionsInstanceOf(IOException.class) // the session is lost: in a new one
+              .ignoreExceptionsInstanceOf(
+                  IOException.class) // If the session is lost, retry in a new session.
               .until(() -> path.send(cdb, out, 0), answer -> !isForLater(answer)));
     }
   }
@@ -207,12 +211,12 @@ final class MultipathDisk implements RawDisk {
         || answer.sense().equals(TRANSITIONING);
   }
 
-  /** The next command goes by the path that it would have taken first. */
+  /** Makes the next command use the preferred path again. */
   synchronized void failBack() {
     current = null;
   }
 
-  /** Finds the best path; false if there is none now. */
+  /** Selects the best path, and returns false if none is currently available. */
   private boolean choose() {
     int best = UNUSABLE;
     for (Path path : paths) {
@@ -223,7 +227,7 @@ final class MultipathDisk implements RawDisk {
           current = path;
         }
       } catch (IOException e) {
-        // it has no session now
+        // The path currently has no session.
       }
     }
     if (current != null && current != last) {
@@ -260,7 +264,10 @@ final class MultipathDisk implements RawDisk {
     return done(answer);
   }
 
-  /** Who is told of an error that is none of a path wants to know which. */
+  /**
+   * Returns 0 for a successful response, and otherwise throws an error that shows the status and
+   * sense.
+   */
   private static int done(Answer answer) {
     if (answer.status() != RawIscsi.GOOD) {
       throw new AssertionError("status %x, sense %s".formatted(answer.status(), answer.sense()));
@@ -273,14 +280,15 @@ final class MultipathDisk implements RawDisk {
     return done(command(cdb(0x8a, durable ? 0x08 : 0, offset, data.length), data, 0));
   }
 
-  /** Writes, and returns what that has ended with. */
+  /** Writes data and returns the final response. */
   Answer write(long offset, byte[] data) throws IOException {
     return command(cdb(0x8a, 0, offset, data.length), data, 0);
   }
 
   /**
-   * Writes a block if it has this content (COMPARE AND WRITE); false if it has another one, or
-   * nobody knows. It may also have that by this call, whose answer was lost: read what is there.
+   * Writes a block if it has the expected content (COMPARE AND WRITE). Returns false if the content
+   * differs or the outcome is unknown. The difference may also result from this call if its
+   * response was lost, so the caller must read the block.
    */
   boolean compareAndWrite(long offset, byte[] known, byte[] next) throws IOException {
     byte[] both = ByteBuffer.allocate(2 * blockSize).put(known).put(next).array();
@@ -303,7 +311,7 @@ final class MultipathDisk implements RawDisk {
     return done(command("35 00 00000000 00 0000 00", new byte[0], 0));
   }
 
-  /** Ends commands that wait for a path. */
+  /** Aborts the commands that are waiting for a path. */
   @Override
   public void close() {
     closed = true;

@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** An array of a file and an NBD export whose server goes away and comes back. */
+/** Tests an array that consists of a file and an NBD export whose server stops and restarts. */
 class NbdMemberIT {
   private static final long MEMBER_BYTES = 32 << 20;
 
@@ -103,7 +103,7 @@ class NbdMemberIT {
     }
   }
 
-  /** Everything that was written is there, and on all members. */
+  /** Asserts that all written data is present on all members. */
   private static void assertIntact(ServedArray array, WriteLedger ledger)
       throws IOException, InterruptedException {
     array.awaitIdle();

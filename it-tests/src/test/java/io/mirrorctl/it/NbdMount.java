@@ -8,8 +8,8 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * An NBD export used as a disk of this machine: nbdfuse shows it as a file, a loop device makes it
- * a disk, and an ext4 file system lies on that. Needs root.
+ * An NBD export used as a local disk. nbdfuse exposes the export as a file, a loop device turns the
+ * file into a disk, and the disk holds an ext4 file system. Requires root.
  */
 public final class NbdMount implements AutoCloseable {
   private final Path directory;
@@ -29,7 +29,7 @@ public final class NbdMount implements AutoCloseable {
   /**
    * Connects to an export.
    *
-   * @param directory for the mount points and the log of nbdfuse; made by this call
+   * @param directory the directory for the mount points and the nbdfuse log; this method creates it
    */
   public static NbdMount connect(String uri, Path directory) {
     HostNeeds.requireRoot();
@@ -55,17 +55,17 @@ public final class NbdMount implements AutoCloseable {
     }
   }
 
-  /** The export as a block device. */
+  /** Returns the block device of the export. */
   public Path device() {
     return loop.path();
   }
 
-  /** Where the file system is mounted. */
+  /** Returns the mount point of the file system. */
   public Path root() {
     return mountPoint;
   }
 
-  /** Makes an ext4 file system; what was there is lost. */
+  /** Creates an ext4 file system, destroying any existing data. */
   public NbdMount format() {
     Tool.of("mkfs.ext4", "-q", "-F", "-E", "nodiscard", device()).run();
     return this;
@@ -87,17 +87,17 @@ public final class NbdMount implements AutoCloseable {
     Tool.of("umount", mountPoint).run();
   }
 
-  /** Fails unless the file system, not mounted at the moment, is without a fault. */
+  /** Fails unless the file system, which must be unmounted, is free of errors. */
   public void check() {
     Tool.of("e2fsck", "-f", "-n", device()).run();
   }
 
-  /** The directory of this mount, with the log of nbdfuse. */
+  /** Returns the directory of this mount, which contains the nbdfuse log. */
   public Path directory() {
     return directory;
   }
 
-  /** Unmounts and disconnects, also when the server has gone away. */
+  /** Unmounts and disconnects, even if the server has exited. */
   @Override
   public void close() {
     if (Mounts.isMountPoint(mountPoint)) {

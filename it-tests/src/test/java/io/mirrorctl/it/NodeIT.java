@@ -85,7 +85,7 @@ class NodeIT {
     assertThat(node.ready().nbd().get(1)).matches("127\\.0\\.0\\.1:[1-9][0-9]*");
     try (NbdDevice client = connect(node)) {
       Awaitility.await()
-          .until(() -> { // the bits of a write are cleared some seconds after it
+          .until(() -> { // The bits of a write are cleared a few seconds after the write.
             client.write(0, random(1 << 20, 1), WriteOption.NONE);
             return MemberFiles.dirtyChunks(disks.get(0)) > 0;
           });
@@ -94,7 +94,7 @@ class NodeIT {
     }
     assertThat(node.log().lines())
         .filteredOn(line -> !line.contains("its superblocks call it test; here it is m"))
-        .hasSize(1); // the ready line is all else that it had to say
+        .hasSize(1); // The only other output is the ready line.
     assertThat(directory.resolve("node.sock")).doesNotExist();
     assertThat(directory.resolve("nbd.sock")).doesNotExist();
     for (Path disk : disks) {
@@ -112,7 +112,7 @@ class NodeIT {
     ByteBuffer data = random(1 << 17, 2);
     try (NodeProcess node = node(disks)) {
       try (NbdDevice client = connect(node)) {
-        do { // the bits of a write are cleared some seconds after it
+        do { // The bits of a write are cleared a few seconds after the write.
           node.resume();
           client.write(4 << 20, data.duplicate(), WriteOption.NONE);
           client.flush();
@@ -121,7 +121,8 @@ class NodeIT {
         node.kill();
       }
       MemberFiles.spoil(
-          disks.get(1), (4 << 20) + (3 << 16)); // as if an unanswered write had got to one only
+          disks.get(1),
+          (4 << 20) + (3 << 16)); // Simulates an unacknowledged write that reached only one member.
 
       node.restart();
       ArrayDetail array =

@@ -12,8 +12,8 @@ import java.time.Duration;
 import org.awaitility.Awaitility;
 
 /**
- * Two nodes as processes, without arrays at first. One of them can be lost and come back; its way
- * to ZooKeeper, which survives both, can be cut.
+ * A fixture of two node processes, initially without arrays. One of the nodes can be taken down and
+ * brought back, and its connection to ZooKeeper can be cut. ZooKeeper outlives both nodes.
  */
 final class NodePair implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(15);
@@ -23,20 +23,20 @@ final class NodePair implements AutoCloseable {
   private final NodeProcess weak;
   private final NodeProcess strong;
 
-  /** How a node is lost. */
+  /** The way in which a node is taken down. */
   enum Loss {
-    /** Not at all. */
+    /** The node stays up. */
     NONE,
-    /** It is told to end, and does so in order. */
+    /** The node is asked to stop, and shuts down cleanly. */
     STOP,
     /** SIGKILL. */
     KILL,
-    /** SIGSTOP, until its session is over. */
+    /** SIGSTOP, until the node's session has expired. */
     PAUSE,
-    /** It does not reach ZooKeeper until its session is over. */
+    /** The node cannot reach ZooKeeper until its session has expired. */
     CUT;
 
-    /** Whether the node comes back without its arrays. */
+    /** Returns whether the process exits, so that the node comes back without its arrays. */
     boolean endsTheProcess() {
       return this == STOP || this == KILL;
     }
@@ -51,9 +51,9 @@ final class NodePair implements AutoCloseable {
   }
 
   /**
-   * Starts them.
+   * Starts both nodes.
    *
-   * @param directory for sockets, logs and ZooKeeper's data
+   * @param directory the directory for sockets, logs and ZooKeeper's data
    */
   static NodePair start(Path directory) throws IOException {
     Files.createDirectories(directory);
@@ -81,7 +81,7 @@ final class NodePair implements AutoCloseable {
         "unix:" + directory.resolve(name + ".nbd"));
   }
 
-  /** The one that can be lost. */
+  /** Returns the node that can be taken down. */
   NodeProcess weak() {
     return weak;
   }
@@ -90,7 +90,10 @@ final class NodePair implements AutoCloseable {
     return strong;
   }
 
-  /** Returns when the other node knows that it is gone, or at once if it is not to be lost. */
+  /**
+   * Takes the node down and waits until the other node has noticed. Returns immediately if the node
+   * is to stay up.
+   */
   void lose(Loss loss) {
     switch (loss) {
       case NONE -> {
@@ -104,7 +107,7 @@ final class NodePair implements AutoCloseable {
     awaitNodes(1);
   }
 
-  /** Returns when both nodes are in the cluster again. */
+  /** Brings the node back, and waits until both nodes are in the cluster again. */
   void bringBack(Loss loss) {
     switch (loss) {
       case NONE -> {}
@@ -124,7 +127,7 @@ final class NodePair implements AutoCloseable {
                 == count);
   }
 
-  /** What both have said, and where their threads are. */
+  /** Returns the logs and thread dumps of both nodes. */
   String logs() {
     weak.resume();
     weak.dumpThreads();

@@ -8,8 +8,8 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * A node as a process of its own, from the classes under test, which serves once this object
- * exists.
+ * A node that runs the classes under test in a separate process. The node is ready by the time this
+ * object has been created.
  */
 public final class NodeProcess implements AutoCloseable {
   private static final String READY = "ready ";
@@ -28,20 +28,20 @@ public final class NodeProcess implements AutoCloseable {
   /**
    * Starts {@code mirrorctl node} and waits for its ready line.
    *
-   * @param log takes what the node prints; must not exist yet
-   * @param arguments those behind the word {@code node}
+   * @param log the file for the node's output; must not exist yet
+   * @param arguments the arguments after {@code node}
    */
   public static NodeProcess start(Path log, Object... arguments) {
     return new NodeProcess(nodeCommand(arguments), log);
   }
 
-  /** The same for a node that keeps its targets in a directory of its own. */
+  /** Starts a node that stores its targets in its own state directory. */
   static NodeProcess startIn(Path state, Path log, Object... arguments) {
     return startWith("XDG_STATE_HOME=" + state, log, arguments);
   }
 
   /**
-   * The same for a node with a variable in its environment.
+   * Starts a node with an additional environment variable.
    *
    * @param variable {@code NAME=VALUE}
    */
@@ -71,7 +71,7 @@ public final class NodeProcess implements AutoCloseable {
   }
 
   private List<String> readyLines() {
-    // a line without its end is still being written
+    // A line without a newline is still being written.
     String text = log();
     return text.substring(0, text.lastIndexOf('\n') + 1)
         .lines()
@@ -79,17 +79,17 @@ public final class NodeProcess implements AutoCloseable {
         .toList();
   }
 
-  /** What the node said when it began to serve. */
+  /** Returns the ready line that the node printed when it began to serve. */
   public Ready ready() {
     return ready;
   }
 
-  /** Everything the node has printed, over all its restarts. */
+  /** Returns all output of the node, across all its restarts. */
   public String log() {
     return process.log();
   }
 
-  /** Has the node, if it runs, print into its log where its threads are. */
+  /** Makes the node, if it is running, print a thread dump to its log. */
   void dumpThreads() {
     process.dumpThreads();
   }
@@ -102,27 +102,27 @@ public final class NodeProcess implements AutoCloseable {
     return process.pid();
   }
 
-  /** SIGKILL: the node is gone when this returns. */
+  /** Sends SIGKILL and waits until the process has exited. */
   public void kill() {
     process.kill();
   }
 
-  /** SIGTERM: the node drains and leaves; returns its exit status. */
+  /** Sends SIGTERM, so that the node drains and leaves, and returns its exit status. */
   public int terminate() {
     return process.terminate();
   }
 
-  /** SIGSTOP. */
+  /** Sends SIGSTOP. */
   public void pause() {
     process.pause();
   }
 
-  /** SIGCONT. */
+  /** Sends SIGCONT. */
   public void resume() {
     process.resume();
   }
 
-  /** Starts the same command again after the node has ended, and waits for its ready line. */
+  /** Runs the same command again after the node has exited, and waits for its ready line. */
   public void restart() {
     if (process.isAlive()) {
       throw new IllegalStateException("the node still runs");
@@ -166,7 +166,7 @@ public final class NodeProcess implements AutoCloseable {
           Map.copyOf(fields));
     }
 
-    /** The NBD URI of an export at the node's first address. */
+    /** Returns the NBD URI of an export at the node's first address. */
     public String uri(String export) {
       String address = nbd.getFirst();
       return address.startsWith("unix:")

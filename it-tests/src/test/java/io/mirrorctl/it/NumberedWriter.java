@@ -12,18 +12,19 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * A client that writes blocks of its own part of an array over and over, each time with a higher
- * number, and knows which of them were acknowledged.
+ * A client that repeatedly writes the blocks of its own part of an array, each time with a higher
+ * sequence number, and tracks which writes were acknowledged.
  *
- * <p>It slows down while nobody asks for its {@link #count}, as it would take the processors from
- * what the test is waiting for. So ask just before a fault that is to meet many writes.
+ * <p>The client slows down while {@link #count} is not being called, so that it does not take CPU
+ * time from the work that the test is waiting for. Call {@link #count} just before a fault that
+ * should coincide with many writes.
  */
 final class NumberedWriter implements AutoCloseable {
   static final int BLOCK = 4096;
   static final int BLOCKS = 64;
   private static final int SECTOR = 512;
 
-  /** After each write, as tests beside this one need the processors too. */
+  /** The pause after each write, which leaves CPU time for concurrent tests. */
   private static final Duration REST = Duration.ofMillis(2);
 
   private static final int SLOWER = 20;
@@ -44,12 +45,12 @@ final class NumberedWriter implements AutoCloseable {
     this.ended = CompletableFuture.supplyAsync(this::writeUntilTheEnd, Env.system().io());
   }
 
-  /** Begins to write from this offset on. */
+  /** Starts writing at the given offset. */
   static NumberedWriter start(NbdDevice client, long start) {
     return start(client, start, REST);
   }
 
-  /** The same, with so long a rest after each write. */
+  /** Starts writing at the given offset, with the given pause after each write. */
   static NumberedWriter start(NbdDevice client, long start, Duration rest) {
     return new NumberedWriter(client, start, rest);
   }
@@ -79,24 +80,29 @@ final class NumberedWriter implements AutoCloseable {
     device.write(start + (long) block * BLOCK, data.flip(), WriteOption.NONE);
   }
 
-  /** How many writes were acknowledged. */
+  /** Returns the number of acknowledged writes. */
   long count() {
     pace.hurry();
     return count;
   }
 
-  /** Complete when it writes no more: with the error that ended it, if one did. */
+  /**
+   * Returns a future that completes when the writer stops, with the error that stopped it, if any.
+   */
   CompletableFuture<Optional<IOException>> ended() {
     return ended;
   }
 
-  /** Finishes the write under way and writes no more. */
+  /** Completes the write in flight and stops writing. */
   Optional<IOException> stop() {
     stopped = true;
     return ended.join();
   }
 
-  /** Every sector must hold what was acknowledged last, or the write that was under way then. */
+  /**
+   * Checks that every sector holds either the last acknowledged write or the write that was in
+   * flight after it.
+   */
   void check(BlockDevice device) throws IOException {
     for (int block = 0; block < BLOCKS; block++) {
       ByteBuffer found = read(device, start, block);

@@ -20,26 +20,27 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /**
- * Types the commands of the manual's examples, each page in one shell, and compares what they print
- * with the page. In a console block, a line that begins with {@code $} is a command. So is one in a
- * comment, which prints nothing. An output line {@code ...} stands for one or more omitted lines.
+ * Runs the commands of the manual's examples, each page in one shell, and compares their output
+ * with the page. In a console block, a line that begins with {@code $} is a command. Such a line in
+ * a comment is also a command, and must print nothing. An output line {@code ...} stands for one or
+ * more omitted lines.
  */
 @Tag("slow")
 class OperatingIT {
   private static final Path DOCUMENTS = Path.of("../docs");
   private static final Pattern HIDDEN = Pattern.compile("<!-- \\$ (.*) -->");
 
-  /** Takes the place of 127.0.0.1, whose ports other tests may use. */
+  /** The address that replaces 127.0.0.1, whose ports other tests may use. */
   private static final String HERE = "127.7.1.1";
 
-  /** What differs in every run. It may differ from the document, and nothing else may. */
+  /** The output that varies between runs. Only this output may differ from the document. */
   private static final Pattern VARIES =
       Pattern.compile(
           "\\b[0-9a-f]{8}(:[0-9a-f]{8}){3}\\b" // UUIDs
               + "|(?m:^)\\d(?= +n\\d )" // node numbers, which depend on the order of joining
               + "|\\b\\d{4}-\\d\\d-\\d\\dT[0-9:.]+Z");
 
-  /** Said only by what takes a while. */
+  /** Progress output, which only slow operations print. */
   private static final Pattern PROGRESS =
       Pattern.compile(
           "^(resync|recovery|check|repair|checksums|compare of [^:]*): \\d+ %.*\n",
@@ -59,7 +60,7 @@ class OperatingIT {
     List<String> printed;
     try {
       printed = run(steps);
-    } catch (AssertionError e) { // a step waits for something that does not come
+    } catch (AssertionError e) { // A step timed out while waiting.
       printLogs();
       throw e;
     }
@@ -105,7 +106,7 @@ class OperatingIT {
     return steps;
   }
 
-  /** What each command printed; those that were not reached are missing. */
+  /** Returns the output of each command. Commands that were not reached are omitted. */
   private List<String> run(List<Step> steps) throws IOException {
     String text =
         type(
@@ -125,7 +126,7 @@ class OperatingIT {
     return printed;
   }
 
-  /** What a shell prints that has mirrorctl and an empty directory. */
+  /** Runs commands in a shell that has mirrorctl and an empty directory, and returns the output. */
   private String type(String commands) throws IOException {
     Path programs = Files.createDirectory(directory.resolve("bin"));
     Path disks = Files.createDirectory(directory.resolve("disks"));
@@ -157,7 +158,10 @@ class OperatingIT {
     return "--- line %d".formatted(step.line);
   }
 
-  /** The filling of a disk may have begun when a command looks, and bits of it may still be set. */
+  /**
+   * Normalizes output that depends on timing. A rebuild may already have started when a command
+   * runs, and its bits may still be set.
+   */
   private static String sameInEveryRun(String output) {
     return VARIES
         .matcher(PROGRESS.matcher(output).replaceAll(""))

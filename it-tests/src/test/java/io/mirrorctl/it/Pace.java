@@ -5,9 +5,9 @@ import java.time.Duration;
 import java.util.concurrent.TimeUnit;
 
 /**
- * How long the clients of a test rest between requests. They are quick for some hundred requests,
- * so that a fault meets many. Then they slow down, and leave the processors to what the test waits
- * for.
+ * Controls how long the clients of a test pause between requests. The pauses are short for the
+ * first few hundred requests, so that a fault coincides with many requests. They then grow, to
+ * leave CPU time for the work that the test is waiting for.
  */
 final class Pace {
   private static final int QUICK_REQUESTS = 300;
@@ -21,7 +21,7 @@ final class Pace {
     this.slow = slow;
   }
 
-  /** Something is about to happen: rests end, and the next ones are short. */
+  /** Ends the current pauses and shortens the next ones, in preparation for a fault. */
   synchronized void hurry() {
     if (quickLeft <= 0) {
       notifyAll();
@@ -29,7 +29,7 @@ final class Pace {
     quickLeft = QUICK_REQUESTS;
   }
 
-  /** To be called after each request. */
+  /** Pauses the calling client. Must be called after each request. */
   synchronized void rest() throws InterruptedIOException {
     try {
       TimeUnit.NANOSECONDS.timedWait(this, (quickLeft-- > 0 ? quick : slow).toNanos());

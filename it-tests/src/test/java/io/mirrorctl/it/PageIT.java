@@ -9,7 +9,7 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The page of a node in a real browser. */
+/** Tests a node's status page in a real browser. */
 class PageIT {
   private static final Duration SESSION = Duration.ofSeconds(9);
 

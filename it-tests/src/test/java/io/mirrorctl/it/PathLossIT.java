@@ -25,7 +25,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that each have their own way to one of the disks, and one way that is cut. */
+/**
+ * Tests nodes that each have their own path to one of the disks, when one of those paths is cut.
+ */
 class PathLossIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long PART = 4 << 20;

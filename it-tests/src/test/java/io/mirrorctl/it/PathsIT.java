@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Initiators write to a LUN by two paths, of which one after the other is cut. */
+/** Tests initiators that write to a LUN over two paths, which are cut in turn. */
 class PathsIT {
   private static final String TARGET = "iqn.2026-01.com.example:disks";
   private static final String INITIATOR = "iqn.2026-01.com.example:host";

@@ -31,7 +31,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** libiscsi's initiator at a LUN with two port groups, of which one is not ready. */
+/** Tests libiscsi's initiator against a LUN with two port groups, one of which is not ready. */
 class PortGroupsIT {
   private static final String TARGET = "iqn.2026-01.com.example:disks";
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
@@ -86,7 +86,7 @@ class PortGroupsIT {
     return LibiscsiSession.login(portal, TARGET, INITIATOR, isid, Duration.ofSeconds(30));
   }
 
-  /** The outcome of a command that moves no data, after what there is to tell. */
+  /** Returns the outcome of a command that transfers no data, after any pending unit attentions. */
   private static String outcome(LibiscsiSession session, String cdb) throws IOException {
     LibiscsiSession.Answer answer;
     do {

@@ -15,8 +15,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * An initiator shuts others out of LUNs that two nodes serve together, while one of the nodes gets
- * into trouble. {@code -Dcrash.seed=N} makes other choices.
+ * Tests an initiator that preempts other initiators on LUNs that two nodes serve together, while
+ * one of the nodes suffers a fault. {@code -Dcrash.seed=N} sets the random seed.
  */
 @Tag("slow")
 class PreemptedHostsIT {
@@ -37,7 +37,7 @@ class PreemptedHostsIT {
     run(List.of(HeadTrouble.KILLED, HeadTrouble.STOPPED));
   }
 
-  /** {@code -Dcrash.rounds=N} for another number than 100. */
+  /** {@code -Dcrash.rounds=N} sets the number of rounds (default 100). */
   @Tag("nightly")
   @Test
   void nothingOfThemIsWrittenInManyRounds() throws IOException, InterruptedException {
@@ -71,10 +71,10 @@ class PreemptedHostsIT {
   }
 
   /**
-   * Has an initiator of each LUN shut the others out.
+   * Makes one initiator of each LUN preempt the others.
    *
-   * @param before LUNs at which that is answered before the trouble begins; with the others it
-   *     begins together with it
+   * @param before the LUNs on which the preemption completes before the fault begins; on the other
+   *     LUNs it starts together with the fault
    */
   private void round(
       JointHeads heads,

@@ -15,7 +15,7 @@ import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 
-/** A qemu-io that has an export open and carries out one command after the other. */
+/** A qemu-io process that has an export open and executes commands one at a time. */
 final class QemuIo implements AutoCloseable {
   private static final String MARK = "no-such-command-";
   private static final String END = "";
@@ -32,7 +32,7 @@ final class QemuIo implements AutoCloseable {
     Thread.ofVirtual().start(this::readOutput);
   }
 
-  /** Opens an export as a guest's disk without a cache on this host. */
+  /** Opens an export as a guest disk, without a host cache. */
   static QemuIo open(String uri) {
     HostNeeds.requirePrograms("stdbuf", "qemu-io");
     try {
@@ -49,12 +49,12 @@ final class QemuIo implements AutoCloseable {
     try (var lines = new BufferedReader(new InputStreamReader(process.getInputStream(), UTF_8))) {
       lines.lines().filter(line -> !line.equals(END)).forEach(output::add);
     } catch (IOException | UncheckedIOException e) {
-      // it was killed
+      // The process was killed.
     }
     output.add(END);
   }
 
-  /** Runs a command, which must succeed: reads with {@code -P} also find the pattern. */
+  /** Runs a command, which must succeed. A read with {@code -P} must also match the pattern. */
   void run(String command) throws IOException, InterruptedException {
     input.write(command + "\n");
     List<String> said = outputUpTo(MARK + ++commands);
@@ -69,8 +69,8 @@ final class QemuIo implements AutoCloseable {
   }
 
   /**
-   * It says nothing when a flush is done, but it complains of commands that it does not know; and
-   * it may look at what it has read only when more comes.
+   * Reads output up to a marker. qemu-io prints nothing when a flush completes, but it does report
+   * unknown commands. It may also process buffered input only when more input arrives.
    */
   private List<String> outputUpTo(String mark) throws IOException, InterruptedException {
     List<String> said = new ArrayList<>();
@@ -94,7 +94,7 @@ final class QemuIo implements AutoCloseable {
     throw new AssertionError("qemu-io does not answer: " + said);
   }
 
-  /** Closes the disk as a guest does that ends. */
+  /** Closes the disk as a guest does when it shuts down. */
   void quit() throws IOException {
     input.write("quit\n");
     input.close();

@@ -3,17 +3,16 @@ package io.mirrorctl.it;
 import java.io.IOException;
 
 /**
- * A connection to an array by one of the protocols, written from the protocol alone: what tests
- * believe of an array must not hang on the product's own clients. Only {@link MultipathDisk}
- * reconnects and repeats requests.
+ * A connection to an array over one of the protocols, implemented from the protocol specification
+ * alone, so that test results do not depend on the product's own clients. Only {@link
+ * MultipathDisk} reconnects and retries requests.
  *
- * <p>Any number of threads may have requests in flight. Their results are 0 for success, and the
- * protocol's own number of the failure otherwise; a connection that is lost is an {@link
- * IOException}.
+ * <p>Any number of threads may have requests in flight. A request returns 0 on success, and
+ * otherwise the protocol's error code. A lost connection causes an {@link IOException}.
  */
 interface RawDisk extends AutoCloseable {
 
-  /** In bytes. */
+  /** Returns the size in bytes. */
   long size();
 
   int read(long offset, byte[] into) throws IOException;

@@ -41,7 +41,7 @@ final class RawIscsi implements RawDisk {
   private final Object sending = new Object();
   private int commandNumber = 1;
 
-  /** Bytes that may go along with a command. */
+  /** The maximum number of bytes of immediate data in a command. */
   private int mostAlong;
 
   private volatile int expectedStatus;
@@ -50,7 +50,7 @@ final class RawIscsi implements RawDisk {
   private long size;
   private boolean thin;
 
-  /** What a command was answered; the data is as long as was asked for, or holds the sense data. */
+  /** The response to a command. The data has the requested length, or contains the sense data. */
   record Answer(int status, ByteBuffer data) {}
 
   private record Task(ByteBuffer out, ByteBuffer in, CompletableFuture<Answer> answer) {}
@@ -71,10 +71,10 @@ final class RawIscsi implements RawDisk {
   }
 
   /**
-   * Logs in, and hears what the target tells new sessions.
+   * Logs in, and consumes the unit attentions that the target reports to new sessions.
    *
-   * @param isid tells sessions of one initiator apart
-   * @param dataComesLater whether the data of writes waits until the target asks for it
+   * @param isid distinguishes the sessions of one initiator
+   * @param dataComesLater whether write data is sent only when the target requests it
    */
   static RawIscsi login(
       String portal, String target, String initiator, int isid, boolean dataComesLater)
@@ -113,7 +113,7 @@ final class RawIscsi implements RawDisk {
                 "MaxRecvDataSegmentLength=" + SEGMENT,
                 "")
             .getBytes(UTF_8);
-    // from the operational stage to the full feature phase at once
+    // Go directly from the operational stage to the full feature phase.
     ByteBuffer header = header(IMMEDIATE | LOGIN, 0x87, 0);
     header.putLong(8, (long) isid << 16).putInt(24, commandNumber);
     send(header, ByteBuffer.wrap(keys), 0, keys.length);
@@ -172,7 +172,7 @@ final class RawIscsi implements RawDisk {
     return command(blocks(0x8a, durable ? 0x08 : 0, offset, data.length), data, 0).status;
   }
 
-  /** Has the LUN give the blocks back if it can. */
+  /** Asks the LUN to deallocate the blocks, if it supports that. */
   @Override
   public int writeZeroes(long offset, int length) throws IOException {
     return command(blocks(0x93, thin ? 0x08 : 0, offset, length), new byte[blockSize], 0).status;
@@ -196,10 +196,10 @@ final class RawIscsi implements RawDisk {
   }
 
   /**
-   * Has the target carry out any command.
+   * Sends an arbitrary command to the target.
    *
-   * @param out what goes to the target
-   * @param inLength how much comes from it at most
+   * @param out the data to send to the target
+   * @param inLength the maximum number of bytes to receive
    */
   Answer command(ByteBuffer cdb, byte[] out, int inLength) throws IOException {
     int tag;
@@ -277,7 +277,7 @@ final class RawIscsi implements RawDisk {
     send(header, data, offset, ready.getInt(44));
   }
 
-  /** A target that is not answered lets no writes begin. */
+  /** Responds to a ping. A target starts no writes while its ping is unanswered. */
   private void pong(ByteBuffer ping) throws IOException {
     if (ping.getInt(20) != -1) {
       synchronized (sending) {

@@ -98,7 +98,7 @@ final class RawNbd implements RawDisk {
     return size;
   }
 
-  /** Whether a flush on one connection covers what others have written. */
+  /** Returns whether a flush on one connection covers the writes of other connections. */
   boolean multiConn() {
     return (flags & CAN_MULTI_CONN) != 0;
   }
@@ -123,7 +123,7 @@ final class RawNbd implements RawDisk {
     return request(FLUSH, 0, 0, 0, new byte[0], Optional.empty());
   }
 
-  /** Sends a request as it is, and waits for its answer. */
+  /** Sends a request unmodified, and waits for its response. */
   int request(
       int command,
       int requestFlags,

@@ -29,7 +29,10 @@ final class ReleasedProgram {
     this.directory = directory;
   }
 
-  /** Compiles it, unless an earlier test has; skips the test where the checkout has no history. */
+  /**
+   * Compiles the release, unless an earlier test has done so. Skips the test if the checkout has no
+   * history.
+   */
   static ReleasedProgram of(String commit) throws IOException {
     HostNeeds.requirePrograms("git", "tar");
     Path directory = Path.of("target", "released", commit).toAbsolutePath();
@@ -40,7 +43,7 @@ final class ReleasedProgram {
     }
     Path lock = Files.createDirectories(directory).resolve("lock");
     try (FileChannel file = FileChannel.open(lock, CREATE, WRITE);
-        FileLock _ = file.lock()) { // classes beside this one may need it too
+        FileLock _ = file.lock()) { // Test classes that run concurrently may need the same release.
       if (!Files.exists(directory.resolve("done"))) {
         program.compile(commit);
         Files.createFile(directory.resolve("done"));
@@ -89,7 +92,7 @@ final class ReleasedProgram {
     }
   }
 
-  /** What this release uses, without its own classes. */
+  /** Returns the class path of the current release's libraries, without its own classes. */
   static String libraries() {
     return String.join(
         File.pathSeparator,
@@ -108,7 +111,7 @@ final class ReleasedProgram {
     return directory.resolve("classes");
   }
 
-  /** The command that runs it. */
+  /** Returns the command line that runs the release. */
   List<String> command(Object... arguments) {
     String classPath = classes() + File.pathSeparator + libraries();
     var command = new ArrayList<>(Jvm.java("-cp", classPath, "io.mirrorctl.cli.Main"));

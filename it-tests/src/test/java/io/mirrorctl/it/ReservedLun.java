@@ -16,8 +16,8 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Initiators that have reserved a LUN together, and write by both heads, until another one shuts
- * them out. They do not know that, and go on.
+ * A fixture in which several initiators share a reservation on a LUN and write through both heads
+ * until another initiator preempts them. They are unaware of the preemption and keep writing.
  */
 final class ReservedLun implements AutoCloseable {
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
@@ -33,7 +33,7 @@ final class ReservedLun implements AutoCloseable {
   private static final int READ_KEYS = 0;
   private static final int READ_RESERVATION = 1;
 
-  /** Keys; initiators write theirs. */
+  /** Reservation keys. Each initiator writes its own key as data. */
   private static final int SURVIVOR = 1;
 
   private static final int VICTIM = 2;
@@ -42,7 +42,7 @@ final class ReservedLun implements AutoCloseable {
   private final MultipathDisk survivor;
   private final List<Victim> victims = new ArrayList<>();
 
-  /** Writes on and on, whatever the answer is. */
+  /** An initiator that keeps writing regardless of the responses. */
   private static final class Victim {
     private final MultipathDisk disk;
     private final Pace pace = new Pace(Duration.ofMillis(2), Duration.ofMillis(50));
@@ -79,7 +79,7 @@ final class ReservedLun implements AutoCloseable {
       pace.rest();
     }
 
-    /** Returns when some more of its writes have ended in this way. */
+    /** Waits until several more writes have ended with the outcome that this counter tracks. */
     private void awaitMore(AtomicLong count) {
       pace.hurry();
       long before = count.get();
@@ -113,7 +113,10 @@ final class ReservedLun implements AutoCloseable {
     return data;
   }
 
-  /** PERSISTENT RESERVE OUT, for reservations that let those write who are registered. */
+  /**
+   * Returns a PERSISTENT RESERVE OUT CDB for a reservation type that allows registered initiators
+   * to write.
+   */
   private static String out(int action) {
     return "5f %02x 05 0000 00000018 00".formatted(action);
   }
@@ -122,7 +125,10 @@ final class ReservedLun implements AutoCloseable {
     return ByteBuffer.allocate(24).putLong(own).putLong(other).array();
   }
 
-  /** Whether a change was refused. So is one that was done, if its answer was lost. */
+  /**
+   * Returns whether a change was rejected. The retry of a change that succeeded but whose response
+   * was lost is also rejected.
+   */
   private static boolean isRefused(Answer answer) {
     assertThat(answer.status())
         .as(answer.sense())
@@ -130,7 +136,7 @@ final class ReservedLun implements AutoCloseable {
     return answer.status() == RawIscsi.RESERVATION_CONFLICT;
   }
 
-  /** Registers all; both heads have to be there. */
+  /** Registers all initiators. Both heads must be up. */
   void reserve() throws IOException {
     survivor.commandByEach(out(REGISTER), keys(0, SURVIVOR));
     if (isRefused(survivor.command(out(CLEAR), keys(SURVIVOR, 0), 0))) {
@@ -139,14 +145,14 @@ final class ReservedLun implements AutoCloseable {
     survivor.commandByEach(out(REGISTER), keys(0, SURVIVOR));
     for (Victim victim : victims) {
       victim.disk.commandByEach(out(REGISTER), keys(0, VICTIM));
-      victim.disk.failBack(); // one is at each head
+      victim.disk.failBack(); // One victim is connected to each head.
     }
     if (isRefused(victims.getFirst().disk.command(out(RESERVE), keys(VICTIM, 0), 0))) {
       assertThat(keys(READ_RESERVATION)).first().isEqualTo((long) VICTIM);
     }
   }
 
-  /** The victims write from now on. */
+  /** Starts the victims' writes. */
   void start() {
     victims.forEach(Victim::start);
   }
@@ -155,12 +161,12 @@ final class ReservedLun implements AutoCloseable {
     victims.forEach(victim -> victim.awaitMore(victim.written));
   }
 
-  /** Something is about to happen: it is to meet many writes. */
+  /** Speeds up the writes, so that the next event coincides with many of them. */
   void hurry() {
     victims.forEach(victim -> victim.pace.hurry());
   }
 
-  /** Shuts the victims out, and writes everywhere once that was answered. */
+  /** Preempts the victims, and overwrites all blocks once the preemption has completed. */
   void preempt() throws IOException {
     hurry();
     if (isRefused(survivor.command(out(PREEMPT), keys(SURVIVOR, VICTIM), 0))) {
@@ -169,7 +175,9 @@ final class ReservedLun implements AutoCloseable {
     assertThat(survivor.write(0, filled(BLOCKS, SURVIVOR), false)).isZero();
   }
 
-  /** By PERSISTENT RESERVE IN; of a reservation, the first one is its holder's. */
+  /**
+   * Returns the keys from PERSISTENT RESERVE IN. For a reservation, the first key is the holder's.
+   */
   private List<Long> keys(int action) throws IOException {
     String cdb = "5e %02x 00 00000000 0100 00".formatted(action);
     ByteBuffer found = survivor.command(cdb, new byte[0], 256).data();
@@ -180,7 +188,10 @@ final class ReservedLun implements AutoCloseable {
     return keys;
   }
 
-  /** Nothing of the victims has come behind that, though they have tried. */
+  /**
+   * Stops the victims, and checks that none of their attempted writes took effect after the
+   * preemption.
+   */
   void stopAndCheck() throws IOException {
     victims.forEach(victim -> victim.awaitMore(victim.refused));
     victims.forEach(victim -> victim.stopped = true);

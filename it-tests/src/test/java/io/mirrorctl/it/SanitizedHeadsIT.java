@@ -15,13 +15,15 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A LUN is wiped while heads die. */
+/** Tests the sanitizing of a LUN while heads fail. */
 @Tag("slow")
 class SanitizedHeadsIT {
   private static final byte[] NOTHING = new byte[0];
   private static final byte PATTERN = 0x5a;
 
-  /** Of 0x10000: what an initiator is told before the head is killed. */
+  /**
+   * The progress, as a fraction of 0x10000, that an initiator must see before the head is killed.
+   */
   private static final int A_THIRD = 0x5555;
 
   @TempDir Path directory;
@@ -63,7 +65,10 @@ class SanitizedHeadsIT {
         Duration.ofSeconds(20));
   }
 
-  /** Why the LUN is not ready, after all unit attentions; empty if it is. */
+  /**
+   * Returns why the LUN is not ready, after consuming all unit attentions, or an empty string if it
+   * is ready.
+   */
   private static String lastTold(LibiscsiSession session) throws IOException {
     String sense;
     do {
@@ -72,7 +77,7 @@ class SanitizedHeadsIT {
     return sense;
   }
 
-  /** Of 0x10000, by REQUEST SENSE. */
+  /** Returns the progress from REQUEST SENSE, as a fraction of 0x10000. */
   private static int progress(LibiscsiSession session) throws IOException {
     Answer answer = session.command(0, "03 00 0000 12 00", NOTHING, 18);
     assertThat(answer.data().getShort(12)).isEqualTo((short) 0x041b);

@@ -3,23 +3,24 @@ package io.mirrorctl.it;
 import java.util.List;
 
 /**
- * What operators do with one mirror that the nodes {@code n1} and {@code n2} share, while both
- * write to it. It always ends with all roles in sync, all that was acknowledged there, and equal
- * members; {@link ScenarioRun} checks that and knows the words:
+ * A script of operator actions on one mirror that the nodes {@code n1} and {@code n2} share, while
+ * both write to it. Every scenario must end with all roles in sync, all acknowledged writes
+ * present, and identical members. {@link ScenarioRun} checks that and interprets these commands:
  *
  * <ul>
- *   <li>{@code create MEMBERS [OPTIONS]}: {@code mirrorctl create}; disks are made as they are
- *       named
- *   <li>{@code n1 COMMAND ...}, {@code both COMMAND ...}: {@code mirrorctl COMMAND} on that node,
- *       or on each; the array's name is left out
- *   <li>{@code expect resync}, {@code expect recovery}: one of the nodes copies; {@code expect
- *       idle}: none does, and all roles are in sync; {@code expect spares N}: on both
- *   <li>{@code lose n1}: here it is stopped, killed, stands still or is cut off, once in each
- *       scenario; what follows happens on the other one
+ *   <li>{@code create MEMBERS [OPTIONS]}: runs {@code mirrorctl create}; each disk is created when
+ *       it is first named
+ *   <li>{@code n1 COMMAND ...}, {@code both COMMAND ...}: runs {@code mirrorctl COMMAND} on that
+ *       node or on both; the array's name is omitted
+ *   <li>{@code expect resync}, {@code expect recovery}: one of the nodes is copying; {@code expect
+ *       idle}: no node is copying, and all roles are in sync; {@code expect spares N}: both nodes
+ *       report N spares
+ *   <li>{@code lose n1}: the node is stopped, killed, paused or disconnected at this point, once in
+ *       each scenario; the remaining commands run on the other node
  * </ul>
  *
- * @param name that of the script among md's own tests for clusters which does the same
- * @param about what is different from other scenarios of the same script
+ * @param name the name of the equivalent script in md's cluster tests
+ * @param about how this scenario differs from others for the same script
  */
 record Scenario(String name, String about, List<String> lines) {
   Scenario {
@@ -33,7 +34,7 @@ record Scenario(String name, String about, List<String> lines) {
     return new Scenario(name, about, text.lines().map(String::strip).toList());
   }
 
-  /** The name of the node that is lost. */
+  /** Returns the name of the node that is lost. */
   String lost() {
     return lines.stream()
         .filter(line -> line.startsWith("lose "))

@@ -20,13 +20,16 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.Phaser;
 import org.awaitility.Awaitility;
 
-/** A {@link Scenario} on two nodes, on which others may run at the same time. */
+/**
+ * One run of a {@link Scenario} on two nodes. Other scenarios may run on the same nodes
+ * concurrently.
+ */
 final class ScenarioRun {
 
-  /** Only what hangs takes so long, however busy the machine is. */
+  /** A timeout that only a hung operation reaches, even on a busy machine. */
   private static final Duration PATIENCE = GiveUp.AFTER;
 
-  /** Dozens of runs ask at the same time. */
+  /** The polling interval. It is long because dozens of runs poll concurrently. */
   private static final Duration POLL = Duration.ofMillis(300);
 
   private static final String SLOW = "100K";
@@ -44,16 +47,18 @@ final class ScenarioRun {
   private final List<Client> bereft = new ArrayList<>();
   private String diskSize = "24M";
 
-  /** Who has it in use. */
+  /** The nodes that are using the array. */
   private final Set<NodeProcess> users = new LinkedHashSet<>();
 
-  /** Writes through one node as long as it lives. */
+  /** A client that writes through one node for as long as that node runs. */
   private record Client(NodeProcess node, NumberedWriter writer) {}
 
   /**
-   * @param array its name on the nodes
-   * @param directory for the disks
-   * @param turns advances before and after the node is lost, and before and after it is back
+   * Creates a run.
+   *
+   * @param array the name of the array on the nodes
+   * @param directory the directory for the disks
+   * @param turns advances before and after the node is lost, and before and after it returns
    */
   ScenarioRun(
       Scenario scenario, String array, Path directory, NodePair pair, Loss loss, Phaser turns) {
@@ -65,7 +70,7 @@ final class ScenarioRun {
     this.turns = turns;
   }
 
-  /** Runs it; an {@link AssertionError} says which step failed. */
+  /** Runs the scenario. An {@link AssertionError} names the step that failed. */
   void run() {
     String at = "";
     try {
@@ -86,7 +91,7 @@ final class ScenarioRun {
     }
   }
 
-  /** What the nodes say of it, for a failure. */
+  /** Returns the state of the array as the nodes report it, for a failure message. */
   private String look() {
     var said = new StringBuilder();
     for (NodeProcess node : users) {
@@ -105,7 +110,7 @@ final class ScenarioRun {
     try {
       client.writer().close();
     } catch (IOException _) {
-      // its node has gone
+      // The client's node is down.
     }
   }
 
@@ -135,7 +140,7 @@ final class ScenarioRun {
     mirrorctl(command);
   }
 
-  /** The path of a disk, which is there from now on, if the word is the name of one. */
+  /** Returns the path of the disk if the word is a disk name, and creates the disk if necessary. */
   private String disk(String word) {
     if (!word.matches("[a-z]")) {
       return word;
@@ -157,7 +162,8 @@ final class ScenarioRun {
     }
     String said = mirrorctl(command);
     if (words.getFirst().equals("assemble") || disconnects) {
-      var _ = command(node, List.of("sync", "--max", SLOW)); // so that one sees what is copied
+      // Slow the sync down, so that the test can observe what is copied.
+      var _ = command(node, List.of("sync", "--max", SLOW));
       users.add(node);
       write(node);
     }
@@ -223,7 +229,10 @@ final class ScenarioRun {
         .toList();
   }
 
-  /** The loss of a node is to meet many writes. Call it only while the scenario waits for that. */
+  /**
+   * Raises the write rate, so that the loss of a node hits many writes. Call this only while the
+   * scenario is waiting for that loss.
+   */
   void hurry() {
     clients.forEach(client -> client.writer().count());
   }

@@ -7,7 +7,10 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import org.awaitility.Awaitility;
 
-/** A file as a block device of the kernel, with a logical sector size of choice; needs root. */
+/**
+ * A loop device that presents a file as a block device with a chosen logical sector size. Requires
+ * root.
+ */
 public final class SectorLoopDevice implements AutoCloseable {
   private final Path device;
 
@@ -15,7 +18,7 @@ public final class SectorLoopDevice implements AutoCloseable {
     this.device = device;
   }
 
-  /** Attaches a file with sectors of 512 bytes. */
+  /** Attaches a file with 512-byte sectors. */
   public static SectorLoopDevice attach(Path file) {
     return attach(file, 512);
   }
@@ -23,12 +26,12 @@ public final class SectorLoopDevice implements AutoCloseable {
   /**
    * Attaches a file.
    *
-   * @param sectorBytes logical sector size: 512, 1024, 2048 or 4096
+   * @param sectorBytes the logical sector size: 512, 1024, 2048 or 4096
    */
   public static SectorLoopDevice attach(Path file, int sectorBytes) {
     HostNeeds.requireRoot();
     var losetup = Tool.of("losetup", "--find", "--show", "--sector-size", sectorBytes, file);
-    // another process may take the free device between the question and the attachment
+    // Another process may take the free device between the query and the attachment.
     for (int attempt = 0; attempt < 5; attempt++) {
       var output = losetup.runToAnyEnd();
       if (output.status() == 0) {
@@ -41,12 +44,12 @@ public final class SectorLoopDevice implements AutoCloseable {
     return new SectorLoopDevice(Path.of(losetup.run().out().strip()));
   }
 
-  /** The block device, {@code /dev/loopN}. */
+  /** Returns the path of the block device, {@code /dev/loopN}. */
   public Path path() {
     return device;
   }
 
-  /** Whether the device has a file. */
+  /** Returns whether a file is attached to the device. */
   public boolean attached() {
     return !file().isEmpty();
   }
@@ -60,12 +63,12 @@ public final class SectorLoopDevice implements AutoCloseable {
     }
   }
 
-  /** Detaches the file and waits until the kernel has let go of it. */
+  /** Detaches the file and waits until the kernel has released it. */
   @Override
   public void close() {
     String file = file();
     Tool.of("losetup", "--detach", device).run();
-    // another process may have the device at once
+    // Another process may reuse the device immediately.
     Awaitility.await("nobody holds " + device)
         .atMost(GiveUp.AFTER)
         .until(() -> !attached() || !file().equals(file));

@@ -28,12 +28,15 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that share an array of disks on disk servers: dead ones are refused there. */
+/**
+ * Tests nodes that share an array whose disks are on disk servers, which reject requests from dead
+ * nodes.
+ */
 class ServeDiskIT {
   private static final long DISK_BYTES = 32 << 20;
   private static final long ENOUGH = 200;
 
-  /** Above all that a writer counts to. */
+  /** A value higher than any that a writer's counter reaches. */
   private static final long NEWER = 1L << 40;
 
   @TempDir Path directory;
@@ -63,7 +66,7 @@ class ServeDiskIT {
     return nodes.start(name, "--assemble", "m=" + members);
   }
 
-  /** The node with this number, as it lives now. */
+  /** Returns the identity of the current incarnation of the node with the given number. */
   private NodeIdentity identity(NodeProcess asked, int number) throws Exception {
     long incarnation =
         members(asked).stream()
@@ -225,7 +228,7 @@ class ServeDiskIT {
     assertThat(states(first)).containsExactlyInAnyOrder("faulty", "in-sync");
   }
 
-  // ---- the command
+  // Tests of the command
 
   private Tool.Output serve(Object... arguments) {
     var all = new ArrayList<Object>(List.of("serve-disk"));

@@ -13,7 +13,10 @@ import java.util.List;
 import java.util.OptionalLong;
 import java.util.stream.Stream;
 
-/** A node process with one array, {@code v}, and its clients' ways to it. */
+/**
+ * A node process that serves one array, {@code v}, with the addresses through which clients reach
+ * it.
+ */
 final class ServedArray implements AutoCloseable {
   static final String NAME = "v";
 
@@ -28,9 +31,10 @@ final class ServedArray implements AutoCloseable {
   /**
    * Starts a node that assembles the array.
    *
-   * @param directory for sockets and the log; its path must be short enough for a socket
-   * @param disks paths or URLs of the members
-   * @param options further arguments of the node
+   * @param directory the directory for sockets and the log; its path must be short enough for a
+   *     socket
+   * @param disks the paths or URLs of the members
+   * @param options additional arguments for the node
    */
   static ServedArray start(Path directory, List<?> disks, String... options) {
     List<String> arguments = arguments(directory, disks);
@@ -40,7 +44,7 @@ final class ServedArray implements AutoCloseable {
         nbd(directory));
   }
 
-  /** The same by a command that takes the place of {@code mirrorctl}. */
+  /** Starts a node like {@link #start}, but with another command in place of {@code mirrorctl}. */
   static ServedArray startBy(List<String> program, Path directory, List<?> disks) {
     List<String> command = new ArrayList<>(List.of("env", "XDG_STATE_HOME=" + state(directory)));
     command.addAll(program);
@@ -79,12 +83,12 @@ final class ServedArray implements AutoCloseable {
     return node;
   }
 
-  /** The Unix socket of the NBD server. */
+  /** Returns the Unix socket of the NBD server. */
   Path nbdSocket() {
     return nbd;
   }
 
-  /** The NBD URI of the array. */
+  /** Returns the NBD URI of the array. */
   String uri() {
     return node.ready().uri(NAME);
   }
@@ -93,7 +97,7 @@ final class ServedArray implements AutoCloseable {
     return RawNbd.connect(nbd, NAME);
   }
 
-  /** Asks the node for something. */
+  /** Sends a request to the node and returns the response. */
   <T> T ask(NodeRequest<T> request) throws IOException, InterruptedException {
     return new NodeClient(node.ready().socket()).ask(request);
   }
@@ -102,7 +106,7 @@ final class ServedArray implements AutoCloseable {
     return ask(new NodeRequest.Detail(NAME));
   }
 
-  /** What the node says of a disk. */
+  /** Returns the state of a disk as the node reports it. */
   ArrayDetail.Member member(Object disk) throws IOException, InterruptedException {
     return detail().members().stream()
         .filter(m -> m.path().equals(disk.toString()))
@@ -110,7 +114,7 @@ final class ServedArray implements AutoCloseable {
         .orElseThrow(() -> new AssertionError("the array has no disk " + disk));
   }
 
-  /** Returns when nothing is left to copy. */
+  /** Waits until no data remains to be copied. */
   void awaitIdle() throws IOException, InterruptedException {
     ask(
         new NodeRequest.Wait(

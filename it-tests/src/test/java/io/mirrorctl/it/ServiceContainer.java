@@ -14,7 +14,9 @@ import org.testcontainers.containers.Network;
 import org.testcontainers.containers.wait.strategy.AbstractWaitStrategy;
 import org.testcontainers.utility.DockerImageName;
 
-/** One service of a compose file, running, and what happens to containers. */
+/**
+ * A running container for one service of a compose file, with methods that inject container faults.
+ */
 final class ServiceContainer extends GenericContainer<ServiceContainer> {
   private static final int PATIENCE_SECONDS = 300;
 
@@ -22,10 +24,12 @@ final class ServiceContainer extends GenericContainer<ServiceContainer> {
   private final ImmutableMap<String, Network> networks;
 
   /**
-   * @param command instead of that of the file
-   * @param networks by their names in the file
-   * @param binds directories of the host for the volumes, and more
-   * @param user who runs it, {@code uid:gid}; empty for the user of the image
+   * Creates the container.
+   *
+   * @param command the command to use instead of the one in the file
+   * @param networks the networks, by their names in the file
+   * @param binds the host directories for the volumes, and any additional bind mounts
+   * @param user the user who runs the container, as {@code uid:gid}, or empty for the image's user
    */
   ServiceContainer(
       Service service,
@@ -46,7 +50,7 @@ final class ServiceContainer extends GenericContainer<ServiceContainer> {
         new AbstractWaitStrategy() {
           @Override
           protected void waitUntilReady() {
-            // whoever needs it waits for what it needs
+            // Each caller waits for the condition that it needs.
           }
         });
     withCreateContainerCmdModifier(container -> {
@@ -70,23 +74,23 @@ final class ServiceContainer extends GenericContainer<ServiceContainer> {
     service.networks().stream().skip(1).forEach(this::connect);
   }
 
-  /** Its processes get SIGKILL; the engine starts it again. */
+  /** Sends SIGKILL to the container's processes. The engine then restarts the container. */
   void crash() throws IOException, InterruptedException {
     execInContainer("bash", "-c", "kill -9 -1");
   }
 
-  /** SIGKILL, and nobody starts it again. */
+  /** Kills the container with SIGKILL, without a restart. */
   void kill() {
     dockerClient.killContainerCmd(getContainerId()).exec();
   }
 
-  /** SIGTERM; its exit status. */
+  /** Sends SIGTERM to the container and returns its exit status. */
   int terminate() {
     dockerClient.stopContainerCmd(getContainerId()).withTimeout(PATIENCE_SECONDS).exec();
     return state().getExitCodeLong().intValue();
   }
 
-  /** After {@link #kill} or {@link #terminate}. */
+  /** Restarts the container after {@link #kill} or {@link #terminate}. */
   void startAgain() {
     dockerClient.startContainerCmd(getContainerId()).exec();
   }
@@ -99,7 +103,7 @@ final class ServiceContainer extends GenericContainer<ServiceContainer> {
     dockerClient.unpauseContainerCmd(getContainerId()).exec();
   }
 
-  /** Takes its interface in a network away. */
+  /** Removes the container's interface from a network. */
   void disconnect(String network) {
     dockerClient
         .disconnectFromNetworkCmd()
@@ -117,7 +121,10 @@ final class ServiceContainer extends GenericContainer<ServiceContainer> {
         .exec();
   }
 
-  /** Where this host reaches its first port now; another one after each start. */
+  /**
+   * Returns the host port to which the container's first port is published. It changes with each
+   * start.
+   */
   int publishedPort() {
     var bindings = getCurrentContainerInfo().getNetworkSettings().getPorts().getBindings();
     return Integer.parseInt(

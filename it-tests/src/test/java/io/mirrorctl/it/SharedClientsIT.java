@@ -18,7 +18,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The programs people use, on two nodes of one array. */
+/** Tests common client programs on two nodes that share one array. */
 @Tag("slow")
 class SharedClientsIT {
   @TempDir Path directory;

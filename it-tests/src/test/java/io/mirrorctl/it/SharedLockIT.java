@@ -18,8 +18,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Four initiators at two heads count a block up by COMPARE AND WRITE, as VMFS takes its locks,
- * while a head is killed.
+ * Tests four initiators on two heads that increment a counter block with COMPARE AND WRITE, as VMFS
+ * does to take its locks, while a head is killed.
  */
 @Tag("slow")
 class SharedLockIT {
@@ -39,11 +39,14 @@ class SharedLockIT {
     count(2500);
   }
 
-  /** An initiator that counts the block up while others do. */
+  /** An initiator that increments the counter block concurrently with others. */
   private record Counter(MultipathDisk disk, int number) {
     private static final int BLOCK = 512;
 
-    /** The block has the count, and behind it how much of that is whose. */
+    /**
+     * Increments the counter the given number of times. The block contains the total, followed by
+     * each initiator's share of it.
+     */
     void count(int times) throws IOException {
       for (long own = 1; own <= times; own++) {
         boolean done = false;
@@ -52,7 +55,7 @@ class SharedLockIT {
           ByteBuffer next = ByteBuffer.wrap(now.clone());
           next.putLong(0, next.getLong(0) + 1).putLong(at(), own);
           done =
-              ByteBuffer.wrap(now).getLong(at()) == own // its answer was lost
+              ByteBuffer.wrap(now).getLong(at()) == own // The response was lost.
                   || disk.compareAndWrite(0, now, next.array());
         }
       }
@@ -81,7 +84,7 @@ class SharedLockIT {
     }
   }
 
-  /** In a coherent array, and by the master alone. */
+  /** Runs the count both on a coherent array and through the master alone. */
   private void count(int times) throws Exception {
     List<TargetMode> modes = List.of(TargetMode.BALANCED, TargetMode.PROXY);
     var counters = new ArrayList<Counter>();

@@ -11,10 +11,10 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Nodes as processes on this host that share the array {@code m}, and a ZooKeeper that survives
- * them all: it runs in the test's own process.
+ * Node processes on this host that share the array {@code m}, with a ZooKeeper server that outlives
+ * them because it runs in the test's own process.
  *
- * <p>Threading: nodes are started and ended by one thread; questions may come from any.
+ * <p>Threading: one thread starts and stops the nodes; any thread may query them.
  */
 final class SharedNodes extends ArrayNodes {
   static final String ARRAY = "m";
@@ -36,10 +36,10 @@ final class SharedNodes extends ArrayNodes {
   }
 
   /**
-   * Starts nodes {@code n1} and so on, which find the array on these disks.
+   * Starts the nodes {@code n1}, {@code n2} and so on, which find the array on the given disks.
    *
-   * @param directory for sockets, logs and ZooKeeper's data; its path must be short enough for a
-   *     socket
+   * @param directory the directory for sockets, logs and ZooKeeper's data; its path must be short
+   *     enough for a socket
    */
   static SharedNodes start(Path directory, List<Path> disks, Duration session, int count) {
     EmbeddedZooKeeper zookeeper = zookeeper(directory.resolve("zk"));
@@ -55,7 +55,7 @@ final class SharedNodes extends ArrayNodes {
     }
   }
 
-  /** A ZooKeeper in this process. */
+  /** Starts a ZooKeeper server in this process. */
   static EmbeddedZooKeeper zookeeper(Path data) {
     try {
       return EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(data).withTick(TICK));
@@ -100,17 +100,17 @@ final class SharedNodes extends ArrayNodes {
     return nodes.size();
   }
 
-  /** A connection that is no more than the protocol. */
+  /** Opens a raw NBD connection to a node. */
   RawNbd connect(int node) throws IOException {
     return RawNbd.connect(nbd(node), ARRAY);
   }
 
-  /** The process of a node, to do something to it. */
+  /** Returns the process of a node, so that a test can control it. */
   NodeProcess node(int node) {
     return nodes.get(node);
   }
 
-  /** What all nodes have said, and where their threads are, for a failure. */
+  /** Returns the logs and thread dumps of all nodes, for a failure message. */
   String logs() {
     var text = new StringBuilder();
     for (int node = 0; node < nodes.size(); node++) {
@@ -120,7 +120,7 @@ final class SharedNodes extends ArrayNodes {
     return text.toString();
   }
 
-  /** Ends all that still run. */
+  /** Stops all nodes that are still running. */
   @Override
   public void close() {
     try {

@@ -8,12 +8,12 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * A minute of {@code mirrorctl soak}. Longer runs are made by the command itself; what it prints
- * when it fails tells how to repeat the faults, and where everything is.
+ * Runs {@code mirrorctl soak} for one minute. For longer runs, use the command directly. When it
+ * fails, its output explains how to reproduce the faults and where its files are.
  */
 @Tag("slow")
 class SoakIT {
-  /** For a machine with much else to do. */
+  /** A time limit that allows for a heavily loaded machine. */
   private static final Duration LIMIT = Duration.ofMinutes(15);
 
   @Test

@@ -16,7 +16,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The cluster's records about disks, beside a node of a release that does not update them. */
+/**
+ * Tests the cluster's records about disks when one node runs a release that does not update them.
+ */
 @Tag("slow")
 @Timeout(value = 4 * GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StaleDisksIT {

@@ -26,7 +26,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Nodes that serve over TLS, and nodes whose disks are reached over TLS. */
+/** Tests nodes that serve over TLS, and nodes whose disks are reached over TLS. */
 class TlsIT {
   private static final long DISK_BYTES = 32 << 20;
 
@@ -55,7 +55,9 @@ class TlsIT {
     return node;
   }
 
-  /** A node that has the array {@code m} of two files and wants certificates. */
+  /**
+   * Starts a node that serves the array {@code m} of two files and requires client certificates.
+   */
   private NodeProcess server() {
     List<Path> disks =
         MemberFiles.create(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
@@ -70,7 +72,7 @@ class TlsIT {
     return "nbds://localhost:%d/m".formatted(port);
   }
 
-  /** A command, in this process as the launcher would run it in another. */
+  /** Runs a command in this process, as the launcher would run it in a separate one. */
   private static Tool.Output command(List<Object> tlsOptions, Object... words) {
     List<String> all =
         Stream.concat(Stream.of(words), tlsOptions.stream()).map(Object::toString).toList();
@@ -170,7 +172,10 @@ class TlsIT {
     assertThat(MemberFiles.sameData(file, remote)).isTrue();
   }
 
-  /** An array of the file and the URL is made, examined, assembled, written and compared. */
+  /**
+   * Creates, examines, assembles, writes and compares an array that consists of the file and the
+   * URL.
+   */
   private void assertServedAsMember(String url, Path file) throws Exception {
     Tool.Output created = command(tls.ofDisks(), "create", "outer", file, url);
     assertThat(created.status()).as(created.toString()).isZero();
@@ -187,7 +192,7 @@ class TlsIT {
     Tool.of("nbdcopy", "--flush", in, node.ready().uri("outer")).run();
     client.ask(new NodeRequest.Fail("outer", url));
     client.ask(new NodeRequest.Remove("outer", url));
-    client.ask(new NodeRequest.ReAdd("outer", url)); // opened by the node again
+    client.ask(new NodeRequest.ReAdd("outer", url)); // The node opens the disk again.
     client.ask(
         new NodeRequest.Wait(
             "outer", NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(GiveUp.AFTER.toMillis())));

@@ -18,12 +18,12 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * An external program that runs to its end, with its output captured.
+ * An external program that runs to completion, with its output captured.
  *
- * <p>A program that is not installed is {@linkplain HostNeeds#unmet a need not met}. One that does
- * not end within the time limit ({@link GiveUp} unless said otherwise) or, in {@link #run}, ends
- * with another status than 0 fails the test with everything it printed. Whatever it started is
- * killed when the limit is over.
+ * <p>A program that is not installed counts as {@linkplain HostNeeds#unmet an unmet requirement}.
+ * The test fails, with the program's complete output, if the program does not exit within the time
+ * limit ({@link GiveUp} by default) or, in {@link #run}, exits with a nonzero status. Any processes
+ * that it started are killed when the time limit expires.
  */
 public final class Tool {
   private static final Map<String, String> DEBIAN_PACKAGES =
@@ -55,12 +55,16 @@ public final class Tool {
     this.command = List.copyOf(command);
   }
 
-  /** A program with its arguments; paths and numbers are taken as they print. */
+  /**
+   * Creates a tool from a program and its arguments. Paths and numbers are converted to strings.
+   */
   public static Tool of(Object... command) {
     return of(List.of(command));
   }
 
-  /** A program with its arguments; paths and numbers are taken as they print. */
+  /**
+   * Creates a tool from a program and its arguments. Paths and numbers are converted to strings.
+   */
   public static Tool of(List<?> command) {
     return new Tool(command.stream().map(Object::toString).toList());
   }
@@ -85,7 +89,7 @@ public final class Tool {
     return this;
   }
 
-  /** Runs the program, which must end with status 0, and returns what it printed. */
+  /** Runs the program, which must exit with status 0, and returns its output. */
   public Output run() {
     Output output = runToAnyEnd();
     if (output.status() != 0) {
@@ -94,7 +98,7 @@ public final class Tool {
     return output;
   }
 
-  /** Runs the program and returns what it printed and how it ended. */
+  /** Runs the program and returns its output and exit status. */
   public Output runToAnyEnd() {
     Process process = start();
     var out = readAll(process.getInputStream());
@@ -140,7 +144,7 @@ public final class Tool {
     try (var stdin = process.getOutputStream()) {
       stdin.write(input);
     } catch (IOException e) {
-      // it ended without reading all of it, which is its right
+      // The program exited without reading all of its input, which is allowed.
     }
   }
 
@@ -161,7 +165,7 @@ public final class Tool {
     return new String(bytes.join(), UTF_8);
   }
 
-  /** Ends a process and all that it started, at once; they are gone when this returns. */
+  /** Kills a process and all its descendants immediately, and waits until they have exited. */
   static void killTree(Process process) {
     var all = Stream.concat(process.descendants(), Stream.of(process.toHandle())).toList();
     all.forEach(ProcessHandle::destroyForcibly);
@@ -169,11 +173,11 @@ public final class Tool {
   }
 
   /**
-   * What a program printed and how it ended.
+   * The output and exit status of a program.
    *
-   * @param status its exit status
-   * @param out its standard output
-   * @param err its standard error
+   * @param status the exit status
+   * @param out the standard output
+   * @param err the standard error
    */
   public record Output(List<String> command, int status, String out, String err) {
     private static final int LONGEST_ARGUMENT = 200;
@@ -183,7 +187,7 @@ public final class Tool {
       return "status %d%n$ %s%n%s%s".formatted(status, commandLine(), out, err);
     }
 
-    /** A class path would hide all the rest. */
+    /** Returns an abbreviated command line, because a class path would obscure everything else. */
     private String commandLine() {
       return command.stream()
           .map(argument -> argument.length() > LONGEST_ARGUMENT ? "..." : argument)

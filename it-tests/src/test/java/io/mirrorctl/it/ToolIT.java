@@ -53,7 +53,9 @@ class ToolIT {
   @Test
   void aProgramThatIsNotInstalledIsNamedWithItsPackage() {
     assertThatThrownBy(() -> Tool.of("nbdinfo-of-nobody").run())
-        .isInstanceOfAny(AssertionError.class, TestAbortedException.class) // on CI; elsewhere
+        .isInstanceOfAny(
+            AssertionError.class,
+            TestAbortedException.class) // The first is thrown on CI, and the second elsewhere.
         .hasMessageContainingAll("cannot start nbdinfo-of-nobody", "package");
   }
 

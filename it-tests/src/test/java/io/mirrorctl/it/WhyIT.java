@@ -25,10 +25,10 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A node that stands still while another changes the array, and a third party asks why. */
+/** Tests {@code why} while one node is stalled and another changes the array. */
 @Tag("slow")
 class WhyIT {
-  /** So long that n2 is not ejected while it is looked at. */
+  /** A session timeout long enough that n2 is not ejected while the test inspects it. */
   private static final Duration SESSION = Duration.ofSeconds(18);
 
   @TempDir Path directory;
@@ -37,7 +37,7 @@ class WhyIT {
     return nodes.ask(0, new NodeRequest.Why(Optional.empty()));
   }
 
-  /** A waiter and all behind it. */
+  /** Returns a waiter and all of its causes. */
   private static Stream<Waiter> chain(Waiter waiter) {
     return Stream.concat(Stream.of(waiter), waiter.because().stream().flatMap(WhyIT::chain));
   }

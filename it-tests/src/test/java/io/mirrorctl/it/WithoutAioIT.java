@@ -21,7 +21,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** Nodes on hosts that refuse Linux AIO, or a part of it. */
+/** Tests nodes on hosts that refuse Linux AIO, in whole or in part. */
 @Tag("slow")
 class WithoutAioIT {
   private static final long MEMBER_BYTES = 16 << 20;
@@ -44,7 +44,10 @@ class WithoutAioIT {
         });
   }
 
-  /** The calls that fail, and the reason that operators get; the proof takes the first two. */
+  /**
+   * Returns the system calls that fail, each with the reason that operators see. The AIO self-test
+   * uses the first two calls.
+   */
   static Stream<Arguments> refusals() {
     return Stream.of(
             arguments(
@@ -87,7 +90,7 @@ class WithoutAioIT {
         writer.close();
       }
       assertThat(array.member(pulled.path()).state()).isEqualTo("faulty");
-      assertThat(array.node().log()).contains("by threads", why);
+      assertThat(array.node().log()).contains("uses threads", why);
       assertToldOf(array, why);
     }
   }
@@ -95,7 +98,7 @@ class WithoutAioIT {
   private static void assertToldOf(ServedArray array, String why) throws Exception {
     Path socket = array.node().ready().socket();
     assertThat(MemberFiles.mirrorctl("status", "--socket", socket).run().out())
-        .contains("disk I/O by threads", why);
+        .contains("disk I/O uses threads", why);
     JsonNode diskIo =
         JsonMapper.shared()
             .readTree(MemberFiles.mirrorctl("status", "--json", "--socket", socket).run().out())
@@ -103,6 +106,6 @@ class WithoutAioIT {
     assertThat(diskIo.get("by").asString()).isEqualTo("threads");
     assertThat(diskIo.get("reason").asString()).contains(why);
     assertThat(array.detail().notices())
-        .anySatisfy(notice -> assertThat(notice).contains("disk I/O by threads", why));
+        .anySatisfy(notice -> assertThat(notice).contains("disk I/O uses threads", why));
   }
 }

@@ -8,15 +8,15 @@ import java.util.List;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * What clients wrote to an array and what they were told of it; judges what may be there after a
- * crash.
+ * A record of what clients wrote to an array and which writes were acknowledged. It decides which
+ * contents are valid after a crash.
  *
- * <p>A write is durable if it completed with FUA, or completed before a flush was sent that
- * completed. A block may hold the content of any write that no durable write came after: one that
- * was sent when the other had completed. Writes that were in flight together may stand in either
- * order, sector by sector.
+ * <p>A write is durable if it completed with FUA, or if it completed before a successful flush was
+ * sent. A block may contain the data of any write that no durable write has superseded. A write
+ * supersedes another if it was sent after the other had completed. Writes that were in flight
+ * concurrently may take effect in either order, sector by sector.
  *
- * <p>Threading: any thread.
+ * <p>Threading: may be used from any thread.
  */
 final class WriteLedger {
   static final int SECTOR = 512;
@@ -25,7 +25,7 @@ final class WriteLedger {
   private static final long MAGIC = 0x6c65646765720a00L;
   private static final int TAG_BYTES = 32;
 
-  /** Content of a sector nobody has written, or that was zeroed. */
+  /** The content of a sector that has never been written or has been zeroed. */
   static final long ZERO = 0;
 
   private final List<List<Write>> writes = new ArrayList<>();
@@ -34,7 +34,7 @@ final class WriteLedger {
   private final AtomicLong sequence = new AtomicLong(ZERO);
   private final AtomicLong flushed = new AtomicLong();
 
-  /** A write on its way or done; times are of this ledger's own clock. */
+  /** A write that is in flight or has completed. Times are on this ledger's own clock. */
   static final class Write {
     private final long content;
     private final int first;
@@ -58,7 +58,10 @@ final class WriteLedger {
       return blocks * BLOCK;
     }
 
-    /** What to send: every sector carries the number of the write and its own, many times over. */
+    /**
+     * Returns the data to send. Each sector contains the number of the write and its own sector
+     * number, repeated.
+     */
     byte[] data() {
       ByteBuffer data = ByteBuffer.allocate(length());
       while (data.hasRemaining()) {
@@ -81,12 +84,12 @@ final class WriteLedger {
     return writes.size();
   }
 
-  /** To be called before a write is sent. */
+  /** Registers a write. Call this before the write is sent. */
   Write write(int first, int count) {
     return enter(sequence.incrementAndGet(), first, count);
   }
 
-  /** To be called before zeroes are written. */
+  /** Registers a write of zeros. Call this before the request is sent. */
   Write zero(int first, int count) {
     return enter(ZERO, first, count);
   }
@@ -102,28 +105,28 @@ final class WriteLedger {
     return write;
   }
 
-  /** To be called when the reply has come. */
+  /** Records that a write has completed. Call this when the reply has arrived. */
   void completed(Write write, boolean fua) {
     write.durable = fua;
     write.completed = clock.incrementAndGet();
   }
 
-  /** To be called before a flush is sent; the value goes to {@link #flushed}. */
+  /** Returns the value to pass to {@link #flushed}. Call this before a flush is sent. */
   long flushing() {
     return clock.incrementAndGet();
   }
 
-  /** To be called when a flush has completed. */
+  /** Records that a flush has completed. */
   void flushed(long since) {
     flushed.accumulateAndGet(since, Math::max);
   }
 
-  /** Number of writes that are durable and may be looked for now. */
+  /** Returns the number of durable writes that can now be verified. */
   synchronized long durableWrites() {
     return writes.stream().flatMap(List::stream).distinct().filter(this::isDurable).count();
   }
 
-  /** Returns when there is one; fails after the limit. */
+  /** Waits until there is a durable write, and fails after the time limit. */
   void awaitDurableWrite(Duration limit) throws InterruptedException {
     long end = System.nanoTime() + limit.toNanos();
     while (durableWrites() == 0) {
@@ -139,10 +142,10 @@ final class WriteLedger {
   }
 
   /**
-   * Everything that is wrong with this content of the array, as found after a crash: one line for
-   * each bad block, at most twenty.
+   * Returns the errors in the content of the array as found after a crash, with one line for each
+   * bad block and at most twenty lines.
    *
-   * @param contents by sector, as {@link #contents} tells them
+   * @param contents the content of each sector, as returned by {@link #contents}
    */
   synchronized List<String> violations(long[] contents) {
     var violations = new ArrayList<String>();
@@ -158,14 +161,14 @@ final class WriteLedger {
     return violations;
   }
 
-  /** To be called before a read is sent; the value goes to {@link #misread}. */
+  /** Returns the value to pass to {@link #misread}. Call this before a read is sent. */
   long reading() {
     return clock.incrementAndGet();
   }
 
   /**
-   * What is wrong with the answer to a read, in blocks to which nobody wrote meanwhile: they hold
-   * the last write that was answered, whether it is durable or not.
+   * Returns the errors in the data of a read. Only blocks that were not written during the read are
+   * checked. They must contain the last acknowledged write, whether or not it is durable.
    */
   synchronized List<String> misread(long since, int first, byte[] data) {
     var wrong = new ArrayList<String>();
@@ -217,16 +220,16 @@ final class WriteLedger {
         .toList();
   }
 
-  /** Takes this content as given and durable; earlier writes are forgotten. */
+  /** Accepts the given content as the durable baseline, and discards earlier writes. */
   synchronized void settle(long[] contents) {
     System.arraycopy(contents, 0, base, 0, base.length);
     writes.forEach(List::clear);
   }
 
   /**
-   * Which write each sector holds.
+   * Returns the number of the write that each sector contains.
    *
-   * @throws AssertionError if a sector holds anything but one whole write or zeroes
+   * @throws AssertionError if a sector contains anything other than one complete write or zeros
    */
   static long[] contents(byte[] array, long firstSector) {
     ByteBuffer data = ByteBuffer.wrap(array);

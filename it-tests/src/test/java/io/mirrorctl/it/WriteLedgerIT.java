@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import org.junit.jupiter.api.Test;
 
-/** The judge of the crash tests must itself be right. */
+/** Tests the ledger on which the verdicts of the crash tests depend. */
 class WriteLedgerIT {
   private final WriteLedger ledger = new WriteLedger(4L * WriteLedger.BLOCK);
   private final long[] found = new long[4 * WriteLedger.BLOCK / WriteLedger.SECTOR];

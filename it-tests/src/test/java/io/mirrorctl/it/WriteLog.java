@@ -11,8 +11,8 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * What was done to a disk, one request after the other, as QEMU's blklogwrites driver (and the
- * kernel's dm-log-writes) tells it. Sectors have 512 bytes.
+ * The sequence of requests to a disk, as recorded by QEMU's blklogwrites driver (and the kernel's
+ * dm-log-writes). Sectors are 512 bytes.
  */
 final class WriteLog {
   private static final long MAGIC = 0x6a736677736872L;
@@ -22,9 +22,9 @@ final class WriteLog {
   private static final int DISCARD = 4;
 
   /**
-   * A request.
+   * A logged request.
    *
-   * @param data empty for a flush, and for a discard, which changes nothing here
+   * @param data the written data; empty for a flush, and for a discard, which has no effect here
    */
   private record Entry(long offset, ByteBuffer data, boolean durable) {}
 
@@ -52,17 +52,17 @@ final class WriteLog {
     return read;
   }
 
-  /** Called with the disk as it was at a moment. */
+  /** A callback that inspects the disk in the state that it had at one point in the log. */
   @FunctionalInterface
   interface Moment {
     void look() throws Exception;
   }
 
   /**
-   * Does it all again to a copy of the disk as it was before, and stops whenever something has
-   * become durable.
+   * Replays the log onto a copy of the disk's initial state, and invokes the callback whenever
+   * something has become durable.
    *
-   * @return how often that was
+   * @return the number of times that the callback was invoked
    */
   int replay(Path disk, Moment moment) throws Exception {
     int moments = 0;

@@ -20,8 +20,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * A node's two members lie on one disk whose requests QEMU writes down. The disk is brought back to
- * every moment at which something had become durable, and the array assembled from it.
+ * Tests crash consistency with two members on one disk whose requests QEMU logs. The disk is
+ * restored to every point at which something had become durable, and the array is assembled from
+ * it.
  */
 @Tag("nightly")
 class WriteLogIT {
@@ -82,7 +83,7 @@ class WriteLogIT {
     return directory.resolve("disk.sock");
   }
 
-  /** Serves both halves of the disk by NBD. */
+  /** Starts a server that exports both halves of the disk over NBD. */
   private Background daemon(Path disk, Path log) {
     var command = new ArrayList<String>(List.of("qemu-storage-daemon"));
     command.addAll(List.of("--blockdev", "driver=file,node-name=disk,filename=" + disk));
@@ -106,7 +107,10 @@ class WriteLogIT {
     return daemon;
   }
 
-  /** Each write is durable before the next one begins: by FUA, or by a flush. */
+  /**
+   * Runs the workload. Each write is made durable, by FUA or by a flush, before the next one
+   * starts.
+   */
   private void work() throws IOException, InterruptedException {
     List<String> disks =
         List.of("nbd+unix:///m0?socket=" + socket(), "nbd+unix:///m1?socket=" + socket());
@@ -126,14 +130,19 @@ class WriteLogIT {
     }
   }
 
-  /** In chunks all over the array, and in some of them twice. */
+  /**
+   * Returns the offset of a write. The writes are spread over chunks throughout the array, and hit
+   * some chunks twice.
+   */
   private static long offset(int write) {
     return (write % 12) * 131072L + write * (long) BLOCK;
   }
 
   /**
-   * @param least the newest write that was there before
-   * @return the newest that is there now
+   * Verifies the array on the given members.
+   *
+   * @param least the newest write that was present at the previous check
+   * @return the newest write that is present now
    */
   private static int check(List<Path> members, int least) throws Exception {
     int newest = 0;
