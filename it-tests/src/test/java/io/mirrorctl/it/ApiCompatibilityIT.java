@@ -63,7 +63,7 @@ class ApiCompatibilityIT {
   }
 
   @Test
-  void aLostConstructorIsABreak() throws IOException {
+  void aRemovedConstructorIsABreakingChange() throws IOException {
     List<Path> released = compile("public record Sample(int a) {}");
     List<Path> lost = compile("public record Sample(int a, int b) {}");
     List<Path> kept =

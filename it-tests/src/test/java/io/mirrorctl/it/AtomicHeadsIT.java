@@ -85,7 +85,7 @@ class AtomicHeadsIT {
   }
 
   @Test
-  void allOfAWriteIsThereOrNothingWhicheverHeadDies() throws IOException, InterruptedException {
+  void aWriteIsAllOrNothingWhicheverHeadDies() throws IOException, InterruptedException {
     var random = new SplittableRandom(1);
     List<TargetMode> modes = List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.PROXY);
     try (JointHeads heads = JointHeads.start(directory, modes)) {
@@ -113,7 +113,7 @@ class AtomicHeadsIT {
         heads.head(victim).node().restart();
         heads.awaitAllUp();
       }
-      heads.endCleanly();
+      heads.stopAndVerify();
     }
   }
 

@@ -42,7 +42,8 @@ class AttachFaultsIT {
     mountPoint = Files.createDirectory(directory.resolve("mnt"));
     array =
         ServedArray.start(
-            directory, ArrayOnDisks.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 20));
+            directory,
+            TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 20));
     attach().run();
     Tool.of("mkfs.ext4", "-q", device()).run();
     mirrorctl("detach", "v").run();
@@ -62,7 +63,7 @@ class AttachFaultsIT {
 
   @AfterEach
   void detach() {
-    mirrorctl("detach", "v", "--force").runToAnyEnd();
+    mirrorctl("detach", "v", "--force").runUnchecked();
   }
 
   private static Tool mirrorctl(Object... arguments) {
@@ -105,10 +106,10 @@ class AttachFaultsIT {
   }
 
   @Test
-  void aFileInUseKeepsItAttachedUnlessItIsForced() throws IOException {
+  void anOpenFileKeepsTheArrayAttachedUnlessTheDetachIsForced() throws IOException {
     Path file = synced("file");
     try (var _ = reader(file)) {
-      Tool.Output refused = mirrorctl("detach", "v").runToAnyEnd();
+      Tool.Output refused = mirrorctl("detach", "v").runUnchecked();
       assertThat(refused.status()).isEqualTo(1);
       assertThat(refused.err()).contains("has files open in " + mountPoint);
       assertThat(file).hasContent("content");
@@ -123,7 +124,7 @@ class AttachFaultsIT {
   @Test
   void aProgramThatHasTheDeviceOpenKeepsItAttached() throws IOException {
     try (var _ = reader(device())) {
-      Tool.Output refused = mirrorctl("detach", "v").runToAnyEnd();
+      Tool.Output refused = mirrorctl("detach", "v").runUnchecked();
       assertThat(refused.status()).isEqualTo(1);
       assertThat(refused.err()).contains("(sleep) has /dev/loop").contains("open; stop it first");
       assertThat(Mounts.isMountPoint(mountPoint)).isTrue();
@@ -136,17 +137,17 @@ class AttachFaultsIT {
    * that the file system writes.
    */
   @Test
-  void aMountThatIsNotSeenFromHereKeepsItAttached() throws IOException {
+  void aMountInAnotherNamespaceKeepsTheArrayAttached() throws IOException {
     Tool.of("umount", mountPoint).run();
     Path there = directory.resolve("there");
     var elsewhere =
         new ArrayList<>(
-            Mounts.shellApart("mount \"$0\" \"$1\" && touch \"$2\" && exec sleep 1000"));
+            Mounts.shellInNewNamespace("mount \"$0\" \"$1\" && touch \"$2\" && exec sleep 1000"));
     elsewhere.addAll(List.of(device().toString(), mountPoint.toString(), there.toString()));
     try (var mount = Background.start(elsewhere, directory.resolve("mount.log"))) {
       mount.await("the mount", () -> Files.exists(there));
 
-      Tool.Output refused = mirrorctl("detach", "v").runToAnyEnd();
+      Tool.Output refused = mirrorctl("detach", "v").runUnchecked();
 
       assertThat(refused.status()).isEqualTo(1);
       assertThat(refused.err())
@@ -161,7 +162,7 @@ class AttachFaultsIT {
    * another array.
    */
   @Test
-  void whileTheLastDataIsWrittenItHasNoDeviceAnyMore() throws IOException {
+  void anAttachmentNoLongerHasADeviceWhileItWritesItsLastData() throws IOException {
     Tool.of("umount", mountPoint).run();
     String device = device().toRealPath().toString();
     Tool.of("dd", "if=" + device, "of=" + device, "bs=4096", "count=1", "oflag=direct").run();
@@ -181,11 +182,11 @@ class AttachFaultsIT {
 
   @ParameterizedTest
   @ValueSource(strings = {"kill -KILL $1", "umount --force $2"})
-  void afterTheEndOfItsProcessOrFileItIsAttachedAnew(String end) throws IOException {
+  void anArrayCanBeAttachedAgainAfterLosingItsProcessOrFile(String end) throws IOException {
     Path file = synced("synced");
     Path over = Path.of("/sys/block").resolve(device().toRealPath().getFileName());
     Path disk = directory.resolve("run/attach/v/disk");
-    Tool.of("sh", "-c", end, "sh", process(), disk).runToAnyEnd();
+    Tool.of("sh", "-c", end, "sh", process(), disk).runUnchecked();
 
     try (var looking = Background.start(List.of("sleep", "1000"), directory.resolve("look.log"))) {
       looking.await(
@@ -193,7 +194,7 @@ class AttachFaultsIT {
           () -> mirrorctl("attach", "--list").run().out().contains("its process has exited"));
     }
     mirrorctl("detach", "v").run();
-    assertThat(Tool.of("cat", over.resolve("loop/backing_file")).runToAnyEnd().out().strip())
+    assertThat(Tool.of("cat", over.resolve("loop/backing_file")).runUnchecked().out().strip())
         .isNotEqualTo("/"); // That would be a leaked loop device.
     attach("--at", mountPoint).run();
 
@@ -209,12 +210,12 @@ class AttachFaultsIT {
   }
 
   @Test
-  void whoIsStoppedWhileItMountsLeavesNothing() throws IOException {
+  void anAttachThatIsStoppedWhileMountingLeavesNothingBehind() throws IOException {
     mirrorctl("detach", "v").run();
     String path = pathWith("mount", "kill $PPID; sleep 2; exec /bin/mount \"$@\"");
 
     Tool.Output stopped =
-        attach("--at", mountPoint, "--foreground").environment("PATH", path).runToAnyEnd();
+        attach("--at", mountPoint, "--foreground").environment("PATH", path).runUnchecked();
 
     assertThat(stopped.status()).as(stopped.toString()).isZero();
     assertThat(Mounts.isMountPoint(mountPoint)).isFalse();
@@ -224,11 +225,11 @@ class AttachFaultsIT {
 
   @Test
   @Tag("nightly")
-  void whatFailsHalfwayLeavesNothing() throws IOException {
+  void anAttachThatFailsHalfwayLeavesNothingBehind() throws IOException {
     mirrorctl("detach", "v").run();
     String path = pathWith("losetup", "echo no loop device; exit 1");
 
-    Tool.Output failed = attach().environment("PATH", path).runToAnyEnd();
+    Tool.Output failed = attach().environment("PATH", path).runUnchecked();
 
     assertThat(failed.status()).isEqualTo(1);
     assertThat(failed.err()).contains("no loop device");
@@ -238,11 +239,11 @@ class AttachFaultsIT {
 
   @Test
   @Tag("nightly")
-  void ofTwoAtATimeOneIsRefused() {
+  void oneOfTwoConcurrentAttachesIsRejected() {
     mirrorctl("detach", "v").run();
 
-    var one = CompletableFuture.supplyAsync(() -> attach().runToAnyEnd());
-    var other = CompletableFuture.supplyAsync(() -> attach().runToAnyEnd());
+    var one = CompletableFuture.supplyAsync(() -> attach().runUnchecked());
+    var other = CompletableFuture.supplyAsync(() -> attach().runUnchecked());
 
     assertThat(List.of(one.join().status(), other.join().status())).containsExactlyInAnyOrder(0, 1);
     assertThat(one.join().err() + other.join().err()).contains("has it attached already");
@@ -251,7 +252,7 @@ class AttachFaultsIT {
   /** A user who follows the advice must not lose existing data. */
   @Test
   @Tag("nightly")
-  void nobodyIsToldToMakeAFileSystemOverPartitions() throws IOException {
+  void creatingAFileSystemOverPartitionsIsNeverAdvised() throws IOException {
     mirrorctl("detach", "v").run();
     attach().run();
     byte[] content = new byte[64 << 10];
@@ -266,7 +267,7 @@ class AttachFaultsIT {
     }
     mirrorctl("detach", "v").run();
 
-    Tool.Output refused = attach("--at", mountPoint).runToAnyEnd();
+    Tool.Output refused = attach("--at", mountPoint).runUnchecked();
 
     assertThat(refused.status()).isEqualTo(1);
     assertThat(refused.err()).contains("it has partitions").doesNotContain("mkfs");
@@ -279,7 +280,7 @@ class AttachFaultsIT {
   @ParameterizedTest
   @ValueSource(strings = {"--nbd", "--socket"})
   @Tag("nightly")
-  void whoWaitsIsToldWhatFor(String way) throws IOException {
+  void aWaitingCommandReportsWhatItWaitsFor(String way) throws IOException {
     mirrorctl("detach", "v").run();
     var command = new ArrayList<>(Jvm.mirrorctl());
     command.addAll(
@@ -300,14 +301,14 @@ class AttachFaultsIT {
   /** On most hosts the runtime directory is held in memory, and other programs also write to it. */
   @Test
   @Tag("nightly")
-  void withoutRoomForItsFilesItFailsAndSaysSo() throws IOException {
+  void attachFailsAndReportsWhenThereIsNoSpaceForItsFiles() throws IOException {
     mirrorctl("detach", "v").run();
     Path full = Files.createDirectories(directory.resolve("full"));
     Tool.of("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", full).run();
     try {
-      Tool.of("dd", "if=/dev/zero", "of=" + full.resolve("rest")).runToAnyEnd();
+      Tool.of("dd", "if=/dev/zero", "of=" + full.resolve("rest")).runUnchecked();
 
-      Tool.Output failed = attach().environment("MIRRORCTL_RUNTIME_DIRECTORY", full).runToAnyEnd();
+      Tool.Output failed = attach().environment("MIRRORCTL_RUNTIME_DIRECTORY", full).runUnchecked();
 
       assertThat(failed.status()).isEqualTo(1);
       assertThat(failed.err()).containsAnyOf("is there free space in " + full, "No space left");

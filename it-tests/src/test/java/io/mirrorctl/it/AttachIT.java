@@ -44,8 +44,8 @@ class AttachIT {
 
   @AfterEach
   void detach() {
-    mirrorctl("detach", "m", "--force").runToAnyEnd();
-    mirrorctl("detach", "v", "--force").runToAnyEnd();
+    mirrorctl("detach", "m", "--force").runUnchecked();
+    mirrorctl("detach", "v", "--force").runUnchecked();
   }
 
   private Tool mirrorctl(Object... arguments) {
@@ -59,13 +59,14 @@ class AttachIT {
   }
 
   @Test
-  void writesGoOnByAnotherNodeWhenTheirsIsKilled() throws Exception {
-    List<Path> disks = ArrayOnDisks.create(directory, 96 << 20, 2, BitmapKind.CLUSTERED, 256 << 10);
+  void writesFailOverToAnotherNodeWhenTheirNodeIsKilled() throws Exception {
+    List<Path> disks =
+        TestArrayCreator.create(directory, 96 << 20, 2, BitmapKind.CLUSTERED, 256 << 10);
     try (SharedNodes nodes = SharedNodes.start(directory, disks, Duration.ofSeconds(9), 2)) {
       mirrorctl("attach", "m", "--nbd", nbd(nodes.node(0)), "--nbd", nbd(nodes.node(1))).run();
       Tool.of("mkfs.ext4", "-q", device("m")).run();
       Tool.Output again =
-          mirrorctl("attach", "m", "--nbd", nbd(nodes.node(0)), "--at", mountPoint).runToAnyEnd();
+          mirrorctl("attach", "m", "--nbd", nbd(nodes.node(0)), "--at", mountPoint).runUnchecked();
       assertThat(again.err()).contains("to mount it: mount /dev/", " " + mountPoint);
       Tool.of("mount", device("m"), mountPoint).run();
       grow("m", disks, 128 << 20, nodes.node(1));
@@ -74,7 +75,7 @@ class AttachIT {
 
       assertThat(mirrorctl("attach", "--list").run().out()).contains(nbd(nodes.node(1)));
       Tool.Output stop =
-          mirrorctl("stop", "m", "--socket", nodes.node(1).ready().socket()).runToAnyEnd();
+          mirrorctl("stop", "m", "--socket", nodes.node(1).ready().socket()).runUnchecked();
       assertThat(stop.status()).as(stop.err()).isEqualTo(4);
       assertThat(stop.err()).contains("mirrorctl detach m");
       mirrorctl("detach", "m").run();
@@ -87,11 +88,12 @@ class AttachIT {
 
   @Tag("slow")
   @Test
-  void xfsOutlivesARestartOfTheOnlyNode() throws Exception {
+  void xfsSurvivesARestartOfTheOnlyNode() throws Exception {
     HostNeeds.require(
         Files.readString(Path.of("/proc/filesystems")).contains("\txfs\n"), "a kernel with XFS");
     HostNeeds.requirePrograms("mkfs.xfs");
-    List<Path> disks = ArrayOnDisks.create(directory, 320 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
+    List<Path> disks =
+        TestArrayCreator.create(directory, 320 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     try (ServedArray array = ServedArray.start(directory, disks)) {
       mirrorctl("attach", "v", "--socket", array.node().ready().socket()).run();
       Tool.of("mkfs.xfs", "-q", "-K", device("v")).run();
@@ -109,7 +111,7 @@ class AttachIT {
       mirrorctl("detach", "v").run();
       mirrorctl("attach", "v", "--nbd", nbd(array.node()), "--at", mountPoint).run();
       assertFilesAreWhole();
-      Tool.Output second = mirrorctl("attach", "v", "--nbd", nbd(array.node())).runToAnyEnd();
+      Tool.Output second = mirrorctl("attach", "v", "--nbd", nbd(array.node())).runUnchecked();
       assertThat(second.status()).isEqualTo(1);
       assertThat(second.err()).contains("v: this host has it attached already");
       mirrorctl("detach", "v").run();

@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdUri;
@@ -50,7 +50,8 @@ class AttachWorkerIT {
     mountPoint = Files.createDirectory(directory.resolve("mnt"));
     array =
         ServedArray.start(
-            directory, ArrayOnDisks.create(directory, 64 << 20, 2, BitmapKind.INTERNAL, 1 << 20));
+            directory,
+            TestArrayCreator.create(directory, 64 << 20, 2, BitmapKind.INTERNAL, 1 << 20));
   }
 
   @AfterAll
@@ -73,7 +74,7 @@ class AttachWorkerIT {
   @AfterEach
   void detach() {
     if (Files.exists(file("state"))) {
-      Tool.of(mirrorctl("detach", "v", "--force")).runToAnyEnd();
+      Tool.of(mirrorctl("detach", "v", "--force")).runUnchecked();
     }
     supervisor.close();
   }
@@ -236,14 +237,14 @@ class AttachWorkerIT {
             NbdClientConfig.DEFAULT,
             new AttachLock.Client(boot, "h2"),
             false,
-            SteadyTime.env());
+            StallTolerantClock.env());
     other.write(0, ByteBuffer.allocate(4096));
     other.detach();
     supervisor.resume();
 
-    assertThat(write("fsync").runToAnyEnd().err()).contains("Input/output error");
+    assertThat(write("fsync").runUnchecked().err()).contains("Input/output error");
     awaitState("h2 has had it attached since");
-    try (var reader = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, SteadyTime.env())) {
+    try (var reader = NbdDevice.connect(uri, NbdClientConfig.DEFAULT, StallTolerantClock.env())) {
       ByteBuffer content = ByteBuffer.allocate(4096);
       reader.read(0, content);
       assertThat(content.array()).containsOnly(0);
@@ -255,7 +256,7 @@ class AttachWorkerIT {
     write("notrunc").run();
     String log =
         Tool.of("find", "/proc/%d/fd".formatted(supervisor.pid()), "-lname", "*mirrorctl-requests*")
-            .runToAnyEnd()
+            .runUnchecked()
             .out()
             .strip();
     Files.writeString(Path.of(log), "mctllog9", StandardOpenOption.WRITE);

@@ -16,7 +16,7 @@ import java.util.concurrent.TimeUnit;
  */
 public final class Background implements AutoCloseable {
   /** A timeout that only a hung program exceeds, however busy the machine is. */
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
 
   private final List<String> command;
   private final Path log;
@@ -62,8 +62,8 @@ public final class Background implements AutoCloseable {
         if (!process.isAlive()) {
           throw failure("ended with status %d, no %s".formatted(process.exitValue(), what), null);
         }
-        if (System.nanoTime() - start > PATIENCE.toNanos()) {
-          throw failure("no %s within %d s".formatted(what, PATIENCE.toSeconds()), null);
+        if (System.nanoTime() - start > TIMEOUT.toNanos()) {
+          throw failure("no %s within %d s".formatted(what, TIMEOUT.toSeconds()), null);
         }
         Thread.sleep(20);
       }
@@ -149,7 +149,7 @@ public final class Background implements AutoCloseable {
 
   private int waitForEnd() {
     try {
-      if (!process.waitFor(PATIENCE.toMillis(), TimeUnit.MILLISECONDS)) {
+      if (!process.waitFor(TIMEOUT.toMillis(), TimeUnit.MILLISECONDS)) {
         throw failure("does not end", null);
       }
       return process.exitValue();
@@ -167,7 +167,7 @@ public final class Background implements AutoCloseable {
   public void close() {
     process.destroy();
     // A paused program exits only after it is resumed.
-    Tool.of("sh", "-c", "kill -s CONT " + pid()).runToAnyEnd();
+    Tool.of("sh", "-c", "kill -s CONT " + pid()).runUnchecked();
     waitForEnd();
   }
 

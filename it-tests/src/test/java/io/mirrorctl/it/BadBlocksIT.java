@@ -32,7 +32,7 @@ class BadBlocksIT {
   @TempDir Path directory;
 
   @Test
-  void whatOneNodeCannotWriteToADiskTheOtherDoesNotReadFromIt() throws Exception {
+  void sectorsThatOneNodeCannotWriteToADiskAreNotReadFromItByTheOther() throws Exception {
     List<Path> _ = writeWithBadPlaces();
   }
 
@@ -106,7 +106,7 @@ class BadBlocksIT {
         assertThat(states(node)).containsExactly("in-sync", "in-sync");
         assertThat(detail(node).members().getFirst().badBytes()).isBetween(UNITS * 4096L, 1L << 20);
       }
-      nodes.endCleanly();
+      nodes.stopCleanly();
     }
     return disks;
   }

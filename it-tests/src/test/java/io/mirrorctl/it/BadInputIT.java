@@ -64,7 +64,7 @@ class BadInputIT {
     var all = new ArrayList<Object>(List.of(command));
     all.addAll(List.of(arguments));
     all.addAll(List.of("--socket", node.ready().socket()));
-    Tool.Output output = mirrorctl(all.toArray()).runToAnyEnd();
+    Tool.Output output = mirrorctl(all.toArray()).runUnchecked();
     assertThat(output.err()).doesNotContain("Exception", "\tat ");
     return output;
   }
@@ -94,7 +94,7 @@ class BadInputIT {
   }
 
   @Test
-  void aFileSystemThatIsNoMember() throws IOException {
+  void aFileSystemThatIsNotAMember() throws IOException {
     Path ext4 = directory.resolve("ext4");
     Files.write(ext4, new byte[0]);
     Tool.of("truncate", "-s", "16M", ext4).run();
@@ -117,7 +117,7 @@ class BadInputIT {
   }
 
   @Test
-  void aMissingMemberAndOneThatIsNotThere() {
+  void aMissingMemberAndANonexistentOne() {
     assertRefused(run("assemble", "m", a), 4, "--run", "lost");
     assertRefused(run("assemble", "m", a, directory.resolve("gone")), 1, "gone");
   }
@@ -140,7 +140,7 @@ class BadInputIT {
   }
 
   @Test
-  void aFileSystemWithoutRoomForAMember() throws IOException, InterruptedException {
+  void aFileSystemWithoutSpaceForAMember() throws IOException, InterruptedException {
     Path small = Files.createDirectory(directory.resolve("small"));
     Tool.of("mount", "-t", "tmpfs", "-o", "size=4m", "tmpfs", small).run();
     try {

@@ -39,8 +39,8 @@ class BenchIT {
   }
 
   @Test
-  void aNodeThatDoesNotServeEndsTheRunWithItsWords() {
-    var output = bench("echo no such array >&2; exit 1").runToAnyEnd();
+  void aNodeThatDoesNotServeAbortsTheRunWithItsOutput() {
+    var output = bench("echo no such array >&2; exit 1").runUnchecked();
 
     assertThat(output.status()).isEqualTo(1);
     assertThat(output.err()).contains("mirrorctl does not serve", "no such array");

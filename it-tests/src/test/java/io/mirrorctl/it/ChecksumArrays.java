@@ -32,7 +32,7 @@ final class ChecksumArrays {
   }
 
   /** Starts a standalone node. */
-  static NodeProcess alone(Path directory, String name, List<Path> disks) {
+  static NodeProcess startStandalone(Path directory, String name, List<Path> disks) {
     return NodeProcess.startIn(
         directory.resolve(name + ".state"),
         directory.resolve(name + ".log"),
@@ -86,17 +86,17 @@ final class ChecksumArrays {
    * Asserts that, after another program has filled the first MiB, the checksums are invalid, report
    * no errors, and are recomputed from that program's data.
    */
-  static void assertMadeAnew(Path directory, List<Path> disks, char letter) throws Exception {
+  static void assertRecomputed(Path directory, List<Path> disks, char letter) throws Exception {
     assertThat(MemberFiles.mirrorctl("examine", disks.get(0)).run().out())
         .contains("Data Checksums : invalid");
-    try (NodeProcess node = alone(directory, "after", disks)) {
+    try (NodeProcess node = startStandalone(directory, "after", disks)) {
       assertHolds(node, 0, letter);
       assertThat(awaitCovered(node).notices())
           .anyMatch(n -> n.contains("checksums are being recomputed"));
       assertThat(mend(node).mismatches()).isEmpty();
       assertThat(ClusterNodes.detail(node).checksums().orElseThrow().unresolvedBlocks()).isZero();
 
-      MemberFiles.spoil(disks.get(0), 0);
+      MemberFiles.corrupt(disks.get(0), 0);
       assertThat(mend(node).mendedBytes()).isEqualTo(4096);
       assertHolds(node, 0, letter);
     }

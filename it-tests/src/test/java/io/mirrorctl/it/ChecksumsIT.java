@@ -16,14 +16,14 @@ class ChecksumsIT {
   @TempDir Path directory;
 
   @Test
-  void aClientReadsWhatItWroteAndTheDiskIsMended() throws Exception {
+  void aClientReadsWhatItWroteAndTheDiskIsRepaired() throws Exception {
     List<Path> disks = ChecksumArrays.create(directory);
-    try (NodeProcess node = ChecksumArrays.alone(directory, "n1", disks)) {
+    try (NodeProcess node = ChecksumArrays.startStandalone(directory, "n1", disks)) {
       ChecksumArrays.write(node, 0, 'x');
       ChecksumArrays.awaitCovered(node);
       assertThat(node.terminate()).as(node.log()).isZero();
-      MemberFiles.spoil(disks.get(0), 0); // The read goes to one of the two disks.
-      MemberFiles.spoil(disks.get(1), 8192);
+      MemberFiles.corrupt(disks.get(0), 0); // The read goes to one of the two disks.
+      MemberFiles.corrupt(disks.get(1), 8192);
       node.restart();
 
       ChecksumArrays.assertHolds(node, 0, 'x');
@@ -44,7 +44,7 @@ class ChecksumsIT {
    */
   @Tag("slow")
   @Test
-  void whatTwoNodesWroteGetsChecksumsByWhichACheckMends() throws Exception {
+  void dataFromTwoNodesGetsChecksumsThatACheckUsesForRepair() throws Exception {
     List<Path> disks = ChecksumArrays.create(directory, "--cluster", "c");
     try (var nodes = new ClusterNodes(directory, Duration.ofSeconds(15))) {
       NodeProcess one = nodes.start("n1", "--assemble", MemberFiles.assemble("m", disks));
@@ -53,8 +53,8 @@ class ChecksumsIT {
       ChecksumArrays.write(two, 8 * MIB, 'y');
       ChecksumArrays.awaitCovered(one);
       ChecksumArrays.awaitCovered(two);
-      MemberFiles.spoil(disks.get(0), 0);
-      MemberFiles.spoil(disks.get(1), 8 * MIB);
+      MemberFiles.corrupt(disks.get(0), 0);
+      MemberFiles.corrupt(disks.get(1), 8 * MIB);
 
       String said =
           MemberFiles.mirrorctl("check", "m", "--mend", "--socket", one.ready().socket())
@@ -64,7 +64,7 @@ class ChecksumsIT {
       assertThat(said).contains("8 KiB differed and were repaired");
       ChecksumArrays.assertHolds(two, 0, 'x');
       ChecksumArrays.assertHolds(one, 8 * MIB, 'y');
-      nodes.endCleanly();
+      nodes.stopCleanly();
     }
     assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();
   }

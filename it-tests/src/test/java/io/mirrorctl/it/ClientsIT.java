@@ -39,7 +39,7 @@ class ClientsIT {
 
   @BeforeAll
   static void serve() throws IOException {
-    members = ArrayOnDisks.create(directory, 48 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
+    members = TestArrayCreator.create(directory, 48 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     array = ServedArray.start(directory, members);
     try (RawNbd client = array.connect()) {
       size = client.size();
@@ -67,7 +67,7 @@ class ClientsIT {
   }
 
   @Test
-  void nbdinfoSeesSizeAndAbilities() {
+  void nbdinfoSeesSizeAndCapabilities() {
     String info = Tool.of("nbdinfo", "--json", array.uri()).run().out();
 
     assertThat(info)
@@ -182,7 +182,7 @@ class ClientsIT {
    * from the server.
    */
   @Test
-  void requestsThatMakeNoSenseGetErrorsAndTheConnectionLives() {
+  void invalidRequestsGetErrorsAndTheConnectionStaysOpen() {
     nbdsh(
         "import errno",
         "h.set_strict_mode(0)",
@@ -206,7 +206,7 @@ class ClientsIT {
   }
 
   @Test
-  void anArrayThisNodeHasForItselfTakesRequestsOfAnyAlignmentItOffers() throws IOException {
+  void anUnsharedArrayAcceptsRequestsOfAnyAdvertisedAlignment() throws IOException {
     nbdsh(
         "least = h.get_block_size(nbd.SIZE_MINIMUM)",
         "h.set_strict_mode(0)",
@@ -244,7 +244,7 @@ class ClientsIT {
   }
 
   @Test
-  void aClientThatVanishesInMidRequestHurtsNobodyElse() throws IOException {
+  void aClientThatDisconnectsInMidRequestDoesNotAffectOthers() throws IOException {
     byte[] mine = new byte[65536];
     new SplittableRandom(3).nextBytes(mine);
     try (RawNbd other = array.connect()) {
@@ -269,7 +269,7 @@ class ClientsIT {
   }
 
   @Test
-  void garbageEndsTheConnectionAndNothingElse() throws IOException {
+  void garbageClosesOnlyThatConnection() throws IOException {
     var random = new SplittableRandom(9);
     for (int i = 0; i < 30; i++) {
       try (var socket = SocketChannel.open(StandardProtocolFamily.UNIX)) {

@@ -51,12 +51,12 @@ class ClusterIT {
   }
 
   private void endCleanlyWithEqualMembers() throws IOException, InterruptedException {
-    nodes.endCleanly();
+    nodes.stopCleanly();
     MemberFiles.assertEqualAndClean(disks);
   }
 
   @Test
-  void aNodeIsKilledWhileItWritesAndTheOthersLoseNothingOfWhatWasAcknowledged()
+  void noAcknowledgedWriteIsLostWhenANodeIsKilledWhileWriting()
       throws IOException, InterruptedException {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
@@ -84,7 +84,7 @@ class ClusterIT {
 
   @Tag("slow")
   @Test
-  void aNodeThatSleepsBeyondItsSessionWritesNothingOldAndComesBack()
+  void aNodeSuspendedBeyondItsSessionTimeoutWritesNoStaleDataAndRejoins()
       throws IOException, InterruptedException {
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");

@@ -26,7 +26,7 @@ import org.awaitility.Awaitility;
  * to the disks. The first node also runs ZooKeeper.
  */
 final class ClusterNodes implements AutoCloseable {
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
 
   private final Path directory;
   private final Duration session;
@@ -81,7 +81,7 @@ final class ClusterNodes implements AutoCloseable {
         NbdUri.parse(node.ready().uri(array)),
         NbdClientConfig.DEFAULT
             .withRetryLimit(Duration.ZERO)
-            .withTimeouts(Duration.ofSeconds(10), PATIENCE),
+            .withTimeouts(Duration.ofSeconds(10), TIMEOUT),
         Env.system());
   }
 
@@ -129,7 +129,7 @@ final class ClusterNodes implements AutoCloseable {
   }
 
   static void soon(String what, Callable<Boolean> condition) {
-    Awaitility.await(what).ignoreExceptions().atMost(PATIENCE).until(condition);
+    Awaitility.await(what).ignoreExceptions().atMost(TIMEOUT).until(condition);
   }
 
   static void awaitInSync(NodeProcess node) throws IOException, InterruptedException {
@@ -147,7 +147,7 @@ final class ClusterNodes implements AutoCloseable {
    * that none reports a problem. Each node first finishes its resync, because it may have taken
    * over from another node and would otherwise leave bits set.
    */
-  void endCleanly() throws IOException, InterruptedException {
+  void stopCleanly() throws IOException, InterruptedException {
     for (NodeProcess node : nodes.reversed()) {
       for (ArraySummary array : ask(node, new NodeRequest.Status())) {
         await(node, array.name(), NodeRequest.Wait.Until.IDLE);

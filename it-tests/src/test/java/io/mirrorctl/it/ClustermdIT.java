@@ -41,7 +41,7 @@ class ClustermdIT {
   private record Batch(Loss loss, List<Scenario> scenarios) {}
 
   /** The result of a scenario. The scenario passed if there is no failure. */
-  private record End(Scenario scenario, Loss loss, String failure) {}
+  private record ScenarioResult(Scenario scenario, Loss loss, String failure) {}
 
   /**
    * Each scenario is run with one kind of node loss, and each kind of loss is used in at least one
@@ -86,7 +86,7 @@ class ClustermdIT {
   }
 
   private void run(List<Batch> batches) {
-    List<CompletableFuture<List<End>>> ends = new ArrayList<>();
+    List<CompletableFuture<List<ScenarioResult>>> ends = new ArrayList<>();
     try (ExecutorService pairs = Executors.newFixedThreadPool(PAIRS)) {
       for (Batch batch : batches) {
         Path own = directory.resolve(Integer.toString(ends.size()));
@@ -96,10 +96,10 @@ class ClustermdIT {
     report(ends.stream().flatMap(end -> end.join().stream()).toList());
   }
 
-  private static List<End> run(Batch batch, Path directory) {
+  private static List<ScenarioResult> run(Batch batch, Path directory) {
     int count = batch.scenarios().size();
     var turns = new Phaser(count + 1);
-    List<CompletableFuture<End>> ends = new ArrayList<>();
+    List<CompletableFuture<ScenarioResult>> ends = new ArrayList<>();
     List<ScenarioRun> runs = new ArrayList<>();
     try (NodePair pair = NodePair.start(directory);
         ExecutorService threads = Executors.newFixedThreadPool(count)) {
@@ -109,7 +109,7 @@ class ClustermdIT {
         runs.add(run);
         ends.add(
             CompletableFuture.runAsync(run::run, threads)
-                .handle((_, e) -> new End(scenario, batch.loss(), failure(e))));
+                .handle((_, e) -> new ScenarioResult(scenario, batch.loss(), failure(e))));
       }
       try {
         turns.arriveAndAwaitAdvance();
@@ -122,7 +122,7 @@ class ClustermdIT {
       } finally {
         turns.forceTermination();
       }
-      List<End> all = ends.stream().map(CompletableFuture::join).toList();
+      List<ScenarioResult> all = ends.stream().map(CompletableFuture::join).toList();
       if (all.stream().anyMatch(end -> !end.failure().isEmpty())) {
         all.forEach(System.out::println);
         System.out.println(pair.logs());
@@ -142,10 +142,10 @@ class ClustermdIT {
   }
 
   /** Reports one line for each scenario, with the kinds of node loss that it was run with. */
-  private static void report(List<End> ends) {
+  private static void report(List<ScenarioResult> ends) {
     Map<Scenario, StringBuilder> rows = new LinkedHashMap<>();
     var failures = new StringBuilder();
-    for (End end : ends) {
+    for (ScenarioResult end : ends) {
       StringBuilder row =
           rows.computeIfAbsent(end.scenario(), name -> new StringBuilder("%-68s".formatted(name)));
       row.append(" %s".formatted(end.loss()));

@@ -27,7 +27,7 @@ class CommandsIT {
     Path first = disk("Süd-1");
 
     Tool.Output created =
-        Launched.of("create", "vol0", first, disk("Süd-2"))
+        LauncherCommand.of("create", "vol0", first, disk("Süd-2"))
             .environment("LC_ALL", locale)
             .environment("LC_CTYPE", "")
             .environment("LANG", "")
@@ -37,27 +37,29 @@ class CommandsIT {
   }
 
   @Test
-  void anArrayIsCreatedExaminedComparedAndGivenUp() throws IOException {
+  void anArrayIsCreatedExaminedComparedAndDestroyed() throws IOException {
     Path first = disk("a");
     Path second = disk("b");
 
-    var created = Launched.of("create", "vol0", "a", "b").directory(directory).run();
+    var created = LauncherCommand.of("create", "vol0", "a", "b").directory(directory).run();
     assertThat(created.out()).startsWith("created array vol0").contains(first.toString());
     assertThat(created.err()).isEmpty();
-    assertThat(Launched.of("create", "vol0", first, second).runToAnyEnd().status()).isEqualTo(4);
+    assertThat(LauncherCommand.of("create", "vol0", first, second).runUnchecked().status())
+        .isEqualTo(4);
 
-    assertThat(Launched.of("examine", "--json", first).run().out()).contains("\"level\" : 1");
+    assertThat(LauncherCommand.of("examine", "--json", first).run().out())
+        .contains("\"level\" : 1");
 
     try (var data = new RandomAccessFile(second.toFile(), "rw")) {
       data.seek(10 << 20);
       data.write(1);
     }
-    var compared = Launched.of("compare", first, second).runToAnyEnd();
+    var compared = LauncherCommand.of("compare", first, second).runUnchecked();
     assertThat(compared.status()).isEqualTo(1);
     assertThat(compared.out()).contains("sectors 18432..18432", "bitmap bits are set");
 
-    Launched.of("zero-superblock", first, second).run();
-    var gone = Launched.of("examine", first).runToAnyEnd();
+    LauncherCommand.of("zero-superblock", first, second).run();
+    var gone = LauncherCommand.of("examine", first).runUnchecked();
     assertThat(gone.status()).isEqualTo(1);
     assertThat(gone.err())
         .isEqualTo(
@@ -66,8 +68,8 @@ class CommandsIT {
   }
 
   @Test
-  void aWrongCommandLineIsToldInOneLine() {
-    var output = Launched.of("exmaine", "x").runToAnyEnd();
+  void anInvalidCommandLineIsReportedInOneLine() {
+    var output = LauncherCommand.of("exmaine", "x").runUnchecked();
 
     assertThat(output.status()).isEqualTo(2);
     assertThat(output.out()).isEmpty();
@@ -77,12 +79,12 @@ class CommandsIT {
   }
 
   @Test
-  void aReportThatAFullDiskDoesNotTakeIsAFailure() {
-    Launched.of("help").run(); // This first run may build the program.
+  void aReportThatCannotBeWrittenToAFullDiskIsAFailure() {
+    LauncherCommand.of("help").run(); // This first run may build the program.
 
     var output =
-        Tool.of("sh", "-c", "exec \"$0\" help > /dev/full", Launched.command().getFirst())
-            .runToAnyEnd();
+        Tool.of("sh", "-c", "exec \"$0\" help > /dev/full", LauncherCommand.command().getFirst())
+            .runUnchecked();
 
     assertThat(output.status()).isEqualTo(1);
     assertThat(output.err()).startsWith("mirrorctl: standard output cannot be written");
@@ -92,7 +94,7 @@ class CommandsIT {
   @Test
   void aBenchmarkThatIsInterruptedLeavesNoFiles() throws IOException {
     Path place = Files.createDirectory(directory.resolve("place"));
-    List<String> command = Launched.command("bench", "--size=16M", "--dir", place);
+    List<String> command = LauncherCommand.command("bench", "--size=16M", "--dir", place);
     try (Background bench = Background.start(command, directory.resolve("log"))) {
       bench.await("files", () -> !MoreFiles.listFiles(place).isEmpty() && isMeasuring(place));
 
@@ -104,23 +106,23 @@ class CommandsIT {
 
   @Tag("slow")
   @Test
-  void aCheckThatIsInterruptedTellsWhatItHasFound() throws IOException {
-    Launched.of("create", "m", disk("a"), disk("b"), "--assume-clean").run();
+  void anInterruptedCheckReportsItsFindings() throws IOException {
+    LauncherCommand.of("create", "m", disk("a"), disk("b"), "--assume-clean").run();
     Path socket = directory.resolve("s");
-    List<String> node = Launched.command("node", "--name=n", "--socket", socket);
+    List<String> node = LauncherCommand.command("node", "--name=n", "--socket", socket);
     Path report = directory.resolve("report");
     Path a = directory.resolve("a");
     Path b = directory.resolve("b");
     try (Background running = Background.start(node, directory.resolve("log"))) {
       running.await("socket", () -> Files.exists(socket));
-      Launched.of("assemble", "m", a, b, "--socket", socket).run();
-      Launched.of("sync", "m", "--max", "64K", "--socket", socket).run();
-      List<String> check = Launched.command("check", "m", "--json", "--socket", socket);
+      LauncherCommand.of("assemble", "m", a, b, "--socket", socket).run();
+      LauncherCommand.of("sync", "m", "--max", "64K", "--socket", socket).run();
+      List<String> check = LauncherCommand.command("check", "m", "--json", "--socket", socket);
       try (Background checking = Background.start(check, report)) {
         checking.await(
             "check",
             () ->
-                Launched.of("detail", "m", "--json", "--socket", socket)
+                LauncherCommand.of("detail", "m", "--json", "--socket", socket)
                     .run()
                     .out()
                     .contains("\"check\""));
@@ -140,7 +142,7 @@ class CommandsIT {
   @Test
   void bashCompletesCommandsAndOptions() throws IOException {
     Path script = directory.resolve("completion");
-    Files.writeString(script, Launched.of("completion", "bash").run().out());
+    Files.writeString(script, LauncherCommand.of("completion", "bash").run().out());
 
     var output =
         Tool.of(
@@ -157,7 +159,7 @@ class CommandsIT {
 
   @Tag("slow")
   @Test
-  void aFullFileSystemIsReportedAndNoHalfArrayIsLeft() throws IOException {
+  void aFullFileSystemIsReportedAndNoPartialArrayIsLeft() throws IOException {
     Path first = disk("a");
     Path small = Files.createDirectory(directory.resolve("small"));
     Tool.of("mount", "-t", "tmpfs", "-o", "size=64k", "tmpfs", small).run();
@@ -168,13 +170,14 @@ class CommandsIT {
       }
       Files.write(small.resolve("rest"), new byte[60 << 10]);
 
-      var output = Launched.of("create", "vol0", first, second).runToAnyEnd();
+      var output = LauncherCommand.of("create", "vol0", first, second).runUnchecked();
 
       assertThat(output.status()).isEqualTo(1);
       assertThat(output.err())
           .contains(second.toString(), "No space left", "free some space")
           .hasLineCount(1);
-      assertThat(Launched.of("examine", first).runToAnyEnd().err()).contains("no md superblock");
+      assertThat(LauncherCommand.of("examine", first).runUnchecked().err())
+          .contains("no md superblock");
     } finally {
       Mounts.detach(small);
     }
@@ -182,20 +185,21 @@ class CommandsIT {
 
   @Tag("slow")
   @Test
-  void whoMakesAnArrayOfBlockDevicesIsToldHowToKeepLinuxFromIt() throws IOException {
+  void creatingAnArrayOnBlockDevicesExplainsHowToKeepLinuxFromAssemblingIt() throws IOException {
     Path file = disk("file");
     try (var one = SectorLoopDevice.attach(disk("a"));
         var other = SectorLoopDevice.attach(disk("b"))) {
-      var plain = Launched.of("create", "vol0", one.path(), file).runToAnyEnd();
+      var plain = LauncherCommand.of("create", "vol0", one.path(), file).runUnchecked();
 
-      String examined = Launched.of("examine", one.path()).run().out();
+      String examined = LauncherCommand.of("examine", one.path()).run().out();
       String uuid = examined.replaceFirst("(?s).*Array UUID : (\\S+).*", "$1");
       assertThat(plain.err())
           .contains("mdadm.conf")
           .endsWith(Manual.block("install.md", "ARRAY <ignore>").replaceFirst("=.*", "=" + uuid));
 
       var shared =
-          Launched.of("create", "vol1", other.path(), disk("c"), "--cluster=lab").runToAnyEnd();
+          LauncherCommand.of("create", "vol1", other.path(), disk("c"), "--cluster=lab")
+              .runUnchecked();
       assertThat(shared.status()).isZero();
       assertThat(shared.err()).doesNotContain("mdadm.conf");
     }

@@ -20,7 +20,7 @@ class ConfigIT {
 
   @Tag("slow")
   @Test
-  void aNodeComesBackWithItsArraysAfterAKillAndFindsADiskThatMoved() throws Exception {
+  void aNodeRestartsWithItsArraysAfterAKillAndFindsADiskThatMoved() throws Exception {
     Path a = directory.resolve("a.img");
     Path b = directory.resolve("b.img");
     MemberFiles.create(16 << 20, a, b);
@@ -54,7 +54,7 @@ class ConfigIT {
 
   @Tag("slow")
   @Test
-  void whatANodeSaysOfItselfBringsBackWhatItHasNow() throws Exception {
+  void theConfigurationThatANodePrintsRestoresItsCurrentState() throws Exception {
     // Without quoting, part of this name would be parsed as a comment.
     Path a = directory.resolve("a # 1.img");
     Path b = directory.resolve("b.img");

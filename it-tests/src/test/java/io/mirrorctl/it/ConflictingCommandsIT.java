@@ -97,13 +97,13 @@ class ConflictingCommandsIT {
   }
 
   @Test
-  void oneWinsAndTheOtherGetsAClearAnswer() throws Exception {
+  void oneWinsAndTheOtherGetsAClearResponse() throws Exception {
     rounds(30);
   }
 
   @Tag("nightly")
   @Test
-  void oneWinsAndTheOtherGetsAClearAnswerFiveHundredTimes() throws Exception {
+  void oneWinsAndTheOtherGetsAClearResponseFiveHundredTimes() throws Exception {
     rounds(Integer.getInteger("conflict.rounds", 500));
   }
 
@@ -294,7 +294,7 @@ class ConflictingCommandsIT {
         equal.add(member.path());
       }
     }
-    cluster.endCleanly();
+    cluster.stopCleanly();
     if (equal.size() > 2) {
       mirrorctl(equal.toArray()).run();
     }

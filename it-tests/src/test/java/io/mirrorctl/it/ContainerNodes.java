@@ -6,7 +6,7 @@ import com.github.dockerjava.api.model.Volume;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.cli.soak.ArrayNodes;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.it.Compose.Service;
+import io.mirrorctl.it.ComposeFile.Service;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -28,12 +28,12 @@ final class ContainerNodes extends ArrayNodes {
   static final String ARRAY = "vol";
 
   private final Path directory;
-  private final Compose compose;
+  private final ComposeFile compose;
   private final Duration session;
   private final ImmutableMap<String, Network> networks;
   private final Map<String, ServiceContainer> containers = new LinkedHashMap<>();
 
-  private ContainerNodes(Path directory, Compose compose, Duration session) {
+  private ContainerNodes(Path directory, ComposeFile compose, Duration session) {
     super(ARRAY, Env.system());
     this.directory = directory;
     this.compose = compose;
@@ -56,7 +56,7 @@ final class ContainerNodes extends ArrayNodes {
    * @param directory the parent of the directories that are created for each volume of the file and
    *     for the sockets of each node
    */
-  static ContainerNodes start(Path directory, Compose compose, Duration session)
+  static ContainerNodes start(Path directory, ComposeFile compose, Duration session)
       throws IOException {
     var nodes = new ContainerNodes(directory, compose, session);
     try {

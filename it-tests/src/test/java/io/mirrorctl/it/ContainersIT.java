@@ -6,7 +6,7 @@ import io.mirrorctl.cli.soak.BlockLedger;
 import io.mirrorctl.cli.soak.LedgerClient;
 import io.mirrorctl.cli.soak.LedgerReader;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.it.ContainerTrouble.Blow;
+import io.mirrorctl.it.ContainerFaultInjector.Fault;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -46,41 +46,40 @@ class ContainersIT {
   Path directory;
 
   @Test
-  void theExampleOfTheDocumentationSurvivesWhatHappensToContainers()
-      throws IOException, InterruptedException {
-    run(EXAMPLE, List.of(Blow.CRASH, Blow.PAUSE, Blow.CUT_FROM_ZOOKEEPER), Duration.ZERO);
+  void theDocumentedExampleSurvivesContainerFaults() throws IOException, InterruptedException {
+    run(EXAMPLE, List.of(Fault.CRASH, Fault.PAUSE, Fault.CUT_FROM_ZOOKEEPER), Duration.ZERO);
   }
 
   @Test
-  void nodesSurviveTheLossOfTheirWaysToDiskServers() throws IOException, InterruptedException {
-    run(SERVERS, ContainerTrouble.ON_SERVERS, Duration.ZERO);
-  }
-
-  @Tag("nightly")
-  @Test
-  void theExampleOfTheDocumentationSurvivesForLong() throws IOException, InterruptedException {
-    run(EXAMPLE, ContainerTrouble.ON_FILES, LONG);
+  void nodesSurviveTheLossOfTheirPathsToDiskServers() throws IOException, InterruptedException {
+    run(SERVERS, ContainerFaultInjector.ON_SERVERS, Duration.ZERO);
   }
 
   @Tag("nightly")
   @Test
-  void nodesSurviveTheLossOfTheirWaysToDiskServersForLong()
+  void theDocumentedExampleSurvivesALongRun() throws IOException, InterruptedException {
+    run(EXAMPLE, ContainerFaultInjector.ON_FILES, LONG);
+  }
+
+  @Tag("nightly")
+  @Test
+  void nodesSurviveTheLossOfTheirPathsToDiskServersInALongRun()
       throws IOException, InterruptedException {
-    run(SERVERS, ContainerTrouble.ON_SERVERS, LONG);
+    run(SERVERS, ContainerFaultInjector.ON_SERVERS, LONG);
   }
 
   /** A host consists of a node, a ZooKeeper server and, on the first two hosts, a disk server. */
   @Test
   void threeHostsAreRebootedInTurnWithoutAnErrorOrACommand()
       throws IOException, InterruptedException {
-    Compose compose = Compose.read(HOSTS, ContainerImages.built());
+    ComposeFile compose = ComposeFile.read(HOSTS, ContainerImages.built());
     Path disks = ContainerNodes.shared(directory.resolve("disks"));
     createArray(disks);
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, Duration.ofSeconds(20))) {
       try {
         nodes.awaitAll();
         new RollingReboot(nodes).run();
-        endCleanly(nodes);
+        stopCleanly(nodes);
       } catch (AssertionError | RuntimeException | IOException e) {
         System.out.println(nodes.logs());
         throw e;
@@ -90,12 +89,12 @@ class ContainersIT {
   }
 
   /** Injects each fault once, and then random faults until the time is up. */
-  private void run(Path file, List<Blow> blows, Duration length)
+  private void run(Path file, List<Fault> blows, Duration length)
       throws IOException, InterruptedException {
     long seed = Long.getLong("containers.seed", System.nanoTime());
     System.out.printf("ContainersIT: -Dcontainers.seed=%d%n", seed);
     SplittableGenerator random = Env.seeded(seed);
-    Compose compose = Compose.read(file, ContainerImages.built());
+    ComposeFile compose = ComposeFile.read(file, ContainerImages.built());
     Path disks = ContainerNodes.shared(directory.resolve("disks"));
     createArray(disks);
     try (ContainerNodes nodes = ContainerNodes.start(directory, compose, SESSION)) {
@@ -104,7 +103,7 @@ class ContainersIT {
         List<LedgerClient> clients = strike(nodes, blows, length, random);
         assertAllIsThere(nodes, clients);
         assertThat(nodes.logs()).doesNotContain("Linux AIO");
-        endCleanly(nodes);
+        stopCleanly(nodes);
       } catch (AssertionError | RuntimeException | IOException e) {
         System.out.println(nodes.logs());
         throw e;
@@ -132,7 +131,7 @@ class ContainersIT {
   }
 
   private static List<LedgerClient> strike(
-      ContainerNodes nodes, List<Blow> blows, Duration length, SplittableGenerator random)
+      ContainerNodes nodes, List<Fault> blows, Duration length, SplittableGenerator random)
       throws IOException, InterruptedException {
     List<LedgerClient> clients = new ArrayList<>();
     for (int i = 0; i < nodes.count(); i++) {
@@ -140,14 +139,14 @@ class ContainersIT {
       clients.add(new LedgerClient(nodes, "ledger" + i, ledger, random.split()));
     }
     var reader = new LedgerReader(nodes, clients, random.split());
-    var trouble = new ContainerTrouble(nodes, SESSION, random.split());
+    var trouble = new ContainerFaultInjector(nodes, SESSION, random.split());
     try {
       long end = System.nanoTime() + length.toNanos();
       for (int i = 0; i < blows.size() || System.nanoTime() < end; i++) {
-        trouble.strike(blows.get(i < blows.size() ? i : random.nextInt(blows.size())));
-        fioFindsWhatItWrote(nodes, random);
-        clients.forEach(LedgerClient::assertWell);
-        reader.assertWell();
+        trouble.inject(blows.get(i < blows.size() ? i : random.nextInt(blows.size())));
+        writeAndVerifyWithFio(nodes, random);
+        clients.forEach(LedgerClient::rethrowFailure);
+        reader.rethrowFailure();
       }
       for (LedgerClient client : clients) {
         client.stop();
@@ -165,7 +164,7 @@ class ContainersIT {
    * Writes with fio through the published port of one node, and verifies the data through the port
    * of another node.
    */
-  private static void fioFindsWhatItWrote(ContainerNodes nodes, SplittableGenerator random)
+  private static void writeAndVerifyWithFio(ContainerNodes nodes, SplittableGenerator random)
       throws InterruptedException {
     nodes.await(
         "two nodes serve fio",
@@ -197,7 +196,7 @@ class ContainersIT {
                 "--verify_fatal=1",
                 "--verify_state_save=0"));
     command.addAll(List.of(more));
-    Tool.Output output = Tool.of(command).runToAnyEnd();
+    Tool.Output output = Tool.of(command).runUnchecked();
     assertThat(output.toString()).doesNotContainPattern(WRONG);
     return output.status() == 0;
   }
@@ -239,7 +238,7 @@ class ContainersIT {
    * Stops the nodes cleanly. Each node may have taken over from another node, and then resyncs the
    * chunks that the other node left dirty.
    */
-  private static void endCleanly(ContainerNodes nodes) throws InterruptedException {
+  private static void stopCleanly(ContainerNodes nodes) throws InterruptedException {
     for (int node = 0; node < nodes.count(); node++) {
       int ending = node;
       ServiceContainer container = nodes.node(node);

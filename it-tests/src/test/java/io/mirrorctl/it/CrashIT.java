@@ -28,20 +28,20 @@ class CrashIT {
   @TempDir Path directory;
 
   @Test
-  void nothingPromisedIsLostOnFiles() throws IOException, InterruptedException {
+  void noDurableWriteIsLostOnFiles() throws IOException, InterruptedException {
     onFiles(2, BitmapKind.INTERNAL, 65536, 3);
   }
 
   @Tag("slow")
   @Test
-  void nothingPromisedIsLostOnThreeFiles() throws IOException, InterruptedException {
+  void noDurableWriteIsLostOnThreeFiles() throws IOException, InterruptedException {
     onFiles(3, BitmapKind.CLUSTERED, 1048576, 2);
   }
 
   @Tag("slow")
   @ParameterizedTest
   @CsvSource({"2, CLUSTERED, 65536, 3", "3, INTERNAL, 262144, 2"})
-  void nothingPromisedIsLostOnDisksThatLoseTheirCaches(
+  void noDurableWriteIsLostOnDisksThatLoseTheirCaches(
       int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
     onDisksWithCaches(members, kind, chunkBytes, rounds);
@@ -53,9 +53,9 @@ class CrashIT {
    */
   @Tag("slow")
   @Test
-  void disksThatDoNotFlushAreFoundOut() throws IOException {
+  void disksThatDoNotFlushAreDetected() throws IOException {
     List<SimDisk> disks = disks(2);
-    ArrayOnDisks.create(disks, BitmapKind.INTERNAL, 65536);
+    TestArrayCreator.create(disks, BitmapKind.INTERNAL, 65536);
     Path socket = directory.resolve("members.sock");
     try (var members =
         CrashMembers.losingPower(socket, disks, disk -> new LazyDisk(disk, false, _ -> false))) {
@@ -76,7 +76,7 @@ class CrashIT {
     "3, CLUSTERED, 262144, 50",
     "2, NONE, 0, 25"
   })
-  void nothingPromisedIsLostOnFilesInManyRounds(
+  void noDurableWriteIsLostOnFilesInManyRounds(
       int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
     onFiles(members, kind, chunkBytes, rounds);
@@ -91,7 +91,7 @@ class CrashIT {
     "3, CLUSTERED, 262144, 50",
     "2, NONE, 0, 25"
   })
-  void nothingPromisedIsLostOnDisksThatLoseTheirCachesInManyRounds(
+  void noDurableWriteIsLostOnDisksThatLoseTheirCachesInManyRounds(
       int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
     onDisksWithCaches(members, kind, chunkBytes, rounds);
@@ -99,14 +99,14 @@ class CrashIT {
 
   private void onFiles(int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
-    List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, members, kind, chunkBytes);
+    List<Path> files = TestArrayCreator.create(directory, MEMBER_BYTES, members, kind, chunkBytes);
     run(CrashMembers.files(files), kind, rounds);
   }
 
   private void onDisksWithCaches(int members, BitmapKind kind, long chunkBytes, int rounds)
       throws IOException, InterruptedException {
     List<SimDisk> disks = disks(members);
-    ArrayOnDisks.create(disks, kind, chunkBytes);
+    TestArrayCreator.create(disks, kind, chunkBytes);
     Path socket = directory.resolve("members.sock");
     run(CrashMembers.losingPower(socket, disks, UnaryOperator.identity()), kind, rounds);
   }

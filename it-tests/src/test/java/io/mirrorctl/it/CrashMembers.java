@@ -26,10 +26,10 @@ interface CrashMembers extends AutoCloseable {
   List<?> disks();
 
   /** Simulates the effect of the node's crash on the members. */
-  void cut(RandomGenerator random) throws IOException, InterruptedException;
+  void simulateCrash(RandomGenerator random) throws IOException, InterruptedException;
 
   /** Accesses the members directly, bypassing the node. */
-  void look(ArrayOnDisks.Action action) throws IOException;
+  void inspect(TestArrayCreator.Action action) throws IOException;
 
   @Override
   void close() throws IOException;
@@ -46,11 +46,11 @@ interface CrashMembers extends AutoCloseable {
       }
 
       @Override
-      public void cut(RandomGenerator random) {}
+      public void simulateCrash(RandomGenerator random) {}
 
       @Override
-      public void look(ArrayOnDisks.Action action) throws IOException {
-        ArrayOnDisks.onFiles(files, new DeviceAccess.ReadOnly(), action);
+      public void inspect(TestArrayCreator.Action action) throws IOException {
+        TestArrayCreator.onFiles(files, new DeviceAccess.ReadOnly(), action);
       }
 
       @Override
@@ -98,7 +98,7 @@ interface CrashMembers extends AutoCloseable {
     }
 
     @Override
-    public void cut(RandomGenerator random) throws InterruptedException {
+    public void simulateCrash(RandomGenerator random) throws InterruptedException {
       for (int number = 0; number < disks.size(); number++) {
         disks.get(number).powerCut(random);
         exports.remove("m" + number, Duration.ZERO);
@@ -108,7 +108,7 @@ interface CrashMembers extends AutoCloseable {
     }
 
     @Override
-    public void look(ArrayOnDisks.Action action) throws IOException {
+    public void inspect(TestArrayCreator.Action action) throws IOException {
       action.run(List.copyOf(disks));
     }
 

@@ -61,7 +61,7 @@ final class CrashRounds {
       settle(array);
       assertThat(array.node().terminate()).as("exit status after SIGTERM").isZero();
     }
-    members.look(devices -> {
+    members.inspect(devices -> {
       MemberAudit audit = MemberAudit.of(devices);
       assertThat(audit.differences()).as("sectors that differ after a clean stop").isEmpty();
       for (int member = 0; member < devices.size(); member++) {
@@ -90,12 +90,12 @@ final class CrashRounds {
       array.node().kill();
       writers.join();
     }
-    members.cut(random);
+    members.simulateCrash(random);
     durableWrites += ledger.durableWrites();
   }
 
   private void assertBitmapCoversDifferences() throws IOException {
-    members.look(devices -> {
+    members.inspect(devices -> {
       MemberAudit audit = MemberAudit.of(devices);
       List<Long> differing = audit.differences();
       differences += differing.size();
@@ -126,7 +126,7 @@ final class CrashRounds {
     assertThat(ledger.violations(onConnection(array, CrashRounds::contents)))
         .as("what the resync has changed")
         .isEmpty();
-    members.look(devices ->
+    members.inspect(devices ->
         assertThat(MemberAudit.of(devices).differences())
             .as("sectors that differ after the resync")
             .isEmpty());

@@ -7,8 +7,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Runs {@link HeadRounds} in which the heads of LUNs lose their connections to ZooKeeper, to each
- * other, or both.
+ * Runs {@link HeadFaultRounds} in which the heads of LUNs lose their connections to ZooKeeper, to
+ * each other, or both.
  */
 @Tag("slow")
 class CutOffHeadsIT {
@@ -16,7 +16,7 @@ class CutOffHeadsIT {
 
   @Test
   void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
-    HeadRounds.run(
-        directory, HeadTrouble.WITHOUT_ZOOKEEPER, HeadTrouble.WITHOUT_INTERLINK, HeadTrouble.ALONE);
+    HeadFaultRounds.run(
+        directory, HeadFault.WITHOUT_ZOOKEEPER, HeadFault.WITHOUT_INTERLINK, HeadFault.ALONE);
   }
 }

@@ -48,18 +48,18 @@ class CutWayIT {
   }
 
   @Test
-  void theOtherNodeHasItsSessionCut() throws Exception {
-    assertThat(lose(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(CUT);
+  void theOtherNodeHasTheSessionTerminated() throws Exception {
+    assertThat(loseConnection(Jvm.mirrorctl(), Jvm.mirrorctl())).contains(CUT);
   }
 
   @Test
-  void aNodeOfAnEarlierReleaseDoesNot() throws Exception {
-    assertThat(lose(Jvm.mirrorctl(), released())).doesNotContain(CUT);
+  void aNodeOfAnEarlierReleaseHasNoSessionTerminated() throws Exception {
+    assertThat(loseConnection(Jvm.mirrorctl(), released())).doesNotContain(CUT);
   }
 
   @Test
-  void aServerOfAnEarlierReleaseCutsNone() throws Exception {
-    assertThat(lose(released(), Jvm.mirrorctl())).doesNotContain(CUT);
+  void aServerOfAnEarlierReleaseTerminatesNoSession() throws Exception {
+    assertThat(loseConnection(released(), Jvm.mirrorctl())).doesNotContain(CUT);
   }
 
   private static List<String> released() throws IOException {
@@ -70,7 +70,8 @@ class CutWayIT {
    * Breaks the node's connection, and verifies that the node leaves the array and rejoins it
    * without any disk being failed. Returns the node's output.
    */
-  private String lose(List<String> serverProgram, List<String> otherProgram) throws Exception {
+  private String loseConnection(List<String> serverProgram, List<String> otherProgram)
+      throws Exception {
     cutWhileBothWrite(serverProgram, otherProgram);
 
     soon("it is decided", () -> loses.ended().isDone() || states(other).contains("faulty"));
@@ -104,7 +105,8 @@ class CutWayIT {
     MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
     EmbeddedZooKeeper zookeeper = keep(SharedNodes.zookeeper(directory.resolve("zk")));
     String server =
-        keep(DiskProcess.startBy(serverProgram, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
+        keep(DiskServerProcess.startBy(
+                serverProgram, directory.resolve("b"), "--nbd", "127.0.0.1:0"))
             .field("nbd");
     way = keep(new TcpProxy(server));
     other = node(otherProgram, "n1", zookeeper, server);

@@ -56,7 +56,7 @@ class DemoIT {
 
   @Tag("slow")
   @Test
-  void theDemoHoldsAndLeavesNothingBehind() {
+  void theDemoSucceedsAndLeavesNothingBehind() {
     var run = demo("--size", "24M").run();
 
     assertThat(run.out().replace(scratch.toString(), "/tmp").lines())
@@ -81,7 +81,7 @@ class DemoIT {
 
   @Tag("slow")
   @Test
-  void aChangedDiskIsMendedAndTheClientReadsTheRightData() {
+  void aCorruptedDiskIsRepairedAndTheClientReadsTheCorrectData() {
     var run = demo("--checksums", "--json").run();
 
     assertThat(inOneLine(run.err()))
@@ -99,7 +99,7 @@ class DemoIT {
 
   @Tag("slow")
   @Test
-  void aDiskWithTwoPathsOutlivesANode() throws IOException {
+  void aDiskWithTwoPathsSurvivesTheLossOfANode() throws IOException {
     var run = demo("--ha", "--size", "16M", "--json").run();
 
     assertThat(inOneLine(run.err()))
@@ -122,7 +122,7 @@ class DemoIT {
 
   @Tag("slow")
   @Test
-  void anyFileWillDoAndTheDisksAreKeptOnRequest() throws IOException {
+  void anyFileIsAcceptedAndTheDisksAreKeptOnRequest() throws IOException {
     Path input = Files.write(directory.resolve("small"), new byte[1000]);
     Path kept = directory.resolve("kept");
 
@@ -141,10 +141,10 @@ class DemoIT {
   }
 
   @Test
-  void filesThatAreThereAlreadyAreLeftAlone() throws IOException {
+  void existingFilesAreNotModified() throws IOException {
     Files.writeString(directory.resolve("disk-b"), "precious");
 
-    var run = demo("--size", "1M", "--keep", directory).runToAnyEnd();
+    var run = demo("--size", "1M", "--keep", directory).runUnchecked();
 
     assertThat(run.status()).isEqualTo(4);
     assertThat(directory.resolve("disk-b")).hasContent("precious");
@@ -152,7 +152,7 @@ class DemoIT {
 
   @Tag("slow")
   @Test
-  void aSignalEndsTheNodesAndRemovesTheFiles() {
+  void aSignalStopsTheNodesAndRemovesTheFiles() {
     try (Background run = Background.start(command("--ha"), directory.resolve("log"))) {
       run.await("heads", () -> run.log().contains("An initiator has logged in to both"));
       List<ProcessHandle> nodes = ProcessHandle.of(run.pid()).orElseThrow().children().toList();
@@ -167,8 +167,8 @@ class DemoIT {
   }
 
   @Test
-  void anInputThatIsNoneIsNamed() {
-    var run = demo("--input", directory.resolve("none")).runToAnyEnd();
+  void anInvalidInputIsNamed() {
+    var run = demo("--input", directory.resolve("none")).runUnchecked();
 
     assertThat(run.status()).isEqualTo(1);
     assertThat(run.err()).contains(directory.resolve("none").toString()).hasLineCount(1);

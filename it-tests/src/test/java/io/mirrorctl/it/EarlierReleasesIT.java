@@ -138,7 +138,7 @@ class EarlierReleasesIT {
 
   @ParameterizedTest
   @ValueSource(strings = {FIRST, SECOND})
-  void anArrayGoesToANewNodeAndBack(String release) throws Exception {
+  void anArrayMovesToANewNodeAndBack(String release) throws Exception {
     ReleasedProgram old = ReleasedProgram.of(release);
     Files.createDirectory(directory.resolve("state"));
     for (Path disk : disks) {
@@ -279,7 +279,7 @@ class EarlierReleasesIT {
   }
 
   @Test
-  void aReleasedNodeUsesAnArrayWithChecksumsWhichAreVoidThen() throws Exception {
+  void aReleasedNodeUsesAnArrayWithChecksumsAndInvalidatesThem() throws Exception {
     ReleasedProgram old = ReleasedProgram.of(SECOND);
     ChecksumArrays.create(directory);
     String assemble = MemberFiles.assemble("m", disks);
@@ -293,18 +293,18 @@ class EarlierReleasesIT {
     ChecksumArrays.write(node, 0, 'y');
     Path socket = node.ready().socket();
     Tool.Output grow =
-        MemberFiles.mirrorctl("grow", "m", "--checksums", "on", "--socket", socket).runToAnyEnd();
+        MemberFiles.mirrorctl("grow", "m", "--checksums", "on", "--socket", socket).runUnchecked();
     assertThat(grow.status()).isEqualTo(2);
     assertThat(grow.err()).contains("is of an older release");
     assertThat(MemberFiles.mirrorctl("check", "m", "--mend", "--socket", socket).run().err())
         .contains("it has only compared");
     assertThat(node.terminate()).as(node.log()).isZero();
 
-    ChecksumArrays.assertMadeAnew(directory, disks, 'y');
+    ChecksumArrays.assertRecomputed(directory, disks, 'y');
   }
 
   @Test
-  void aReleasedNodeIsRefusedBesideOneThatKeepsChecksums() throws Exception {
+  void aReleasedNodeIsRejectedWhileAnotherNodeMaintainsChecksums() throws Exception {
     ReleasedProgram old = ReleasedProgram.of(SECOND);
     ChecksumArrays.create(directory, "--cluster", "c");
     try (EmbeddedZooKeeper zookeeper = SharedNodes.zookeeper(directory.resolve("zk"))) {
@@ -347,8 +347,8 @@ class EarlierReleasesIT {
       ChecksumArrays.awaitCovered(released);
       assertThat(assemble(present).status()).isZero();
 
-      MemberFiles.spoil(disks.get(0), 0); // The read goes to one of the two disks.
-      MemberFiles.spoil(disks.get(1), 8192);
+      MemberFiles.corrupt(disks.get(0), 0); // The read goes to one of the two disks.
+      MemberFiles.corrupt(disks.get(1), 8192);
       ChecksumArrays.assertHolds(present, 0, '\0');
       assertThat(ChecksumArrays.mend(present).mendedBytes()).isEqualTo(4096);
 
@@ -360,7 +360,7 @@ class EarlierReleasesIT {
 
       Tool grow =
           MemberFiles.mirrorctl("grow", "m", "--size", "max", "--socket", present.ready().socket());
-      assertThat(grow.runToAnyEnd().err()).contains("earlier release", "stop the array there");
+      assertThat(grow.runUnchecked().err()).contains("earlier release", "stop the array there");
       ClusterNodes.ask(released, new NodeRequest.Stop("m"));
       grow.run();
       ClusterNodes.awaitInSync(present);
@@ -376,6 +376,6 @@ class EarlierReleasesIT {
   private Tool.Output assemble(NodeProcess node) {
     return MemberFiles.mirrorctl(
             "assemble", "m", disks.get(0), disks.get(1), "--socket", node.ready().socket())
-        .runToAnyEnd();
+        .runUnchecked();
   }
 }

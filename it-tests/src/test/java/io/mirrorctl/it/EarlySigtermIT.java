@@ -53,7 +53,7 @@ class EarlySigtermIT {
   }
 
   @Test
-  void oneThatWaitsForADiskStopsAndHasChangedNothing() throws Exception {
+  void aNodeThatWaitsForADiskStopsWithoutChangingAnything() throws Exception {
     List<Path> disks = MemberFiles.create(DISK_BYTES, disk("a"), disk("b"));
     byte[] before = Files.readAllBytes(disks.getFirst());
     Path silent = disk("silent.sock");
@@ -82,7 +82,7 @@ class EarlySigtermIT {
   }
 
   @Test
-  void atAnyMomentItStopsCleanly() throws Exception {
+  void aNodeStopsCleanlyAtAnyMoment() throws Exception {
     long seed = System.nanoTime();
     System.out.println("seed " + seed);
     var random = new SplittableRandom(seed);
@@ -101,10 +101,8 @@ class EarlySigtermIT {
         if (!node.log().contains(JAVA_WAS_STARTING)) {
           assertThat(status)
               .as("round %d, seed %d: %s", round, seed, node.log())
-              .isIn(
-                  0,
-                  SIGTERM_STATUS); // The second status occurs while the program is still being
-                                   // loaded.
+              .isIn(0, SIGTERM_STATUS); // The second status occurs while the program is still being
+          // loaded.
         }
         if (status != 0) {
           assertThat(node.log()).as("round %d, seed %d", round, seed).doesNotContain("ready");

@@ -7,8 +7,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Runs {@link HeadRounds} in which the heads of LUNs stop cleanly, hand over the master role, or
- * lose their disks.
+ * Runs {@link HeadFaultRounds} in which the heads of LUNs stop cleanly, hand over the master role,
+ * or lose their disks.
  */
 @Tag("slow")
 class EndedHeadsIT {
@@ -16,6 +16,6 @@ class EndedHeadsIT {
 
   @Test
   void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
-    HeadRounds.run(directory, HeadTrouble.ENDED, HeadTrouble.RELIEVED, HeadTrouble.WITHOUT_DISKS);
+    HeadFaultRounds.run(directory, HeadFault.ENDED, HeadFault.RELIEVED, HeadFault.WITHOUT_DISKS);
   }
 }

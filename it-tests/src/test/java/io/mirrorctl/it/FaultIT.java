@@ -35,7 +35,7 @@ class FaultIT {
 
   @BeforeEach
   void fillAnArray() throws IOException {
-    images = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
+    images = TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     superblock = MemberFiles.superblock(images.getFirst());
     data = new byte[(int) superblock.size() * WriteLedger.SECTOR];
     new SplittableRandom(7).nextBytes(data);
@@ -115,7 +115,7 @@ class FaultIT {
 
   @Tag("slow")
   @Test
-  void aReadErrorIsMendedFromTheOtherMemberAndCounted() throws Exception {
+  void aReadErrorIsRepairedFromTheOtherMemberAndCounted() throws Exception {
     DiskFault[] bad =
         Arrays.stream(oneInEachReadUnit()).map(DiskFault::onlyOnce).toArray(DiskFault[]::new);
     Path disk = faulty(0, bad);
@@ -136,7 +136,7 @@ class FaultIT {
   /** A check reads every member, including the ranges that clients read from another member. */
   @Tag("slow")
   @Test
-  void aCheckTriesToMendEveryReadErrorItMeets() throws Exception {
+  void aCheckTriesToRepairEveryReadErrorItFinds() throws Exception {
     Path disk = faulty(0, DiskFault.onRead(onMember(100)));
     ServedArray array = serve(disk, images.get(1));
 
@@ -162,7 +162,7 @@ class FaultIT {
 
   @Tag("slow")
   @Test
-  void aSectorThatTheLastMemberCannotReadIsTheClientsErrorAndTheMemberStays() throws Exception {
+  void aReadErrorOfTheLastMemberReachesTheClientAndTheMemberStays() throws Exception {
     Path disk = faulty(0, DiskFault.onRead(onMember(800)));
     ServedArray array = serve(disk, images.get(1));
     RawNbd client = connect(array);
@@ -177,7 +177,7 @@ class FaultIT {
   // ---- writes and flushes
 
   @Test
-  void aWriteErrorFailsTheMemberAndNobodyNoticesButTheOperator() throws Exception {
+  void aWriteErrorFailsTheMemberAndOnlyTheOperatorNotices() throws Exception {
     Path disk = faulty(0, DiskFault.onWrite(onMember(2048)));
     ServedArray array = serve(disk, images.get(1));
     RawNbd client = connect(array);
@@ -195,7 +195,7 @@ class FaultIT {
 
   @Tag("slow")
   @Test
-  void aFailedMemberIsStaleAtTheNextAssemblyAndComesBackByReAdd() throws Exception {
+  void aFailedMemberIsStaleAtTheNextAssemblyAndCanBeReAdded() throws Exception {
     try (var faulty =
             FuseFaultyFile.inFrontOf(
                 images.get(0), directory.resolve("bad"), DiskFault.onWrite(onMember(2048)));
@@ -237,7 +237,7 @@ class FaultIT {
 
   @Tag("slow")
   @Test
-  void theLastMemberIsNeverFailedItsErrorsAreTheClients() throws Exception {
+  void theLastMemberIsNeverFailedAndItsErrorsReachTheClient() throws Exception {
     Path disk = faulty(0, DiskFault.onWrite(onMember(2048)));
     ServedArray array = serve(disk, images.get(1));
     RawNbd client = connect(array);
@@ -256,7 +256,7 @@ class FaultIT {
 
   @Tag("slow")
   @Test
-  void errorsOfAllMembersAtOnceAreTheClientsAndTheArrayGoesOn() throws Exception {
+  void simultaneousErrorsOfAllMembersReachTheClientAndTheArrayKeepsRunning() throws Exception {
     Path first = faulty(0, DiskFault.onWrite(onMember(2048)));
     Path second = faulty(1, DiskFault.onWrite(onMember(2048)));
     ServedArray array = serve(first, second);
@@ -294,14 +294,14 @@ class FaultIT {
 
   @Tag("slow")
   @Test
-  void aComparisonOfStoppedMembersGoesOnBehindABadSector() throws IOException {
+  void aComparisonOfStoppedMembersContinuesAfterABadSector() throws IOException {
     Path faulty = faulty(1, DiskFault.onRead(onMember(5000)));
     try (var file = new RandomAccessFile(images.get(1).toFile(), "rw")) {
       file.seek(onMember(20_000) * WriteLedger.SECTOR);
       file.write(data[20_000 * WriteLedger.SECTOR] + 1);
     }
 
-    var run = MemberFiles.mirrorctl("compare", "--json", images.get(0), faulty).runToAnyEnd();
+    var run = MemberFiles.mirrorctl("compare", "--json", images.get(0), faulty).runUnchecked();
 
     assertThat(run.status()).as(run.toString()).isEqualTo(1);
     JsonNode json = JsonMapper.shared().readTree(run.out());

@@ -39,7 +39,7 @@ class FencingIT {
   }
 
   @Test
-  void aNodeWithoutAFenceCommandTakesNothingOverBeforeThoseOfTheOthersOrAnOperatorSayYes()
+  void aNodeWithoutAFenceCommandTakesOverOnlyAfterAnotherNodeOrAnOperatorConfirmsTheFence()
       throws IOException, InterruptedException {
     List<Path> disks =
         MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));

@@ -25,9 +25,9 @@ class FileSystemIT {
   @TempDir Path directory;
 
   @Test
-  void fsyncedFilesSurviveAndTheFileSystemIsSound() throws Exception {
+  void fsyncedFilesSurviveAndTheFileSystemIsConsistent() throws Exception {
     List<Path> members =
-        ArrayOnDisks.create(directory, 96 << 20, 2, BitmapKind.INTERNAL, 256 << 10);
+        TestArrayCreator.create(directory, 96 << 20, 2, BitmapKind.INTERNAL, 256 << 10);
     Map<String, Long> synced = new ConcurrentHashMap<>();
     try (var array = ServedArray.start(directory, members)) {
       try (var mount = NbdMount.connect(array.uri(), directory.resolve("before"))) {
@@ -63,8 +63,9 @@ class FileSystemIT {
 
   @Tag("slow")
   @Test
-  void fstrimGivesSpaceBackOnABlockDeviceAndAtAnNbdServer() throws Exception {
-    List<Path> images = ArrayOnDisks.create(directory, 96 << 20, 2, BitmapKind.INTERNAL, 256 << 10);
+  void fstrimFreesSpaceOnABlockDeviceAndOnAnNbdServer() throws Exception {
+    List<Path> images =
+        TestArrayCreator.create(directory, 96 << 20, 2, BitmapKind.INTERNAL, 256 << 10);
     Path socket = directory.resolve("disk.sock");
     try (var loop = SectorLoopDevice.attach(images.getFirst());
         var server =

@@ -21,7 +21,7 @@ class FuseFaultyFileIT {
   private Path image;
 
   @BeforeEach
-  void makeAnImageWhoseSectorsHoldTheirNumbers() throws IOException {
+  void createAnImageWhoseSectorsHoldTheirNumbers() throws IOException {
     image = directory.resolve("image");
     var content = new StringBuilder();
     for (int sector = 0; sector < SECTORS; sector++) {
@@ -57,7 +57,7 @@ class FuseFaultyFileIT {
   }
 
   @Test
-  void anErrorThatComesOnceIsGoneAtTheNextRequest() {
+  void aOneTimeErrorDoesNotAffectTheNextRequest() {
     try (var disk = faulty(DiskFault.onRead(100).onlyOnce())) {
       assertThat(read(disk, 100, 1).status()).isNotZero();
       assertThat(read(disk, 100, 1).out()).startsWith("100 ");
@@ -75,7 +75,7 @@ class FuseFaultyFileIT {
   }
 
   @Test
-  void aFlushFailsWhereItIsToldTo() {
+  void aFlushFailsWhenConfiguredTo() {
     try (var disk = faulty(DiskFault.onFlush())) {
       assertThatThrownBy(
               () -> {
@@ -90,7 +90,7 @@ class FuseFaultyFileIT {
   }
 
   @Test
-  void aDiskThatVanishedAnswersNothingButErrors() {
+  void aRemovedDiskFailsEveryRequest() {
     try (var disk = faulty()) {
       assertThat(read(disk, 7, 1).out()).startsWith("7 ");
       disk.vanish();
@@ -101,7 +101,7 @@ class FuseFaultyFileIT {
   }
 
   @Test
-  void nothingStaysMountedBehindAClosedDisk() {
+  void nothingStaysMountedAfterTheDiskIsClosed() {
     var disk = faulty();
     assertThat(Mounts.isMountPoint(disk.path())).isTrue();
 
@@ -122,7 +122,7 @@ class FuseFaultyFileIT {
             "bs=" + count * 512,
             "count=1",
             "skip=" + sector * 512)
-        .runToAnyEnd();
+        .runUnchecked();
   }
 
   private static Tool.Output write(FuseFaultyFile disk, int sector) {
@@ -137,6 +137,6 @@ class FuseFaultyFileIT {
             "iflag=fullblock",
             "seek=" + sector)
         .input(sectorOfText)
-        .runToAnyEnd();
+        .runUnchecked();
   }
 }

@@ -32,11 +32,11 @@ class GrowIT {
     List<Object> words = new ArrayList<>(List.of("grow", "m"));
     words.addAll(List.of(options));
     words.addAll(List.of("--socket", node.ready().socket()));
-    return MemberFiles.mirrorctl(words.toArray()).runToAnyEnd();
+    return MemberFiles.mirrorctl(words.toArray()).runUnchecked();
   }
 
   @Test
-  void anArrayGrowsUnderItsClientsAndMayBeOneNodesAlone() throws Exception {
+  void anArrayGrowsWhileInUseAndCanBecomeUnclustered() throws Exception {
     List<Path> disks =
         MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
     String assemble = MemberFiles.assemble("m", disks);
@@ -77,7 +77,7 @@ class GrowIT {
               "assemble", "m", disks.get(0), disks.get(1), "--socket", two.ready().socket())
           .run();
       assertThat(ClusterNodes.slots(two)).containsExactly("n1 active", "n2 active");
-      cluster.endCleanly();
+      cluster.stopCleanly();
     }
     MemberFiles.assertEqualAndClean(disks);
   }

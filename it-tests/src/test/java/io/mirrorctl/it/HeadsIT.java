@@ -55,7 +55,7 @@ class HeadsIT {
    * The writes that were acknowledged to an initiator as durable. The next write may or may not
    * have reached the disk.
    */
-  private static final class Written {
+  private static final class AcknowledgedWrites {
     private int count;
 
     void writeOn(PlainInitiator initiator) throws IOException {
@@ -95,7 +95,7 @@ class HeadsIT {
       change(n1, new TargetChange.Map(TARGET, ARRAY));
       change(n1, new TargetChange.Allow(TARGET, TargetChange.ANY));
 
-      var written = new Written();
+      var written = new AcknowledgedWrites();
       try (PlainInitiator initiator = PlainInitiator.login(Endpoint.parse(portal))) {
         initiator.reserve(7);
         Thread killer = Thread.ofVirtual().start(() -> killOnceItWrites(n1, written));
@@ -121,7 +121,7 @@ class HeadsIT {
     assertThat(MemberFiles.sameData(disks.get(0), disks.get(1))).isTrue();
   }
 
-  private static void killOnceItWrites(NodeProcess node, Written written) {
+  private static void killOnceItWrites(NodeProcess node, AcknowledgedWrites written) {
     await().atMost(GiveUp.AFTER).until(() -> written.count > BLOCKS);
     node.kill();
   }

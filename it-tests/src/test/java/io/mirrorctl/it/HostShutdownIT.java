@@ -39,22 +39,23 @@ class HostShutdownIT {
   void prepare() throws IOException {
     new Random(1).nextBytes(content);
     mountPoint = Files.createDirectory(directory.resolve("mnt"));
-    disks = ArrayOnDisks.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
+    disks = TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
   }
 
   @AfterEach
   void forceDetach() {
-    Tool.of(mirrorctl("detach", "v", "--force")).runToAnyEnd();
+    Tool.of(mirrorctl("detach", "v", "--force")).runUnchecked();
   }
 
   @Test
   void serversOutliveAnAttachmentThatGetsTheSameSignal() throws IOException {
-    try (var a = DiskProcess.startBy(mirrorctl(), disks.get(0));
-        var b = DiskProcess.startBy(mirrorctl(), disks.get(1));
+    try (var a = DiskServerProcess.startBy(mirrorctl(), disks.get(0));
+        var b = DiskServerProcess.startBy(mirrorctl(), disks.get(1));
         var array = ServedArray.startBy(mirrorctl(), directory, List.of(a.url(), b.url()));
         var attachment = attachAndWrite(array)) {
       Tool.of("kill", attachment.pid()).run();
-      assertThat(Stream.of(a, b).parallel().map(DiskProcess::terminate)).containsExactly(0, 0);
+      assertThat(Stream.of(a, b).parallel().map(DiskServerProcess::terminate))
+          .containsExactly(0, 0);
       assertThat(attachment.terminate()).isZero();
     }
     assertFileSurvived();

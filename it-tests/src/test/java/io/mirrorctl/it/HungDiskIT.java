@@ -54,8 +54,9 @@ class HungDiskIT {
 
   /** Because there is no timeout, only the other disk can have served the read. */
   @Test
-  void aStoppedServerHoldsUpNoReadAndIsFailedAtOnce() throws Exception {
-    List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
+  void aStoppedServerBlocksNoReadAndIsFailedImmediately() throws Exception {
+    List<Path> files =
+        TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     Path socket = directory.resolve("disk.sock");
     String url = "nbd+unix:///?socket=" + socket;
     try (Background server =
@@ -95,7 +96,7 @@ class HungDiskIT {
 
   @Tag("slow")
   @Test
-  void theArrayGoesOnWithoutADiskOnAFrozenFileSystem() throws Exception {
+  void theArrayKeepsRunningWithoutADiskOnAFrozenFileSystem() throws Exception {
     Path image = directory.resolve("image");
     Path mount = Files.createDirectory(directory.resolve("mount"));
     Tool.of("truncate", "-s", "200M", image).run();

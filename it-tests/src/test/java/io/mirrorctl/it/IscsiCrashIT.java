@@ -25,38 +25,38 @@ class IscsiCrashIT {
   @TempDir Path directory;
 
   @Test
-  void initiatorsLoseNothingPromisedOnFiles() throws IOException, InterruptedException {
+  void initiatorsLoseNoDurableWriteOnFiles() throws IOException, InterruptedException {
     onFiles(2);
   }
 
   @Test
-  void initiatorsLoseNothingPromisedOnDisksThatLoseTheirCaches()
+  void initiatorsLoseNoDurableWriteOnDisksThatLoseTheirCaches()
       throws IOException, InterruptedException {
     onDisksWithCaches(3);
   }
 
   @Tag("nightly")
   @Test
-  void initiatorsLoseNothingPromisedOnFilesInManyRounds() throws IOException, InterruptedException {
+  void initiatorsLoseNoDurableWriteOnFilesInManyRounds() throws IOException, InterruptedException {
     onFiles(50);
   }
 
   @Tag("nightly")
   @Test
-  void initiatorsLoseNothingPromisedOnDisksThatLoseTheirCachesInManyRounds()
+  void initiatorsLoseNoDurableWriteOnDisksThatLoseTheirCachesInManyRounds()
       throws IOException, InterruptedException {
     onDisksWithCaches(100);
   }
 
   private void onFiles(int rounds) throws IOException, InterruptedException {
     List<Path> files =
-        ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, CHUNK_BYTES);
+        TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, CHUNK_BYTES);
     run(CrashMembers.files(files), rounds);
   }
 
   private void onDisksWithCaches(int rounds) throws IOException, InterruptedException {
     List<SimDisk> disks = List.of(new SimDisk("m0", MEMBER_BYTES), new SimDisk("m1", MEMBER_BYTES));
-    ArrayOnDisks.create(disks, BitmapKind.INTERNAL, CHUNK_BYTES);
+    TestArrayCreator.create(disks, BitmapKind.INTERNAL, CHUNK_BYTES);
     Path socket = directory.resolve("members.sock");
     run(CrashMembers.losingPower(socket, disks, UnaryOperator.identity()), rounds);
   }

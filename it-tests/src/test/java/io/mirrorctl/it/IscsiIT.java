@@ -55,7 +55,7 @@ class IscsiIT {
 
   @BeforeAll
   static void serve() throws IOException, InterruptedException {
-    members = ArrayOnDisks.create(directory, 72 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
+    members = TestArrayCreator.create(directory, 72 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     array = ServedArray.start(directory, members, "--iscsi", "127.0.0.1:0");
     portal = array.node().ready().fields().get("iscsi");
     change(new TargetChange.Create(TARGET));
@@ -101,12 +101,12 @@ class IscsiIT {
   }
 
   @Test
-  void iscsiInqTellsWhatTheDiskIs() {
+  void iscsiInqIdentifiesTheDisk() {
     assertThat(Tool.of("iscsi-inq", url()).run().out()).contains("Vendor:MIRRORCT", "CmdQue:1");
   }
 
   @Test
-  void whoHasToProveWhoItIsNeedsTheSecret() {
+  void anInitiatorThatMustAuthenticateNeedsTheSecret() {
     assertThat(guarded("").err()).contains("Authentication failure");
     assertThat(guarded("host%secret-of-root@").err()).contains("Authentication failure");
     assertThat(guarded("root%secret-of-host@").err()).contains("Authentication failure");
@@ -114,7 +114,7 @@ class IscsiIT {
   }
 
   @Test
-  void theTargetProvesWhoItIsToo() {
+  void theTargetAlsoAuthenticatesItself() {
     String login = "host%secret-of-host@";
     String right = "?target_user=disks&target_password=secret-of-disks";
     String wrong = "?target_user=disks&target_password=secret-of-tapes";
@@ -125,7 +125,7 @@ class IscsiIT {
 
   private static Tool.Output guarded(String login, String... more) {
     String url = "iscsi://%s%s/%s/0%s".formatted(login, portal, TARGET, String.join("", more));
-    return Tool.of("iscsi-inq", "--initiator-name", GUARDED, url).runToAnyEnd();
+    return Tool.of("iscsi-inq", "--initiator-name", GUARDED, url).runUnchecked();
   }
 
   @Test
@@ -182,7 +182,7 @@ class IscsiIT {
   @Test
   void libiscsisTestsOfTargetsPass() throws IOException {
     String said =
-        Tool.of("iscsi-test-cu", "--dataloss", "--test", "ALL", url(), url()).runToAnyEnd().out();
+        Tool.of("iscsi-test-cu", "--dataloss", "--test", "ALL", url(), url()).runUnchecked().out();
     Path output = Files.writeString(directory.resolve("iscsi-test-cu"), said);
     String outcomes = Tool.of("awk", "-f", "src/iscsi/tool-results", output).run().out();
 

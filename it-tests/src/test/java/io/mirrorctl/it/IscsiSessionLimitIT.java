@@ -19,8 +19,9 @@ class IscsiSessionLimitIT {
   private static final String TARGET = PlainInitiator.TARGET;
 
   @Test
-  void aNodeTakesAsManySessionsAsItsOptionSays(@TempDir Path directory) throws Exception {
-    List<Path> members = ArrayOnDisks.create(directory, 8 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
+  void aNodeAcceptsTheConfiguredNumberOfSessions(@TempDir Path directory) throws Exception {
+    List<Path> members =
+        TestArrayCreator.create(directory, 8 << 20, 2, BitmapKind.INTERNAL, 1 << 20);
     try (ServedArray array =
             ServedArray.start(
                 directory, members, "--iscsi", "127.0.0.1:0", "--iscsi-sessions", "70");

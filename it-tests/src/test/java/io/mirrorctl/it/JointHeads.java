@@ -42,7 +42,7 @@ final class JointHeads implements AutoCloseable {
   private static final long DISK_BYTES = 16 << 20;
 
   /** The address on which a node listens for the other node, which connects through a proxy. */
-  private static final String BEHIND = "127.0.0.2";
+  private static final String BACKEND_ADDRESS = "127.0.0.2";
 
   private final Path directory;
   private final List<Lun> luns = new ArrayList<>();
@@ -65,10 +65,10 @@ final class JointHeads implements AutoCloseable {
     final TcpProxy link = new TcpProxy(zookeeper.connectString());
 
     /** The proxy through which the other node connects to this node. */
-    final TcpProxy interlink = TcpProxy.beforeSamePortOf(BEHIND);
+    final TcpProxy interlink = TcpProxy.toSamePortOn(BACKEND_ADDRESS);
 
     /** The proxies to the second disk of each array. */
-    private final List<TcpProxy> ways =
+    private final List<TcpProxy> diskProxies =
         luns.stream().map(lun -> new TcpProxy(lun.disks().get(1).address())).toList();
 
     final String name;
@@ -85,7 +85,8 @@ final class JointHeads implements AutoCloseable {
       // proxy.
       Path hosts = directory.resolve(name + ".hosts");
       var known = new ArrayList<>(List.of("127.0.0.1 localhost " + hostName()));
-      heads.forEach(head -> known.add((head == this ? BEHIND : "127.0.0.1") + " " + head.name));
+      heads.forEach(
+          head -> known.add((head == this ? BACKEND_ADDRESS : "127.0.0.1") + " " + head.name));
       Files.write(hosts, known);
       var arguments = new ArrayList<Object>(List.of("--cluster", "c", "--name", name));
       arguments.addAll(List.of("--zookeeper", link.connectString()));
@@ -113,7 +114,7 @@ final class JointHeads implements AutoCloseable {
     }
 
     private String secondDisk(Lun lun) {
-      return FencingDisk.uri(ways.get(luns.indexOf(lun)).connectString());
+      return FencingDisk.uri(diskProxies.get(luns.indexOf(lun)).connectString());
     }
 
     /**
@@ -121,11 +122,11 @@ final class JointHeads implements AutoCloseable {
      * disks.
      */
     void cutDisks() {
-      ways.forEach(TcpProxy::cut);
+      diskProxies.forEach(TcpProxy::cut);
     }
 
     void restoreDisks() {
-      ways.forEach(TcpProxy::restore);
+      diskProxies.forEach(TcpProxy::restore);
     }
 
     NodeProcess node() {
@@ -206,7 +207,7 @@ final class JointHeads implements AutoCloseable {
       if (node != null) {
         node.close();
       }
-      ways.forEach(TcpProxy::close);
+      diskProxies.forEach(TcpProxy::close);
       interlink.close();
       link.close();
     }
@@ -329,7 +330,7 @@ final class JointHeads implements AutoCloseable {
   }
 
   /** Stops the injected disk errors. */
-  void mendDisks() {
+  void clearDiskFaults() {
     luns.forEach(lun -> lun.disks().get(1).heal());
   }
 
@@ -365,7 +366,7 @@ final class JointHeads implements AutoCloseable {
    * Stops both nodes, and asserts that they report no errors and that the disks of each array are
    * identical.
    */
-  void endCleanly() throws IOException, InterruptedException {
+  void stopAndVerify() throws IOException, InterruptedException {
     for (Head head : heads) {
       head.awaitIdle(); // The resync after a node's death may still be running.
     }

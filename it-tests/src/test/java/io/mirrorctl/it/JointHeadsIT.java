@@ -32,9 +32,9 @@ class JointHeadsIT {
   @Test
   void noAcknowledgedWriteIsLostInManyRounds() throws IOException, InterruptedException {
     String part = System.getProperty("crash.trouble", "");
-    List<HeadTrouble> troubles =
-        Arrays.stream(HeadTrouble.values()).filter(one -> one.name().contains(part)).toList();
-    HeadRounds.run(directory, Integer.getInteger("crash.rounds", 300), troubles);
+    List<HeadFault> troubles =
+        Arrays.stream(HeadFault.values()).filter(one -> one.name().contains(part)).toList();
+    HeadFaultRounds.run(directory, Integer.getInteger("crash.rounds", 300), troubles);
   }
 
   @Test
@@ -45,18 +45,18 @@ class JointHeadsIT {
       heads.head(0).stopArray(lun);
       try (MultipathDisk by1 = connect(portals.subList(0, 1), lun, 1);
           MultipathDisk by2 = connect(portals.subList(1, 2), lun, 2)) {
-        assertPasses(by1, by2, 1);
+        assertWriteIsVisible(by1, by2, 1);
 
         heads.cutInterlink(); // The heads must then reach agreement without the interlink.
         await().ignoreExceptions().until(() -> !heads.head(1).isLinked());
         heads.restoreInterlink();
-        assertPasses(by1, by2, 2);
+        assertWriteIsVisible(by1, by2, 2);
       }
     }
   }
 
   @Test
-  void anInitiatorAtAHeadWithoutTheArrayHearsThatItHasGrown()
+  void anInitiatorAtAHeadWithoutTheArrayIsNotifiedOfAGrow()
       throws IOException, InterruptedException {
     try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.PROXY))) {
       JointHeads.Lun lun = heads.luns().getFirst();
@@ -118,7 +118,7 @@ class JointHeadsIT {
           }
         }
       }
-      heads.endCleanly();
+      heads.stopAndVerify();
     }
   }
 
@@ -132,8 +132,8 @@ class JointHeadsIT {
         try (MultipathDisk by1 = connect(heads.portals(0).subList(0, 1), lun, 1);
             MultipathDisk by2 = connect(heads.portals(1).subList(0, 1), lun, 2)) {
           for (int i = 1; i < 100; i += 2) {
-            assertPasses(by1, by2, i);
-            assertPasses(by2, by1, i + 1);
+            assertWriteIsVisible(by1, by2, i);
+            assertWriteIsVisible(by2, by1, i + 1);
           }
         }
       }
@@ -156,7 +156,7 @@ class JointHeadsIT {
   }
 
   /** Asserts that data written through one disk can be read through the other. */
-  private static void assertPasses(MultipathDisk from, MultipathDisk to, int content)
+  private static void assertWriteIsVisible(MultipathDisk from, MultipathDisk to, int content)
       throws IOException {
     byte[] data = new byte[WriteLedger.BLOCK];
     Arrays.fill(data, (byte) content);
@@ -202,7 +202,7 @@ class JointHeadsIT {
       // libiscsi 1.19 expects zeroes in one more block than it has zeroed.
       assertThat(disk.writeZeroes(0, 1 << 20)).isZero();
     }
-    String said = Tool.of(command).runToAnyEnd().out();
+    String said = Tool.of(command).runUnchecked().out();
     Path output = Files.writeString(directory.resolve("iscsi-test-cu"), said);
     assertThat(Tool.of("awk", "-f", "src/iscsi/tool-results", output).run().out().lines())
         .as("%s by %s%n%s%n%s", command, heads.head(first).name, said, heads.logs())

@@ -23,7 +23,7 @@ class JointPortGroupsIT {
   /**
    * The response in both formats when the first group is unavailable and the second is optimized.
    */
-  private static final String FIRST_IS_AWAY =
+  private static final String FIRST_UNAVAILABLE =
       "0  00000018GROUPS0  0000001c103c0000GROUPS"
           .replace("GROUPS", "038f00010000000100000001[08]08f00020000000100000002");
 
@@ -88,20 +88,21 @@ class JointPortGroupsIT {
   }
 
   @Test
-  void bothNodesSayTheSameAlsoAfterAChoiceAndADeath() throws IOException, InterruptedException {
+  void bothNodesReportTheSameGroupsAfterAMasterChangeAndANodeFailure()
+      throws IOException, InterruptedException {
     try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.values()))) {
       for (JointHeads.Lun lun : heads.luns()) {
         compareChoices(heads, lun);
       }
 
-      HeadTrouble.KILLED.strike(heads, 0);
+      HeadFault.KILLED.inject(heads, 0);
       for (JointHeads.Lun lun : heads.luns()) {
         try (LibiscsiSession other = login(heads, lun, 1)) {
-          assertThat(report(other)).as("%s", lun).matches(FIRST_IS_AWAY);
+          assertThat(report(other)).as("%s", lun).matches(FIRST_UNAVAILABLE);
         }
       }
 
-      HeadTrouble.KILLED.end(heads, 0);
+      HeadFault.KILLED.end(heads, 0);
       heads.awaitAllUp();
       for (JointHeads.Lun lun : heads.luns()) {
         try (LibiscsiSession one = login(heads, lun, 0);

@@ -20,7 +20,8 @@ final class Jvm {
   private Jvm() {}
 
   /**
-   * Returns the command that runs {@code mirrorctl}. Unlike {@link Launched}, it needs no shell.
+   * Returns the command that runs {@code mirrorctl}. Unlike {@link LauncherCommand}, it needs no
+   * shell.
    */
   static List<String> mirrorctl() {
     return java(
@@ -57,7 +58,7 @@ final class Jvm {
   }
 
   private static Path build() {
-    Launched.of("--version").environment("JAVA_HOME", System.getProperty("java.home")).run();
+    LauncherCommand.of("--version").environment("JAVA_HOME", System.getProperty("java.home")).run();
     try {
       return Path.of("../mirror-cli/target/run/current").toRealPath();
     } catch (IOException e) {

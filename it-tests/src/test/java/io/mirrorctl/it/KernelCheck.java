@@ -69,7 +69,7 @@ public final class KernelCheck {
     var command = new ArrayList<Object>(List.of("bash", script()));
     command.addAll(options);
     command.addAll(members);
-    return verdict(Tool.of(command).runToAnyEnd().out());
+    return verdict(Tool.of(command).runUnchecked().out());
   }
 
   private static Path script() {

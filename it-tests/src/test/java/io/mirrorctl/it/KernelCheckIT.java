@@ -31,7 +31,7 @@ class KernelCheckIT {
   }
 
   @Test
-  void aRefusalFailsTheTestWithTheKernelsWords() {
+  void aRejectionFailsTheTestWithTheKernelsMessage() {
     assertThatThrownBy(
             () -> KernelCheck.verdict("mdadm: no superblock\nKERNEL-CHECK fail: assemble rc 1\n"))
         .isInstanceOf(AssertionError.class)
@@ -70,9 +70,10 @@ class KernelCheckIT {
 
   @Test
   @Tag("nightly")
-  void whatTheKernelWritesMakesChecksumsVoidAndNotWrong(@TempDir Path directory) throws Exception {
+  void kernelWritesInvalidateChecksumsWithoutCausingMismatches(@TempDir Path directory)
+      throws Exception {
     List<Path> disks = ChecksumArrays.create(directory);
-    try (NodeProcess node = ChecksumArrays.alone(directory, "before", disks)) {
+    try (NodeProcess node = ChecksumArrays.startStandalone(directory, "before", disks)) {
       ChecksumArrays.write(node, 0, 'x');
       ChecksumArrays.awaitCovered(node);
       assertThat(node.terminate()).as(node.log()).isZero();
@@ -83,7 +84,7 @@ class KernelCheckIT {
 
     System.out.println("Linux " + values.get("kernel"));
     assertThat(values).containsEntry("degraded", "0").containsEntry("write_rc", "0");
-    ChecksumArrays.assertMadeAnew(
+    ChecksumArrays.assertRecomputed(
         directory, List.of(kept.resolve("m0.img"), kept.resolve("m1.img")), 'w');
   }
 

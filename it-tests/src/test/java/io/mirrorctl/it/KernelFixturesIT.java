@@ -56,7 +56,8 @@ class KernelFixturesIT {
   @Tag("nightly")
   @ParameterizedTest
   @MethodSource("fixtures")
-  void soIsEveryOther(KernelFixture fixture) throws IOException, InterruptedException {
+  void everyOtherKernelArrayIsReadResyncedAndCompared(KernelFixture fixture)
+      throws IOException, InterruptedException {
     resyncAndCompare(fixture);
   }
 
@@ -97,7 +98,7 @@ class KernelFixturesIT {
    */
   @ParameterizedTest
   @CsvSource({"CLUSTERED, false"})
-  void theKernelTakesWhatOurNodeHasWritten(BitmapKind kind, boolean resynced)
+  void theKernelAcceptsAnArrayWrittenByANode(BitmapKind kind, boolean resynced)
       throws IOException, InterruptedException {
     killedNode(kind, resynced);
   }
@@ -105,7 +106,7 @@ class KernelFixturesIT {
   @Tag("nightly")
   @ParameterizedTest
   @CsvSource({"INTERNAL, true", "INTERNAL, false", "CLUSTERED, true", "NONE, true", "NONE, false"})
-  void theKernelTakesWhatOurNodeHasWrittenInEveryShape(BitmapKind kind, boolean resynced)
+  void theKernelAcceptsEveryKindOfArrayWrittenByANode(BitmapKind kind, boolean resynced)
       throws IOException, InterruptedException {
     killedNode(kind, resynced);
   }
@@ -113,8 +114,8 @@ class KernelFixturesIT {
   /** One superblock marks the other disk as leaving, but no node has acted on that change. */
   @Test
   @Tag("nightly")
-  void theKernelKnowsNothingOfALeavingMemberAndKeepsNoWordOfIt() throws IOException {
-    List<Path> files = ArrayOnDisks.create(directory, 32 << 20, 2, BitmapKind.CLUSTERED, 65536);
+  void theKernelIgnoresAndClearsTheLeavingMark() throws IOException {
+    List<Path> files = TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.CLUSTERED, 65536);
     Superblock own = MemberFiles.superblock(files.getFirst());
     Superblock told = own.toBuilder().events(own.events() + 1).recoveryOffset(1 << 1).build();
     assertThat(told.isLeaving(1)).isTrue();
@@ -133,7 +134,7 @@ class KernelFixturesIT {
 
   private void killedNode(BitmapKind kind, boolean resynced)
       throws IOException, InterruptedException {
-    List<Path> files = ArrayOnDisks.create(directory, 32 << 20, 2, kind, 65536);
+    List<Path> files = TestArrayCreator.create(directory, 32 << 20, 2, kind, 65536);
     String[] options = kind == BitmapKind.CLUSTERED ? new String[] {"--force"} : new String[0];
     String content = null;
     try (var array = ServedArray.start(directory, files, options)) {

@@ -6,13 +6,13 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Runs {@link HeadRounds} in which the heads of LUNs are killed or stopped. */
+/** Runs {@link HeadFaultRounds} in which the heads of LUNs are killed or stopped. */
 @Tag("slow")
 class KilledHeadsIT {
   @TempDir Path directory;
 
   @Test
   void noAcknowledgedWriteIsLost() throws IOException, InterruptedException {
-    HeadRounds.run(directory, HeadTrouble.KILLED, HeadTrouble.STOPPED);
+    HeadFaultRounds.run(directory, HeadFault.KILLED, HeadFault.STOPPED);
   }
 }

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.attach.worker.Worker;
 import io.mirrorctl.core.block.HostNeeds;
-import io.mirrorctl.node.daemon.process.OwnJava;
+import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -113,12 +113,12 @@ class LauncherIT {
   }
 
   @Test
-  void aShellThatOnlyCompletesAWordIsNotMadeToWaitForABuild() throws IOException {
+  void shellCompletionDoesNotWaitForABuild() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
     var run =
-        mirrorctl("completion-words", "arrays").environment("MIRRORCTL_NO_BUILD", 1).runToAnyEnd();
+        mirrorctl("completion-words", "arrays").environment("MIRRORCTL_NO_BUILD", 1).runUnchecked();
 
     assertThat(run.status()).isEqualTo(1);
     assertThat(run.err()).isEmpty();
@@ -126,7 +126,7 @@ class LauncherIT {
   }
 
   @Test
-  void aBuildThatMavenMadeBeforeIsTaken() throws IOException {
+  void anExistingMavenBuildIsReused() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     Path target = Files.createDirectories(checkout.resolve("mirror-cli/target/lib")).getParent();
     Files.writeString(target.resolve("mirror-cli-1.jar"), "made by hand");
@@ -138,7 +138,7 @@ class LauncherIT {
   }
 
   @Test
-  void manyFirstRunsAtOnceBuildOnce() throws IOException {
+  void concurrentFirstRunsBuildOnce() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
@@ -161,7 +161,7 @@ class LauncherIT {
 
     try (var command = Background.start(hold, directory.resolve("hold.log"))) {
       command.await(
-          "lock", () -> Tool.of("flock", "-n", running, "true").runToAnyEnd().status() != 0);
+          "lock", () -> Tool.of("flock", "-n", running, "true").runUnchecked().status() != 0);
       change();
       mirrorctl("status").run();
       assertThat(running.resolve("mirror-cli.jar")).exists();
@@ -176,11 +176,11 @@ class LauncherIT {
   }
 
   @Test
-  void aFailedBuildShowsWhatMavenSaidAndRunsNothing() throws IOException {
+  void aFailedBuildShowsMavensOutputAndRunsNothing() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     program(programs.resolve("mvn"), "echo 'Main.java:[5,3] cannot find symbol'; exit 1");
 
-    var output = mirrorctl("status").runToAnyEnd();
+    var output = mirrorctl("status").runUnchecked();
 
     assertThat(output.status()).isEqualTo(1);
     assertThat(output.out()).isEmpty();
@@ -191,7 +191,7 @@ class LauncherIT {
   void withoutMavenItSaysWhatToInstall() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
 
-    var output = mirrorctl("status").runToAnyEnd();
+    var output = mirrorctl("status").runUnchecked();
 
     assertThat(output.status()).isEqualTo(1);
     assertThat(output.err()).contains("Maven was not found; install it").hasLineCount(1);
@@ -202,7 +202,7 @@ class LauncherIT {
     jdk(jvms.resolve("jdk-17"), "17.0.15");
     maven();
 
-    var output = mirrorctl("status").runToAnyEnd();
+    var output = mirrorctl("status").runUnchecked();
 
     assertThat(output.status()).isEqualTo(1);
     assertThat(output.err()).contains("no JDK 25 or newer").contains("install one").hasLineCount(1);
@@ -315,20 +315,20 @@ class LauncherIT {
     Tool attach = mirrorctl("attach", "vol", "--foreground", "--wait");
 
     assertThat(attach.environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g").run().out())
-        .contains(String.join(" ", OwnJava.LITTLE) + " -Xmx1g");
+        .contains(String.join(" ", JavaCommandLine.SMALL_HEAP_OPTIONS) + " -Xmx1g");
     assertThat(
             mirrorctl(Worker.COMMAND, "ctl")
                 .environment("MIRRORCTL_JAVA_OPTS", "-Xmx1g")
                 .run()
                 .out())
         .contains(Worker.JAVA_OPTIONS)
-        .contains(String.join(" ", OwnJava.LITTLE) + " -Xmx1g")
+        .contains(String.join(" ", JavaCommandLine.SMALL_HEAP_OPTIONS) + " -Xmx1g")
         .doesNotContain("TieredStopAtLevel");
   }
 
   /** Java refuses to start with two garbage collectors. */
   @Test
-  void whoChoosesACollectorGetsNoSecondOne() throws IOException {
+  void aUserSelectedCollectorReplacesTheDefault() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
@@ -356,7 +356,7 @@ class LauncherIT {
   }
 
   @Test
-  void everyCommandTakesTheClassesThatTheBuildArchived() throws IOException {
+  void everyCommandUsesTheClassDataArchive() throws IOException {
     jdk(jvms.resolve("jdk-25"), "25.0.3");
     maven();
 
@@ -401,7 +401,7 @@ class LauncherIT {
   private Tool start(Path program, Object... arguments) {
     String inPlace =
         "mkdir -p /usr/lib/jvm && mount --bind \"$JVMS\" /usr/lib/jvm && PATH=$PROGRAMS exec \"$@\"";
-    var command = new ArrayList<Object>(Mounts.shellApart(inPlace));
+    var command = new ArrayList<Object>(Mounts.shellInNewNamespace(inPlace));
     command.add("sh");
     command.add(program);
     command.addAll(List.of(arguments));

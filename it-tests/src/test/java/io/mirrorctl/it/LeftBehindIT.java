@@ -62,7 +62,7 @@ class LeftBehindIT {
   @Tag("nightly")
   @ParameterizedTest
   @MethodSource("clusteredFixtures")
-  void anArrayOfTheKernelThatTwoNodesAdoptedIsTakenByTheKernel(KernelFixture fixture)
+  void theKernelAcceptsItsOwnArrayAfterTwoNodesAdoptedIt(KernelFixture fixture)
       throws IOException, InterruptedException {
     Left left = adopt(fixture);
 
@@ -108,7 +108,8 @@ class LeftBehindIT {
 
   @Test
   void bothSlotsAreDirtyAndOneNodeAssembles() throws IOException, InterruptedException {
-    List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
+    List<Path> files =
+        TestArrayCreator.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
     leaveDirty(files, 0, 3, 17);
     leaveDirty(files, 1, 90, 91);
     assertThat(differingSectors(files)).isEqualTo(4 * 8);
@@ -120,7 +121,8 @@ class LeftBehindIT {
 
   @Test
   void onlyChunkZeroIsDirtyInTheSlotOfADeadNode() throws IOException, InterruptedException {
-    List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
+    List<Path> files =
+        TestArrayCreator.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
     try (SharedNodes nodes = SharedNodes.start(directory, files, SESSION, 2)) {
       byte[] block = new byte[4096];
       Arrays.fill(block, (byte) 1);
@@ -132,7 +134,7 @@ class LeftBehindIT {
         } while (dirtySlots(files) == 0);
         nodes.node(1).kill();
       }
-      MemberFiles.spoil(files.get(1), 4096); // Simulates a write that reached only one member.
+      MemberFiles.corrupt(files.get(1), 4096); // Simulates a write that reached only one member.
       assertThat(differingSectors(files)).isEqualTo(8);
 
       Awaitility.await().atMost(GiveUp.AFTER).until(() -> nodes.sharesWith(0, 1));
@@ -142,8 +144,9 @@ class LeftBehindIT {
   }
 
   @Test
-  void aMemberIsTakenBackWithBitsInSeveralSlots() throws IOException, InterruptedException {
-    List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
+  void aMemberIsReAddedWithBitsInSeveralSlots() throws IOException, InterruptedException {
+    List<Path> files =
+        TestArrayCreator.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
     String lost = files.get(1).toString();
     try (SharedNodes nodes = SharedNodes.start(directory, files, SESSION, 2)) {
       nodes.change(0, new NodeRequest.Fail(SharedNodes.ARRAY, lost));
@@ -169,8 +172,7 @@ class LeftBehindIT {
 
   @Tag("nightly")
   @Test
-  void whatOurDeadNodesLeftIsTakenByTheKernelOnceItIsAdopted()
-      throws IOException, InterruptedException {
+  void theKernelAcceptsAnArrayOfDeadNodesAfterAdoption() throws IOException, InterruptedException {
     Left left = killBoth();
 
     assertKernelTakes(left.files, left.content);
@@ -179,7 +181,8 @@ class LeftBehindIT {
   private record Left(List<Path> files, String content) {}
 
   private Left killBoth() throws IOException, InterruptedException {
-    List<Path> files = ArrayOnDisks.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
+    List<Path> files =
+        TestArrayCreator.create(directory, DISK_BYTES, 2, BitmapKind.CLUSTERED, CHUNK);
     List<LedgerClient> writers = new ArrayList<>();
     try (SharedNodes nodes = SharedNodes.start(directory, files, SESSION, 2)) {
       for (int i = 0; i < 2; i++) {
@@ -243,13 +246,13 @@ class LeftBehindIT {
       }
     }
     for (int chunk : chunks) {
-      MemberFiles.spoil(files.get(1), (long) chunk * CHUNK + 8192);
+      MemberFiles.corrupt(files.get(1), (long) chunk * CHUNK + 8192);
     }
   }
 
   private static long bitsOf(Path file, int slot) throws IOException {
     var start = new ArrayList<Long>();
-    ArrayOnDisks.onFiles(
+    TestArrayCreator.onFiles(
         List.of(file),
         new DeviceAccess.ReadOnly(),
         devices -> {
@@ -261,7 +264,7 @@ class LeftBehindIT {
 
   private static int differingSectors(List<Path> files) throws IOException {
     var count = new ArrayList<Integer>();
-    ArrayOnDisks.onFiles(
+    TestArrayCreator.onFiles(
         files,
         new DeviceAccess.ReadOnly(),
         devices -> count.add(MemberAudit.of(devices).differences().size()));
@@ -270,7 +273,7 @@ class LeftBehindIT {
 
   private static long dirtySlots(List<Path> files) throws IOException {
     var count = new ArrayList<Long>();
-    ArrayOnDisks.onFiles(
+    TestArrayCreator.onFiles(
         files,
         new DeviceAccess.ReadOnly(),
         devices -> count.add(MemberAudit.of(devices).dirtySlots(0)));

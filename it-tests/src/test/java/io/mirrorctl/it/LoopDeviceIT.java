@@ -37,7 +37,7 @@ class LoopDeviceIT {
   }
 
   @Test
-  void aClosedDeviceHasLetGoOfItsFile() throws IOException {
+  void aClosedDeviceHasReleasedItsFile() throws IOException {
     Path image = image();
     var loop = SectorLoopDevice.attach(image);
     assertThat(loop.attached()).isTrue();

@@ -59,9 +59,9 @@ class ManualIT {
     for (String place : List.of("bin", "etc/mirrorctl", "dev/disk/by-id")) {
       Files.createDirectories(directory.resolve(place));
     }
-    program("mirrorctl", "exec '%s' \"$@\"".formatted(Launched.command().getFirst()));
+    program("mirrorctl", "exec '%s' \"$@\"".formatted(LauncherCommand.command().getFirst()));
     program("systemctl", "echo systemctl \"$@\""); // UnitsTest checks the units.
-    Launched.of("--version").run(); // This may trigger the build.
+    LauncherCommand.of("--version").run(); // This may trigger the build.
     String script =
         String.join("\n", parts)
             .replaceAll(
@@ -261,7 +261,7 @@ class ManualIT {
     HostNeeds.requireRoot();
     String node = "mirrorctl node --cluster lab --assemble vol=a,b";
     String withoutIt =
-        Mounts.shellApart("mount -t tmpfs none only1 && exec \"$@\"").stream()
+        Mounts.shellInNewNamespace("mount -t tmpfs none only1 && exec \"$@\"").stream()
             .map(ShellWord::of)
             .collect(joining(" "));
 

@@ -3,12 +3,12 @@ package io.mirrorctl.it;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -38,7 +38,7 @@ final class MemberAudit {
   }
 
   Superblock superblock(int member) {
-    if (metadata.get(member).superblock() instanceof SuperblockRead.Valid(Superblock s)) {
+    if (metadata.get(member).superblock() instanceof SuperblockReadResult.Valid(Superblock s)) {
       return s;
     }
     throw new AssertionError("no superblock: " + metadata.get(member));
@@ -58,7 +58,7 @@ final class MemberAudit {
     MemberMetadata m = metadata.get(member);
     var slots = new ArrayList<SlotImage>();
     for (int slot = 0; slot < m.bitmapHeaders().size(); slot++) {
-      if (!(m.bitmapHeaders().get(slot) instanceof BitmapHeaderRead.Valid)) {
+      if (!(m.bitmapHeaders().get(slot) instanceof BitmapHeaderReadResult.Valid)) {
         throw new AssertionError(m.deviceName() + ": " + m.bitmapHeaders().get(slot));
       }
       slots.add(m.readSlot(devices.get(member), slot));

@@ -68,7 +68,7 @@ final class MemberFiles {
   }
 
   /** Corrupts some bytes of the data area by writing directly to the file. */
-  static void spoil(Path file, long offset) throws IOException {
+  static void corrupt(Path file, long offset) throws IOException {
     long start = superblock(file).dataOffset() * SectorRange.SECTOR_BYTES;
     byte[] other = new byte[4096];
     Arrays.fill(other, (byte) 0x5A);

@@ -15,7 +15,7 @@ final class Mounts {
    * drops its copies of the tests' mounts, because they would keep the devices of other tests in
    * use.
    */
-  static List<String> shellApart(String script) {
+  static List<String> shellInNewNamespace(String script) {
     String drop = "awk '$2 ~ /junit/ { print $2 }' /proc/mounts | xargs -r umount -lq; ";
     return List.of("unshare", "--mount", "sh", "-c", drop + script);
   }

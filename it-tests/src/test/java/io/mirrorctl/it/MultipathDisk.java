@@ -39,7 +39,7 @@ final class MultipathDisk implements RawDisk {
   private static final String MISCOMPARE = "e/1d00";
 
   /** The sense code for a command that must not be retried, because it may have been executed. */
-  private static final String UNKNOWN_END = "4/4400";
+  private static final String UNKNOWN_OUTCOME = "4/4400";
 
   private static final int PORT_GROUP = 0x15;
   private static final int UNUSABLE = 0xf;
@@ -295,7 +295,7 @@ final class MultipathDisk implements RawDisk {
     Answer answer = command("8900%016x000000010000".formatted(offset / blockSize), both, 0);
     if (answer.status() != RawIscsi.GOOD
         && !answer.sense().equals(MISCOMPARE)
-        && !answer.sense().equals(UNKNOWN_END)) {
+        && !answer.sense().equals(UNKNOWN_OUTCOME)) {
       throw new AssertionError("status %x, %s".formatted(answer.status(), answer.sense()));
     }
     return answer.status() == RawIscsi.GOOD;

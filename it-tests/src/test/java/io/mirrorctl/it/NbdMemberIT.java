@@ -27,7 +27,8 @@ class NbdMemberIT {
   @Tag("slow")
   @Test
   void aServerThatIsKilledAndStartedAgainUnderLoadStaysAMember() throws Exception {
-    List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
+    List<Path> files =
+        TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     Path socket = directory.resolve("nbdkit.sock");
     Background server = nbdkit(files.get(1), socket);
     try {
@@ -57,10 +58,10 @@ class NbdMemberIT {
 
   @Test
   void whatTheServerLostWithItsCacheIsResynced() throws Exception {
-    Path file = ArrayOnDisks.files(directory, MEMBER_BYTES, 1).getFirst();
+    Path file = TestArrayCreator.files(directory, MEMBER_BYTES, 1).getFirst();
     var disk = new SimDisk("remote", MEMBER_BYTES);
     try (BlockDevice local = FileDevice.open(file, new DeviceAccess.Exclusive())) {
-      ArrayOnDisks.create(List.of(local, disk), BitmapKind.INTERNAL, 65536);
+      TestArrayCreator.create(List.of(local, disk), BitmapKind.INTERNAL, 65536);
     }
     Path socket = directory.resolve("remote.sock");
     try (var remote = CrashMembers.losingPower(socket, List.of(disk), UnaryOperator.identity());
@@ -71,7 +72,7 @@ class NbdMemberIT {
         ledger.awaitDurableWrite(GiveUp.AFTER);
         for (int i = 0; i < 5; i++) {
           Thread.sleep(300);
-          remote.cut(random);
+          remote.simulateCrash(random);
         }
         Thread.sleep(300);
         writers.stop();
@@ -79,7 +80,7 @@ class NbdMemberIT {
       assertIntact(array, ledger);
       assertThat(array.member(remote.disks().getFirst()).state()).isEqualTo("in-sync");
       assertThat(array.node().terminate()).isZero();
-      remote.look(devices -> {
+      remote.inspect(devices -> {
         try (BlockDevice local = FileDevice.open(file, new DeviceAccess.ReadOnly())) {
           assertThat(MemberAudit.of(List.of(local, devices.getFirst())).differences()).isEmpty();
         }

@@ -101,7 +101,7 @@ public final class NbdMount implements AutoCloseable {
   @Override
   public void close() {
     if (Mounts.isMountPoint(mountPoint)) {
-      Tool.of("umount", mountPoint).runToAnyEnd();
+      Tool.of("umount", mountPoint).runUnchecked();
       Mounts.detach(mountPoint);
     }
     try {

@@ -58,7 +58,7 @@ class NbdMountIT {
     try (var mount = NbdMount.connect(uri, directory.resolve("a")).format()) {
       Tool.of("dd", "if=/dev/urandom", "of=" + mount.device(), "bs=64k", "count=4").run();
 
-      assertThat(Tool.of("e2fsck", "-f", "-n", mount.device()).runToAnyEnd().status()).isNotZero();
+      assertThat(Tool.of("e2fsck", "-f", "-n", mount.device()).runUnchecked().status()).isNotZero();
     }
   }
 

@@ -75,7 +75,7 @@ class NodeIT {
   }
 
   @Test
-  void aNodeSaysThatItServesAndStopsCleanlyOnSigterm() throws IOException {
+  void aNodeReportsReadinessAndStopsCleanlyOnSigterm() throws IOException {
     List<Path> disks = disks();
     NodeProcess node = node(disks);
     assertThat(node.ready().name()).isEqualTo("n1");
@@ -120,7 +120,7 @@ class NodeIT {
         } while (MemberFiles.dirtyChunks(disks.get(0)) == 0);
         node.kill();
       }
-      MemberFiles.spoil(
+      MemberFiles.corrupt(
           disks.get(1),
           (4 << 20) + (3 << 16)); // Simulates an unacknowledged write that reached only one member.
 
@@ -144,7 +144,7 @@ class NodeIT {
   }
 
   @Test
-  void clientsThatTalkGarbageOrVanishInMidRequestHarmNobody() throws IOException {
+  void clientsThatSendGarbageOrDisconnectMidRequestDoNotAffectOthers() throws IOException {
     try (NodeProcess node = node(disks())) {
       HostAndPort address = HostAndPort.fromString(node.ready().nbd().get(1));
       SplittableRandom seeds = new SplittableRandom(3);
@@ -172,11 +172,11 @@ class NodeIT {
 
   @Tag("slow")
   @Test
-  void aSecondNodeIsKeptFromTheSocketAndFromTheDisks() {
+  void aSecondNodeCannotUseTheSocketOrTheDisks() {
     List<Path> disks = disks();
     try (NodeProcess node = node(disks)) {
       var socket = mirrorctl("node", "--name", "n2", "--socket", node.ready().socket());
-      assertThat(socket.runToAnyEnd())
+      assertThat(socket.runUnchecked())
           .satisfies(run -> {
             assertThat(run.status()).isEqualTo(1);
             assertThat(run.err()).contains("another node uses it").hasLineCount(1);
@@ -191,7 +191,7 @@ class NodeIT {
               directory.resolve("other.sock"),
               "--assemble",
               MemberFiles.assemble("m", disks));
-      assertThat(members.runToAnyEnd())
+      assertThat(members.runUnchecked())
           .satisfies(run -> {
             assertThat(run.status()).isEqualTo(1);
             assertThat(run.err()).contains(disks.get(0).toString(), "in use").hasLineCount(1);
@@ -202,12 +202,12 @@ class NodeIT {
   }
 
   @Test
-  void anAddressThatCannotBeHadIsNamed() {
+  void anAddressThatCannotBeBoundIsReported() {
     Path nowhere = directory.resolve("nowhere/nbd.sock");
     Path socket = directory.resolve("node.sock");
     var run =
         mirrorctl("node", "--name", "n", "--socket", socket, "--nbd", "unix:" + nowhere)
-            .runToAnyEnd();
+            .runUnchecked();
 
     assertThat(run.status()).isEqualTo(1);
     assertThat(run.err())
@@ -217,7 +217,7 @@ class NodeIT {
   }
 
   @Test
-  void aNodeTellsOverHttpHowItIs() throws IOException, InterruptedException {
+  void aNodeServesItsStatusOverHttp() throws IOException, InterruptedException {
     try (NodeProcess node = node(disks(), "--http", ":0");
         HttpClient client = HttpClient.newHttpClient()) {
       String address = node.ready().fields().get("http");

@@ -20,7 +20,7 @@ final class NodePair implements AutoCloseable {
 
   private final EmbeddedZooKeeper zookeeper;
   private final TcpProxy way;
-  private final NodeProcess weak;
+  private final NodeProcess victim;
   private final NodeProcess strong;
 
   /** The way in which a node is taken down. */
@@ -46,7 +46,7 @@ final class NodePair implements AutoCloseable {
       EmbeddedZooKeeper zookeeper, TcpProxy way, NodeProcess weak, NodeProcess strong) {
     this.zookeeper = zookeeper;
     this.way = way;
-    this.weak = weak;
+    this.victim = weak;
     this.strong = strong;
   }
 
@@ -82,8 +82,8 @@ final class NodePair implements AutoCloseable {
   }
 
   /** Returns the node that can be taken down. */
-  NodeProcess weak() {
-    return weak;
+  NodeProcess victim() {
+    return victim;
   }
 
   NodeProcess strong() {
@@ -99,9 +99,9 @@ final class NodePair implements AutoCloseable {
       case NONE -> {
         return;
       }
-      case STOP -> assertThat(weak.terminate()).as(weak.log()).isZero();
-      case KILL -> weak.kill();
-      case PAUSE -> weak.pause();
+      case STOP -> assertThat(victim.terminate()).as(victim.log()).isZero();
+      case KILL -> victim.kill();
+      case PAUSE -> victim.pause();
       case CUT -> way.cut();
     }
     awaitNodes(1);
@@ -111,8 +111,8 @@ final class NodePair implements AutoCloseable {
   void bringBack(Loss loss) {
     switch (loss) {
       case NONE -> {}
-      case STOP, KILL -> weak.restart();
-      case PAUSE -> weak.resume();
+      case STOP, KILL -> victim.restart();
+      case PAUSE -> victim.resume();
       case CUT -> way.restore();
     }
     awaitNodes(2);
@@ -129,17 +129,17 @@ final class NodePair implements AutoCloseable {
 
   /** Returns the logs and thread dumps of both nodes. */
   String logs() {
-    weak.resume();
-    weak.dumpThreads();
+    victim.resume();
+    victim.dumpThreads();
     strong.dumpThreads();
-    return "--- weak%n%s--- strong%n%s".formatted(weak.log(), strong.log());
+    return "--- weak%n%s--- strong%n%s".formatted(victim.log(), strong.log());
   }
 
   @Override
   public void close() {
     way.restore();
     try {
-      weak.close();
+      victim.close();
       strong.close();
     } finally {
       way.close();

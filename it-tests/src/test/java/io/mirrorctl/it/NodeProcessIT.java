@@ -27,14 +27,14 @@ class NodeProcessIT {
   }
 
   @Test
-  void aNodeThatEndsBeforeItIsReadyFailsTheTestWithItsLog() {
+  void aNodeThatExitsBeforeItIsReadyFailsTheTestWithItsLog() {
     assertThatThrownBy(() -> fake("refuse"))
         .isInstanceOf(AssertionError.class)
         .hasMessageContainingAll("ended with status 4", "log line of refuse");
   }
 
   @Test
-  void aKilledNodeIsGoneAtOnceAndCanBeStartedAgain() {
+  void aKilledNodeExitsImmediatelyAndCanBeRestarted() {
     try (var node = fake("n1")) {
       node.kill();
       assertThat(node.isAlive()).isFalse();
@@ -56,7 +56,7 @@ class NodeProcessIT {
   }
 
   @Test
-  void aPausedNodeStandsStillUntilItIsResumed() {
+  void aPausedNodeMakesNoProgressUntilItIsResumed() {
     try (var node = fake("n1")) {
       node.pause();
       Awaitility.await().until(() -> state(node).equals("T"));

@@ -31,7 +31,7 @@ final class NumberedWriter implements AutoCloseable {
 
   private final NbdDevice client;
   private final long start;
-  private final Pace pace;
+  private final SyncRateLimiter pace;
   private final AtomicLongArray sent = new AtomicLongArray(BLOCKS);
   private final AtomicLongArray acknowledged = new AtomicLongArray(BLOCKS);
   private final CompletableFuture<Optional<IOException>> ended;
@@ -41,7 +41,7 @@ final class NumberedWriter implements AutoCloseable {
   private NumberedWriter(NbdDevice client, long start, Duration rest) {
     this.client = client;
     this.start = start;
-    this.pace = new Pace(rest, rest.multipliedBy(SLOWER));
+    this.pace = new SyncRateLimiter(rest, rest.multipliedBy(SLOWER));
     this.ended = CompletableFuture.supplyAsync(this::writeUntilTheEnd, Env.system().io());
   }
 

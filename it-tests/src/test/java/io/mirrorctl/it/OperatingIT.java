@@ -148,7 +148,7 @@ class OperatingIT {
     return Tool.of("bash", file)
         .directory(disks)
         .environment("XDG_STATE_HOME", directory.resolve("state"))
-        .runToAnyEnd()
+        .runUnchecked()
         .out()
         .replace(disks.toString(), "/disks")
         .replace(HERE, "127.0.0.1");

@@ -20,7 +20,7 @@ class PageIT {
   }
 
   @Test
-  void whoLooksSeesANodeDieAndComeBack() throws Exception {
+  void thePageShowsANodeFailingAndReturning() throws Exception {
     try (Browser browser = Browser.start(directory)) {
       List<Path> disks =
           MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));

@@ -73,12 +73,12 @@ class PathLossIT {
   }
 
   private void endCleanly() throws IOException, InterruptedException {
-    nodes.endCleanly();
+    nodes.stopCleanly();
     ways.forEach(Background::kill);
   }
 
   @Test
-  void whoseWayIsCutLeavesTheArrayAndComesBackWhileTheOtherNoticesNothing() throws Exception {
+  void aNodeWhosePathIsCutLeavesTheArrayAndReturnsWithoutAffectingTheOther() throws Exception {
     var _ = way("n1");
     Background cut = way("n2");
     NodeProcess first = node("n1");
@@ -124,7 +124,7 @@ class PathLossIT {
 
   @Tag("slow")
   @Test
-  void withOnPathLossFailTheDiskIsFailedForAllAndTheNodeGoesOn() throws Exception {
+  void withOnPathLossFailTheDiskIsFailedOnAllNodesAndTheNodeKeepsRunning() throws Exception {
     var _ = way("n1");
     Background cut = way("n2");
     NodeProcess first = node("n1");

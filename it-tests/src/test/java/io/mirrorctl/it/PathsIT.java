@@ -25,7 +25,8 @@ class PathsIT {
   @Tag("slow")
   @Test
   void noAcknowledgedWriteIsLostWhenPathsBreak() throws IOException, InterruptedException {
-    List<Path> disks = ArrayOnDisks.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 16);
+    List<Path> disks =
+        TestArrayCreator.create(directory, 32 << 20, 2, BitmapKind.INTERNAL, 1 << 16);
     try (ServedArray array =
         ServedArray.start(directory, disks, "--iscsi", "127.0.0.1:0", "--iscsi", "127.0.0.1:0")) {
       offer(array);

@@ -8,13 +8,13 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.IscsiConfig;
 import io.mirrorctl.iscsi.IscsiServer;
-import io.mirrorctl.iscsi.Targets;
+import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.state.ForgetfulStore;
@@ -44,7 +44,7 @@ class PortGroupsIT {
   private IscsiServer first;
   private IscsiServer second;
 
-  private record OneTarget(ScsiTarget target, int group) implements Targets {
+  private record OneTarget(ScsiTarget target, int group) implements TargetDirectory {
     @Override
     public List<Offer> offersFor(String initiator) {
       return List.of(new Offer(TARGET, group, List.of(), Optional.empty()));
@@ -60,7 +60,7 @@ class PortGroupsIT {
   void serve() throws IOException {
     Env env = Env.system();
     var target = new ScsiTarget(TARGET);
-    var shape = new UnitShape(new UUID(1, 2), "lun", 512, 4096, false, false, false);
+    var shape = new UnitProperties(new UUID(1, 2), "lun", 512, 4096, false, false, false);
     var state = LunState.open(new ForgetfulStore(), 1, env);
     target.map(0, new LogicalUnit(disk, shape, state, heads, env));
     first = serve(target, 1, env);
@@ -103,7 +103,7 @@ class PortGroupsIT {
   }
 
   @Test
-  void aPathThatIsNotReadyTellsWhyAndCanBeMadeReady() throws IOException {
+  void aPathThatIsNotReadyReportsWhyAndCanBeMadeReady() throws IOException {
     try (LibiscsiSession one = login(first, 1);
         LibiscsiSession other = login(second, 2)) {
       assertThat(outcome(one, READY)).isEqualTo("0");
@@ -130,7 +130,7 @@ class PortGroupsIT {
   }
 
   @Test
-  void aLostSessionSaysSo() throws IOException {
+  void aLostSessionIsReported() throws IOException {
     try (LibiscsiSession one = login(first, 1)) {
       assertThat(outcome(one, READY)).isEqualTo("0");
       first.close();

@@ -20,35 +20,35 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class PreemptedHostsIT {
-  private static final List<HeadTrouble> TROUBLES =
+  private static final List<HeadFault> TROUBLES =
       List.of(
-          HeadTrouble.KILLED,
-          HeadTrouble.STOPPED,
-          HeadTrouble.WITHOUT_ZOOKEEPER,
-          HeadTrouble.WITHOUT_INTERLINK,
-          HeadTrouble.ALONE);
+          HeadFault.KILLED,
+          HeadFault.STOPPED,
+          HeadFault.WITHOUT_ZOOKEEPER,
+          HeadFault.WITHOUT_INTERLINK,
+          HeadFault.ALONE);
 
   private final SplittableRandom random = new SplittableRandom(Long.getLong("crash.seed", 1));
 
   @TempDir Path directory;
 
   @Test
-  void nothingOfThemIsWrittenAfterTheAnswer() throws IOException, InterruptedException {
-    run(List.of(HeadTrouble.KILLED, HeadTrouble.STOPPED));
+  void noPreemptedWriteLandsAfterThePreemptCompletes() throws IOException, InterruptedException {
+    run(List.of(HeadFault.KILLED, HeadFault.STOPPED));
   }
 
   /** {@code -Dcrash.rounds=N} sets the number of rounds (default 100). */
   @Tag("nightly")
   @Test
-  void nothingOfThemIsWrittenInManyRounds() throws IOException, InterruptedException {
-    var troubles = new ArrayList<HeadTrouble>();
+  void noPreemptedWriteLandsInManyRounds() throws IOException, InterruptedException {
+    var troubles = new ArrayList<HeadFault>();
     for (int i = 0; i < Integer.getInteger("crash.rounds", 100); i++) {
       troubles.add(TROUBLES.get(random.nextInt(TROUBLES.size())));
     }
     run(troubles);
   }
 
-  private void run(List<HeadTrouble> troubles) throws IOException, InterruptedException {
+  private void run(List<HeadFault> troubles) throws IOException, InterruptedException {
     var luns = new ArrayList<ReservedLun>();
     List<TargetMode> modes =
         List.of(TargetMode.ACTIVE_ACTIVE, TargetMode.ACTIVE_STANDBY, TargetMode.PROXY);
@@ -64,7 +64,7 @@ class PreemptedHostsIT {
         Set<ReservedLun> before = Sets.difference(Set.copyOf(luns), Set.of(last));
         round(heads, luns, before, troubles.get(round), victim);
       }
-      heads.endCleanly();
+      heads.stopAndVerify();
     } finally {
       luns.forEach(ReservedLun::close);
     }
@@ -80,7 +80,7 @@ class PreemptedHostsIT {
       JointHeads heads,
       List<ReservedLun> luns,
       Set<ReservedLun> before,
-      HeadTrouble trouble,
+      HeadFault trouble,
       int victim)
       throws IOException, InterruptedException {
     for (ReservedLun lun : luns) {
@@ -97,7 +97,7 @@ class PreemptedHostsIT {
             .map(lun -> CompletableFuture.runAsync(() -> preempt(lun)))
             .toList();
     Thread.sleep(random.nextInt(50));
-    trouble.strike(heads, victim);
+    trouble.inject(heads, victim);
     answers.forEach(CompletableFuture::join);
     trouble.end(heads, victim);
     luns.forEach(ReservedLun::hurry);

@@ -19,7 +19,7 @@ import java.util.concurrent.TimeUnit;
 final class QemuIo implements AutoCloseable {
   private static final String MARK = "no-such-command-";
   private static final String END = "";
-  private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(GiveUp.SECONDS);
+  private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(GiveUp.SECONDS);
 
   private final Process process;
   private final Writer input;
@@ -75,7 +75,7 @@ final class QemuIo implements AutoCloseable {
   private List<String> outputUpTo(String mark) throws IOException, InterruptedException {
     List<String> said = new ArrayList<>();
     long since = System.nanoTime();
-    while (System.nanoTime() - since < PATIENCE_NANOS) {
+    while (System.nanoTime() - since < TIMEOUT_NANOS) {
       input.write(mark + "\n");
       input.flush();
       String line = output.poll(50, TimeUnit.MILLISECONDS);

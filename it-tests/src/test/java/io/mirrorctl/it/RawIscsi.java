@@ -42,7 +42,7 @@ final class RawIscsi implements RawDisk {
   private int commandNumber = 1;
 
   /** The maximum number of bytes of immediate data in a command. */
-  private int mostAlong;
+  private int maxImmediateBytes;
 
   private volatile int expectedStatus;
   private volatile IOException lost;
@@ -124,7 +124,7 @@ final class RawIscsi implements RawDisk {
     }
     expectedStatus = answer.header.getInt(24) + 1;
     String agreed = UTF_8.decode(answer.data).toString();
-    mostAlong =
+    maxImmediateBytes =
         dataComesLater
             ? 0
             : Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
@@ -212,7 +212,7 @@ final class RawIscsi implements RawDisk {
       ByteBuffer header = header(COMMAND, FINAL | direction, tag);
       header.putInt(20, Math.max(inLength, out.length)).putInt(24, tag);
       header.put(32, cdb, 0, cdb.capacity());
-      send(header, task.out, 0, Math.min(mostAlong, out.length));
+      send(header, task.out, 0, Math.min(maxImmediateBytes, out.length));
     }
     try {
       if (lost != null) {

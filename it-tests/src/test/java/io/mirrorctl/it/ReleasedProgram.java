@@ -37,7 +37,7 @@ final class ReleasedProgram {
     HostNeeds.requirePrograms("git", "tar");
     Path directory = Path.of("target", "released", commit).toAbsolutePath();
     var program = new ReleasedProgram(directory);
-    Tool.Output known = Tool.of("git", "-C", CHECKOUT, "cat-file", "-e", commit).runToAnyEnd();
+    Tool.Output known = Tool.of("git", "-C", CHECKOUT, "cat-file", "-e", commit).runUnchecked();
     if (known.status() != 0) {
       throw HostNeeds.unmet("needs a checkout with the commit " + commit);
     }

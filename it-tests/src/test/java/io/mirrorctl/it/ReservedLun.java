@@ -45,7 +45,8 @@ final class ReservedLun implements AutoCloseable {
   /** An initiator that keeps writing regardless of the responses. */
   private static final class Victim {
     private final MultipathDisk disk;
-    private final Pace pace = new Pace(Duration.ofMillis(2), Duration.ofMillis(50));
+    private final SyncRateLimiter pace =
+        new SyncRateLimiter(Duration.ofMillis(2), Duration.ofMillis(50));
     private final AtomicLong written = new AtomicLong();
     private final AtomicLong refused = new AtomicLong();
     private CompletableFuture<Void> end = CompletableFuture.completedFuture(null);

@@ -29,12 +29,12 @@ class SanitizedHeadsIT {
   @TempDir Path directory;
 
   @Test
-  void theOtherHeadWipesWhatADeadOneHasLeft() throws IOException, InterruptedException {
+  void theSurvivingHeadCompletesAnInterruptedSanitize() throws IOException, InterruptedException {
     try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.ACTIVE_ACTIVE))) {
       JointHeads.Lun lun = heads.luns().getFirst();
       int done;
       try (LibiscsiSession session = login(heads, 0, lun)) {
-        assertThat(lastTold(session)).as("all is told").isEmpty();
+        assertThat(notReadyReason(session)).as("all is told").isEmpty();
         byte[] overwriteOnce = {1, 0, 0, 1, PATTERN};
         assertThat(session.command(0, "48 81 0000000000 0005 00", overwriteOnce, 0).status())
             .isEqualTo(RawIscsi.GOOD);
@@ -44,14 +44,14 @@ class SanitizedHeadsIT {
       }
 
       try (LibiscsiSession session = login(heads, 1, lun)) {
-        assertThat(lastTold(session)).isEqualTo("2/041b");
+        assertThat(notReadyReason(session)).isEqualTo("2/041b");
         assertThat(progress(session)).as("goes on from there").isGreaterThanOrEqualTo(done);
-        await().atMost(GiveUp.AFTER).until(() -> lastTold(session).isEmpty());
+        await().atMost(GiveUp.AFTER).until(() -> notReadyReason(session).isEmpty());
       }
       assertWiped(heads, lun);
       heads.head(0).node().restart();
       heads.awaitAllUp();
-      heads.endCleanly();
+      heads.stopAndVerify();
     }
   }
 
@@ -69,7 +69,7 @@ class SanitizedHeadsIT {
    * Returns why the LUN is not ready, after consuming all unit attentions, or an empty string if it
    * is ready.
    */
-  private static String lastTold(LibiscsiSession session) throws IOException {
+  private static String notReadyReason(LibiscsiSession session) throws IOException {
     String sense;
     do {
       sense = session.command(0, "00 00000000 00", NOTHING, 0).sense();

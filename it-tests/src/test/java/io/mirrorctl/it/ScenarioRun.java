@@ -27,7 +27,7 @@ import org.awaitility.Awaitility;
 final class ScenarioRun {
 
   /** A timeout that only a hung operation reaches, even on a busy machine. */
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
 
   /** The polling interval. It is long because dozens of runs poll concurrently. */
   private static final Duration POLL = Duration.ofMillis(300);
@@ -82,7 +82,7 @@ final class ScenarioRun {
       end();
     } catch (IOException | InterruptedException | RuntimeException | AssertionError e) {
       throw new AssertionError(
-          "%s, at \"%s\": %s%n%s".formatted(array, at, e.getMessage(), look()), e);
+          "%s, at \"%s\": %s%n%s".formatted(array, at, e.getMessage(), describeState()), e);
     } finally {
       turns.arriveAndDeregister();
       for (Client client : clients) {
@@ -92,7 +92,7 @@ final class ScenarioRun {
   }
 
   /** Returns the state of the array as the nodes report it, for a failure message. */
-  private String look() {
+  private String describeState() {
     var said = new StringBuilder();
     for (NodeProcess node : users) {
       for (String command : List.of("detail", "why")) {
@@ -130,7 +130,7 @@ final class ScenarioRun {
   }
 
   private NodeProcess node(String name) {
-    return name.equals(scenario.lost()) ? pair.weak() : pair.strong();
+    return name.equals(scenario.lost()) ? pair.victim() : pair.strong();
   }
 
   private void create(List<String> words) {
@@ -183,7 +183,7 @@ final class ScenarioRun {
   }
 
   private void write(NodeProcess node) throws IOException {
-    long start = (node == pair.weak() ? 0 : PART) + clients.size() * PART_OF_A_LIFE;
+    long start = (node == pair.victim() ? 0 : PART) + clients.size() * PART_OF_A_LIFE;
     clients.add(
         new Client(node, NumberedWriter.start(ClusterNodes.connect(node, array), start, REST)));
   }
@@ -193,7 +193,7 @@ final class ScenarioRun {
   }
 
   private void soon(String what, Callable<Boolean> condition) {
-    Awaitility.await(what).ignoreExceptions().pollInterval(POLL).atMost(PATIENCE).until(condition);
+    Awaitility.await(what).ignoreExceptions().pollInterval(POLL).atMost(TIMEOUT).until(condition);
   }
 
   private void expect(List<String> words) {
@@ -240,19 +240,19 @@ final class ScenarioRun {
   private void lose() throws IOException {
     List<Client> writing =
         clients.stream()
-            .filter(client -> client.node() == pair.weak() && !client.writer().ended().isDone())
+            .filter(client -> client.node() == pair.victim() && !client.writer().ended().isDone())
             .toList();
     turns.arriveAndAwaitAdvance();
     turns.arriveAndAwaitAdvance();
     if (loss == Loss.NONE) {
       return;
     }
-    users.remove(pair.weak());
+    users.remove(pair.victim());
     bereft.addAll(writing);
     soon("takeover", () -> isSharedBy(pair.strong(), 1));
     try (NbdDevice reader = ClusterNodes.connect(pair.strong(), array)) {
       for (Client client : clients) {
-        if (client.node() == pair.weak()) {
+        if (client.node() == pair.victim()) {
           client.writer().check(reader);
         } else if (!client.writer().ended().isDone()) {
           long before = client.writer().count();
@@ -276,15 +276,15 @@ final class ScenarioRun {
           .filter(member -> !member.state().equals("faulty"))
           .map(ArrayDetail.Member::path)
           .forEach(disks::add);
-      disks.addAll(List.of("--socket", pair.weak().ready().socket().toString()));
+      disks.addAll(List.of("--socket", pair.victim().ready().socket().toString()));
       mirrorctl(disks);
     }
-    users.add(pair.weak());
+    users.add(pair.victim());
     for (NodeProcess node : users) {
       soon("both have it in use", () -> isSharedBy(node, 2));
     }
     if (loss != Loss.NONE) {
-      write(pair.weak());
+      write(pair.victim());
     }
     for (NodeProcess node : users) {
       command(node, List.of("sync", "--max", "max"));
@@ -292,7 +292,7 @@ final class ScenarioRun {
     for (NodeProcess node : users) {
       var _ =
           command(
-              node, List.of("wait", "--for", "in-sync", "--timeout", PATIENCE.toSeconds() + "s"));
+              node, List.of("wait", "--for", "in-sync", "--timeout", TIMEOUT.toSeconds() + "s"));
     }
     assertAllIsThere();
     List<String> members = members(detail(pair.strong()), "in-sync");

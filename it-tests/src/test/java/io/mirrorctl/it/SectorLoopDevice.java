@@ -33,7 +33,7 @@ public final class SectorLoopDevice implements AutoCloseable {
     var losetup = Tool.of("losetup", "--find", "--show", "--sector-size", sectorBytes, file);
     // Another process may take the free device between the query and the attachment.
     for (int attempt = 0; attempt < 5; attempt++) {
-      var output = losetup.runToAnyEnd();
+      var output = losetup.runUnchecked();
       if (output.status() == 0) {
         return new SectorLoopDevice(Path.of(output.out().strip()));
       }

@@ -40,7 +40,7 @@ class ServeDiskIT {
   private static final long NEWER = 1L << 40;
 
   @TempDir Path directory;
-  private final List<DiskProcess> disks = new ArrayList<>();
+  private final List<DiskServerProcess> disks = new ArrayList<>();
   private ClusterNodes nodes;
 
   @BeforeEach
@@ -51,18 +51,18 @@ class ServeDiskIT {
   @AfterEach
   void stop() {
     nodes.close();
-    disks.forEach(DiskProcess::close);
+    disks.forEach(DiskServerProcess::close);
   }
 
   private void serveDisks() {
     for (Path file :
         MemberFiles.createShared(DISK_BYTES, directory.resolve("a"), directory.resolve("b"))) {
-      disks.add(DiskProcess.start(file));
+      disks.add(DiskServerProcess.start(file));
     }
   }
 
   private NodeProcess node(String name) {
-    String members = String.join(",", disks.stream().map(DiskProcess::url).toList());
+    String members = String.join(",", disks.stream().map(DiskServerProcess::url).toList());
     return nodes.start(name, "--assemble", "m=" + members);
   }
 
@@ -80,11 +80,11 @@ class ServeDiskIT {
 
   private void endCleanlyWithEqualMembers(NodeProcess asked) throws Exception {
     awaitInSync(asked);
-    nodes.endCleanly();
-    for (DiskProcess disk : disks) {
+    nodes.stopCleanly();
+    for (DiskServerProcess disk : disks) {
       assertThat(disk.terminate()).as(disk.log()).isZero();
     }
-    MemberFiles.assertEqualAndClean(disks.stream().map(DiskProcess::disk).toList());
+    MemberFiles.assertEqualAndClean(disks.stream().map(DiskServerProcess::disk).toList());
   }
 
   @Test
@@ -103,7 +103,7 @@ class ServeDiskIT {
       nodes.kill(second);
 
       soon("takeover", () -> slots(first).equals(List.of("n1 active")));
-      for (DiskProcess disk : disks) {
+      for (DiskServerProcess disk : disks) {
         assertThat(disk.fenced(2))
             .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
         assertThatIOException()
@@ -138,7 +138,7 @@ class ServeDiskIT {
 
     second.pause();
     soon("takeover", () -> slots(first).equals(List.of("n1 active")));
-    for (DiskProcess disk : disks) {
+    for (DiskServerProcess disk : disks) {
       assertThat(disk.fenced(2))
           .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
     }
@@ -204,7 +204,7 @@ class ServeDiskIT {
 
   @Tag("slow")
   @Test
-  void aNodeIsFencedThoughTheServerOfOneDiskIsGoneForGood() throws Exception {
+  void aNodeIsFencedAlthoughTheServerOfOneDiskIsPermanentlyDown() throws Exception {
     serveDisks();
     NodeProcess first = node("n1");
     NodeProcess second = node("n2");
@@ -233,7 +233,7 @@ class ServeDiskIT {
   private Tool.Output serve(Object... arguments) {
     var all = new ArrayList<Object>(List.of("serve-disk"));
     all.addAll(List.of(arguments));
-    Tool.Output output = mirrorctl(all.toArray()).runToAnyEnd();
+    Tool.Output output = mirrorctl(all.toArray()).runUnchecked();
     assertThat(output.err()).startsWith("mirrorctl: ").doesNotContain("Exception").hasLineCount(1);
     return output;
   }
@@ -245,7 +245,7 @@ class ServeDiskIT {
 
   @Tag("slow")
   @Test
-  void whatCannotBeServedIsSaidWithTheRightExitCode() throws Exception {
+  void aDiskThatCannotBeServedIsReportedWithTheRightExitCode() throws Exception {
     serveDisks();
     Path served = disks.getFirst().disk();
     Path free = Files.write(directory.resolve("free"), new byte[1 << 20]);
@@ -274,7 +274,7 @@ class ServeDiskIT {
     for (Path file : files) {
       var options = new ArrayList<Object>(List.of("--nbd", "127.0.0.1:0"));
       options.addAll(tls.ofNode());
-      DiskProcess disk = DiskProcess.start(file, options.toArray());
+      DiskServerProcess disk = DiskServerProcess.start(file, options.toArray());
       disks.add(disk);
       String port = disk.field("nbd").substring("127.0.0.1:".length());
       urls.add("nbds://localhost:%s/%s".formatted(port, file.getFileName()));
@@ -288,7 +288,7 @@ class ServeDiskIT {
     nodes.kill(second);
 
     soon("takeover", () -> slots(first).equals(List.of("n1 active")));
-    for (DiskProcess disk : disks) {
+    for (DiskServerProcess disk : disks) {
       assertThat(disk.fenced(2))
           .hasValue("%s %d".formatted(victim.cluster(), victim.incarnation()));
     }
@@ -328,8 +328,8 @@ class ServeDiskIT {
     ReleasedProgram released = ReleasedProgram.of(ReleasedProgram.THIRD);
     List<Path> files =
         MemberFiles.createShared(DISK_BYTES, directory.resolve("a"), directory.resolve("b"));
-    disks.add(DiskProcess.start(files.getFirst()));
-    disks.add(DiskProcess.startBy(released.command(), files.getLast()));
+    disks.add(DiskServerProcess.start(files.getFirst()));
+    disks.add(DiskServerProcess.startBy(released.command(), files.getLast()));
     NodeProcess node = node("n1");
     List<String> command =
         released.command(
@@ -346,7 +346,8 @@ class ServeDiskIT {
         assertThat(disks.get(i).terminate()).isZero();
         // The servers swap releases, so each reads the state file of the other release.
         disks.set(
-            i, DiskProcess.startBy(i == 0 ? released.command() : Jvm.mirrorctl(), files.get(i)));
+            i,
+            DiskServerProcess.startBy(i == 0 ? released.command() : Jvm.mirrorctl(), files.get(i)));
         long before = writer.count();
         soon("it writes again", () -> writer.count() > before + ENOUGH);
         assertThat(states(node)).containsOnly("in-sync");

@@ -6,7 +6,7 @@ import com.github.dockerjava.api.model.ContainerNetwork;
 import com.github.dockerjava.api.model.ExposedPort;
 import com.github.dockerjava.api.model.RestartPolicy;
 import com.google.common.collect.ImmutableMap;
-import io.mirrorctl.it.Compose.Service;
+import io.mirrorctl.it.ComposeFile.Service;
 import java.io.IOException;
 import java.util.List;
 import org.testcontainers.containers.GenericContainer;
@@ -18,7 +18,7 @@ import org.testcontainers.utility.DockerImageName;
  * A running container for one service of a compose file, with methods that inject container faults.
  */
 final class ServiceContainer extends GenericContainer<ServiceContainer> {
-  private static final int PATIENCE_SECONDS = 300;
+  private static final int TIMEOUT_SECONDS = 300;
 
   private final Service service;
   private final ImmutableMap<String, Network> networks;
@@ -86,7 +86,7 @@ final class ServiceContainer extends GenericContainer<ServiceContainer> {
 
   /** Sends SIGTERM to the container and returns its exit status. */
   int terminate() {
-    dockerClient.stopContainerCmd(getContainerId()).withTimeout(PATIENCE_SECONDS).exec();
+    dockerClient.stopContainerCmd(getContainerId()).withTimeout(TIMEOUT_SECONDS).exec();
     return state().getExitCodeLong().intValue();
   }
 

@@ -88,7 +88,7 @@ class SharedClientsIT {
   }
 
   @Test
-  void aFileSystemMadeThroughOneNodeIsSoundThroughTheOther() throws IOException {
+  void aFileSystemCreatedThroughOneNodeIsConsistentThroughTheOther() throws IOException {
     var random = new SplittableRandom(8);
     Map<String, byte[]> files = new LinkedHashMap<>();
     for (int i = 0; i < 40; i++) {

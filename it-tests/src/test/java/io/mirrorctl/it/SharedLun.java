@@ -17,22 +17,23 @@ import java.util.concurrent.CompletableFuture;
  */
 final class SharedLun implements AutoCloseable {
   private static final String INITIATOR = "iqn.2026-01.com.example:host";
-  private static final int MOST_BLOCKS = 16;
+  private static final int MAX_BLOCKS = 16;
 
   private final Lun lun;
   private final List<MultipathDisk> writing;
   private final MultipathDisk reading;
   private final WriteLedger ledger;
-  private final Pace pace = new Pace(Duration.ofMillis(20), Duration.ofMillis(400));
+  private final SyncRateLimiter pace =
+      new SyncRateLimiter(Duration.ofMillis(20), Duration.ofMillis(400));
   private CrashWriters writers;
   private CompletableFuture<Void> reader;
   private volatile boolean stopped;
 
   /** A disk whose users think after each request. */
-  private final class Unhurried implements RawDisk {
+  private final class ThrottledDisk implements RawDisk {
     private final RawDisk disk;
 
-    Unhurried(RawDisk disk) {
+    ThrottledDisk(RawDisk disk) {
       this.disk = disk;
     }
 
@@ -94,7 +95,7 @@ final class SharedLun implements AutoCloseable {
     hurry();
     writers =
         CrashWriters.start(
-            writing.stream().<RawDisk>map(Unhurried::new).toList(), ledger, random.split());
+            writing.stream().<RawDisk>map(ThrottledDisk::new).toList(), ledger, random.split());
     SplittableRandom own = random.split();
     reader = new CompletableFuture<>();
     Thread.ofPlatform()
@@ -117,10 +118,10 @@ final class SharedLun implements AutoCloseable {
   }
 
   private void read(SplittableRandom random) throws IOException {
-    byte[] data = new byte[(1 + random.nextInt(MOST_BLOCKS)) * WriteLedger.BLOCK];
-    int first = random.nextInt(ledger.blocks() - MOST_BLOCKS);
+    byte[] data = new byte[(1 + random.nextInt(MAX_BLOCKS)) * WriteLedger.BLOCK];
+    int first = random.nextInt(ledger.blocks() - MAX_BLOCKS);
     long since = ledger.reading();
-    assertThat(new Unhurried(reading).read((long) first * WriteLedger.BLOCK, data)).isZero();
+    assertThat(new ThrottledDisk(reading).read((long) first * WriteLedger.BLOCK, data)).isZero();
     assertThat(ledger.misread(since, first, data)).as("read from %s", lun.array()).isEmpty();
   }
 

@@ -18,7 +18,7 @@ class SoakIT {
 
   @Test
   void nothingIsLostInAMinuteOfLoadAndFaults() {
-    var run = mirrorctl("soak", "--minutes", 1, "--verbose").limit(LIMIT).runToAnyEnd();
+    var run = mirrorctl("soak", "--minutes", 1, "--verbose").limit(LIMIT).runUnchecked();
 
     assertThat(run.status()).as(run.toString()).isZero();
     assertThat(run.out()).contains("passed: no data was lost").containsPattern("Faults : [1-9]");

@@ -45,7 +45,7 @@ class StaleDisksIT {
       ClusterNodes.ask(witness, STOP);
       ClusterNodes.ask(old, STOP);
 
-      Tool.Output refused = command(returning, "assemble", "m", a, "--run").runToAnyEnd();
+      Tool.Output refused = command(returning, "assemble", "m", a, "--run").runUnchecked();
       assertThat(refused.err()).contains(a + " is stale", "continued on " + b);
       assertThat(refused.status()).isEqualTo(ExitCode.PROTECTED.code());
 

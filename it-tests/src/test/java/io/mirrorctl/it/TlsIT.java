@@ -108,9 +108,9 @@ class TlsIT {
     }
 
     String anonymous = uri(server) + "?tls-certificates=" + tls.anonymous();
-    assertThat(Tool.of("nbdinfo", anonymous).runToAnyEnd().status()).isNotZero();
+    assertThat(Tool.of("nbdinfo", anonymous).runUnchecked().status()).isNotZero();
     String plain = uri(server).replace("nbds:", "nbd:");
-    assertThat(Tool.of("nbdinfo", "--size", plain).runToAnyEnd())
+    assertThat(Tool.of("nbdinfo", "--size", plain).runUnchecked())
         .satisfies(run -> {
           assertThat(run.status()).isNotZero();
           assertThat(run.out()).isEmpty();
@@ -120,7 +120,7 @@ class TlsIT {
         uri(server)
             + "?tls-certificates="
             + LibnbdCertificates.make(directory.resolve("strangers")).directory();
-    assertThat(Tool.of("nbdinfo", stranger).runToAnyEnd().status()).isNotZero();
+    assertThat(Tool.of("nbdinfo", stranger).runUnchecked().status()).isNotZero();
     assertThat(Tool.of("nbdinfo", "--size", known).run().status()).isZero();
     assertThat(server.terminate()).isZero();
   }
@@ -164,7 +164,7 @@ class TlsIT {
         "TLS port",
         () ->
             Tool.of("nbdinfo", "--size", url + "?tls-certificates=" + tls.directory())
-                    .runToAnyEnd()
+                    .runUnchecked()
                     .status()
                 == 0);
 
@@ -211,7 +211,7 @@ class TlsIT {
 
   @Tag("slow")
   @Test
-  void whyAServerIsNotUsedIsSaid() throws Exception {
+  void theReasonForRejectingAServerIsReported() throws Exception {
     String url = uri(server());
     LibnbdCertificates strangers = LibnbdCertificates.make(directory.resolve("strangers"));
     List<Object> trusting = List.of("--disk-tls-ca", tls.authority());
@@ -246,7 +246,7 @@ class TlsIT {
                 "m=" + url,
                 "--disk-tls-ca",
                 tls.authority())
-            .runToAnyEnd(),
+            .runUnchecked(),
         1,
         url,
         "certificate");

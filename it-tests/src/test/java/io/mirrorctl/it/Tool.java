@@ -91,7 +91,7 @@ public final class Tool {
 
   /** Runs the program, which must exit with status 0, and returns its output. */
   public Output run() {
-    Output output = runToAnyEnd();
+    Output output = runUnchecked();
     if (output.status() != 0) {
       throw new AssertionError("%s failed: %s".formatted(command.getFirst(), output));
     }
@@ -99,7 +99,7 @@ public final class Tool {
   }
 
   /** Runs the program and returns its output and exit status. */
-  public Output runToAnyEnd() {
+  public Output runUnchecked() {
     Process process = start();
     var out = readAll(process.getInputStream());
     var err = readAll(process.getErrorStream());

@@ -29,7 +29,7 @@ class ToolIT {
   }
 
   @Test
-  void theProgramReadsWhatItIsGiven(@TempDir Path directory) {
+  void theProgramReadsItsStandardInput(@TempDir Path directory) {
     var output =
         Tool.of("sh", "-c", "cat; echo $GREETING; pwd")
             .input("hello\n")
@@ -41,13 +41,13 @@ class ToolIT {
   }
 
   @Test
-  void anotherStatusThanZeroFailsTheTestWithAllThatWasPrinted() {
+  void aNonzeroExitStatusFailsTheTestWithTheFullOutput() {
     var tool = Tool.of("sh", "-c", "echo tried; echo refused >&2; exit 3");
 
     assertThatThrownBy(tool::run)
         .isInstanceOf(AssertionError.class)
         .hasMessageContainingAll("sh failed", "status 3", "tried", "refused");
-    assertThat(tool.runToAnyEnd().status()).isEqualTo(3);
+    assertThat(tool.runUnchecked().status()).isEqualTo(3);
   }
 
   @Test

@@ -57,7 +57,7 @@ class WhyIT {
   }
 
   @Test
-  void whoWaitsForANodeThatStandsStillIsToldItsName() throws Exception {
+  void aWaitForAStalledNodeNamesThatNode() throws Exception {
     List<Path> disks =
         MemberFiles.createShared(32 << 20, directory.resolve("a"), directory.resolve("b"));
     try (SharedNodes nodes = SharedNodes.start(directory, disks, SESSION, 2);

@@ -64,10 +64,11 @@ class WithoutAioIT {
 
   @ParameterizedTest
   @MethodSource("refusals")
-  void requestsGoByThreadsAndOperatorsHearWhy(String refused, String why) throws Exception {
+  void requestsUseThreadsAndTheReasonIsReported(String refused, String why) throws Exception {
     List<String> program = new ArrayList<>(Jvm.running(RefusedCalls.class));
     program.addAll(List.of(refused, "io.mirrorctl.cli.Main"));
-    List<Path> files = ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
+    List<Path> files =
+        TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     List<NumberedWriter> writers = new ArrayList<>();
     try (var pulled = FuseFaultyFile.inFrontOf(files.get(1), directory.resolve("pulled"));
         var array = ServedArray.startBy(program, directory, List.of(files.get(0), pulled.path()));

@@ -11,7 +11,7 @@ class WriteLedgerIT {
   private final long[] found = new long[4 * WriteLedger.BLOCK / WriteLedger.SECTOR];
 
   @Test
-  void aLostWriteThatNobodyWasPromisedIsFine() {
+  void aWriteThatWasNotDurableMayBeLost() {
     ledger.completed(ledger.write(0, 1), false);
 
     assertThat(ledger.violations(found)).isEmpty();
@@ -33,7 +33,7 @@ class WriteLedgerIT {
   }
 
   @Test
-  void aWriteThatCompletedWhileAFlushWasUnderWayMayBeLost() {
+  void aWriteThatCompletedWhileAFlushWasInFlightMayBeLost() {
     var write = ledger.write(0, 1);
     long flush = ledger.flushing();
     ledger.completed(write, false);
@@ -62,7 +62,7 @@ class WriteLedgerIT {
   }
 
   @Test
-  void writesThatWereInFlightTogetherMayStandInEitherOrder() {
+  void concurrentWritesMayTakeEffectInEitherOrder() {
     var one = ledger.write(0, 1);
     var other = ledger.write(0, 1);
     ledger.completed(one, true);
@@ -73,7 +73,7 @@ class WriteLedgerIT {
   }
 
   @Test
-  void whatIsSettledMustStay() {
+  void settledContentMustBePreserved() {
     var write = ledger.write(0, 1);
     ledger.settle(holding(write));
 

@@ -33,9 +33,9 @@ class WriteLogIT {
   @TempDir Path directory;
 
   @Test
-  void theArrayIsWholeAtEveryMomentAtWhichSomethingBecameDurable() throws Exception {
+  void theArrayIsIntactAtEveryPointAtWhichSomethingBecameDurable() throws Exception {
     List<Path> members =
-        ArrayOnDisks.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
+        TestArrayCreator.create(directory, MEMBER_BYTES, 2, BitmapKind.INTERNAL, 65536);
     Path disk = directory.resolve("disk");
     Path before = directory.resolve("before");
     join(members, disk);

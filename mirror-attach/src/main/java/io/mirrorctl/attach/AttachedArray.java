@@ -43,7 +43,7 @@ import java.util.stream.Stream;
 public record AttachedArray(
     String name,
     String process,
-    HostDisk via,
+    BlockDeviceBackend via,
     Optional<Path> device,
     String node,
     String trouble,
@@ -53,14 +53,14 @@ public record AttachedArray(
    * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored,
    * because it belongs to whichever service runs the command.
    */
-  private static final Path ALL =
+  private static final Path ATTACHMENTS_DIRECTORY =
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
           .resolve("attach");
 
   private static final String FILE = "state";
-  private static final Duration MOVING = Duration.ofSeconds(15);
-  private static final Duration PATIENCE = Duration.ofSeconds(5);
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+  private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(15);
+  private static final Duration EXIT_TIMEOUT = Duration.ofSeconds(5);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
    * Throws an exception unless the user is root. Only root can create block devices and list the
@@ -75,7 +75,7 @@ public record AttachedArray(
 
   /** Returns the directory that holds an attachment's files. */
   static Path directory(String name) {
-    return ALL.resolve(name);
+    return ATTACHMENTS_DIRECTORY.resolve(name);
   }
 
   /**
@@ -97,10 +97,10 @@ public record AttachedArray(
 
   /** Returns the names of the arrays that this host has attached now or had attached before. */
   static List<String> names() throws IOException {
-    if (!Files.isDirectory(ALL)) {
+    if (!Files.isDirectory(ATTACHMENTS_DIRECTORY)) {
       return List.of();
     }
-    try (Stream<Path> directories = Files.list(ALL)) {
+    try (Stream<Path> directories = Files.list(ATTACHMENTS_DIRECTORY)) {
       return directories.map(path -> path.getFileName().toString()).sorted().toList();
     }
   }
@@ -119,7 +119,7 @@ public record AttachedArray(
         new AttachedArray(
                 name,
                 state.getProperty("process"),
-                HostDisk.valueOf(state.getProperty("via")),
+                BlockDeviceBackend.valueOf(state.getProperty("via")),
                 Optional.of(state.getProperty("device"))
                     .filter(path -> !path.isEmpty())
                     .map(Path::of),
@@ -143,7 +143,7 @@ public record AttachedArray(
     if (trouble.isEmpty()) {
       return AttachmentStatus.State.SERVING;
     }
-    return trouble.contains(AttachLock.FOR_GOOD)
+    return trouble.contains(AttachLock.PERMANENT_REFUSAL)
         ? AttachmentStatus.State.FAILED
         : AttachmentStatus.State.WAITING_FOR_NODE;
   }
@@ -253,7 +253,7 @@ public record AttachedArray(
     }
     Path disk = device.get();
     List<MountPoint> mounts = mountPoints();
-    boolean byProgram = mounts.stream().anyMatch(MountPoint::isOfProgram);
+    boolean byProgram = mounts.stream().anyMatch(MountPoint::isFuseMount);
     if (!byProgram) {
       awaitUsers(disk, env);
     }
@@ -305,7 +305,7 @@ public record AttachedArray(
       return;
     }
     List<Path> mounts = mounts();
-    List<Path> parts = HostDisk.parts(device.get());
+    List<Path> parts = BlockDeviceBackend.withPartitions(device.get());
     if (mounts.isEmpty() ? exclusiveClaim(device.get()).isPresent() : parts.size() > 1) {
       // A file system may be hidden behind LVM or dm-crypt, or in another mount namespace.
       HostProgram.run("sync");
@@ -319,7 +319,7 @@ public record AttachedArray(
   }
 
   private void awaitUsers(Path disk, Env env) throws IOException {
-    List<Path> parts = HostDisk.parts(disk);
+    List<Path> parts = BlockDeviceBackend.withPartitions(disk);
     FileUsers.awaitClosed(name, parts, FileUsers.all(parts), env);
   }
 
@@ -340,8 +340,8 @@ public record AttachedArray(
             "device",
             "disk",
             "nbdfuse.log",
-            HostDisk.SOCKET,
-            HostDisk.CLIENT_PID,
+            BlockDeviceBackend.SOCKET,
+            BlockDeviceBackend.CLIENT_PID,
             WritebackSocket.NAME,
             WorkerProcess.SOCKET,
             FILE)) {
@@ -353,7 +353,7 @@ public record AttachedArray(
    * Reports why the requests of an array are currently waiting. The result is empty if they are
    * not.
    */
-  interface Trouble {
+  interface StallCheck {
     Optional<AttachmentStatus> now() throws IOException;
   }
 
@@ -362,9 +362,9 @@ public record AttachedArray(
    *
    * @throws CommandException if they are still waiting after the time that a failover takes
    */
-  static void awaitNode(String name, Trouble trouble, Env env)
+  static void awaitNode(String name, StallCheck trouble, Env env)
       throws IOException, InterruptedException {
-    long until = env.millis() + MOVING.toMillis();
+    long until = env.millis() + FAILOVER_TIMEOUT.toMillis();
     while (true) {
       Optional<AttachmentStatus> why = trouble.now();
       if (why.isEmpty()) {
@@ -382,7 +382,7 @@ public record AttachedArray(
             "%s: %s. If you detach it with --force, all data that has not been written is lost"
                 .formatted(name, obstacle));
       }
-      env.sleep(LOOK_AGAIN);
+      env.sleep(POLL_INTERVAL);
     }
   }
 
@@ -397,7 +397,7 @@ public record AttachedArray(
   private void awaitEnd(ProcessHandle process, Consumer<String> notes)
       throws IOException, InterruptedException {
     String noted = "";
-    while (!Await.ends(process.onExit(), PATIENCE)) {
+    while (!Await.ends(process.onExit(), EXIT_TIMEOUT)) {
       Optional<Path> used = find(name).flatMap(AttachedArray::device);
       String why = used.isPresent() ? FileUsers.obstacle(used.get()).orElse("") : "";
       if (!why.isEmpty() && !why.equals(noted)) {
@@ -430,7 +430,7 @@ public record AttachedArray(
       server.ifPresent(ProcessHandle::destroy);
     } else if (server.isPresent()) {
       WorkerProcess.kill(server.get());
-      if (!Await.ends(server.get().onExit(), PATIENCE)) {
+      if (!Await.ends(server.get().onExit(), EXIT_TIMEOUT)) {
         via.abort(directory(name), device, env);
       }
     }

@@ -18,8 +18,8 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.NbdDevice;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -40,8 +40,8 @@ import java.util.function.Consumer;
 /**
  * Provides an array as a block device on this host for as long as this process runs.
  *
- * <p>This process creates, mounts and removes the device ({@link HostDisk}). A worker process
- * serves the device's requests and can be replaced at any time ({@link Supervisor}).
+ * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker
+ * process serves the device's requests and can be replaced at any time ({@link Supervisor}).
  *
  * <p>If this process is killed, the device fails, and a file system on it gets I/O errors.
  * Everything that was synced is on the array. The next attachment with the same name unmounts and
@@ -55,7 +55,7 @@ public final class Attachment implements Closeable {
 
   private static final String SEE_LIST = "see mirrorctl attach --list";
 
-  private static final Duration TRY_AGAIN = Duration.ofSeconds(1);
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
   private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
   /** How long programs that use the device can delay a shutdown. systemd kills them after 90 s. */
@@ -77,7 +77,7 @@ public final class Attachment implements Closeable {
       String array,
       List<NbdUri> nodes,
       NbdClientTls tls,
-      HostDisk via,
+      BlockDeviceBackend via,
       Optional<Path> at,
       String mountOptions,
       boolean patient) {}
@@ -94,7 +94,7 @@ public final class Attachment implements Closeable {
   private final Env env;
 
   /** Held while the device is being created or removed. */
-  private final ReentrantLock life = new ReentrantLock();
+  private final ReentrantLock lifecycleLock = new ReentrantLock();
 
   private volatile boolean closed;
 
@@ -139,7 +139,7 @@ public final class Attachment implements Closeable {
             self,
             firstConnection.description(),
             geometry,
-            request.via() == HostDisk.FUSE,
+            request.via() == BlockDeviceBackend.FUSE,
             requestLog.path());
     var workerState =
         new WorkerState(request.array(), request.nodes(), found.node(), this::stateChanged);
@@ -166,7 +166,7 @@ public final class Attachment implements Closeable {
     @Override
     public List<Path> directories() throws IOException {
       Optional<Path> disk = device;
-      return disk.isPresent() ? HostDisk.directories(disk.get()) : List.of();
+      return disk.isPresent() ? BlockDeviceBackend.directories(disk.get()) : List.of();
     }
   }
 
@@ -184,7 +184,7 @@ public final class Attachment implements Closeable {
     LockFile lock = AttachedArray.lock(name).orElseThrow(() -> attachedAlready(name, SEE_LIST));
     Attachment attachment = null;
     boolean done = false;
-    surviveShortage();
+    disableOomKiller();
     ReloadSignal.handle(() -> {}); // There is no worker to replace yet.
     try {
       Optional<AttachedArray> left = AttachedArray.find(name);
@@ -195,7 +195,7 @@ public final class Attachment implements Closeable {
       }
       attachment = new Attachment(request, lock, env);
       ReloadSignal.handle(attachment.supervisor::reload);
-      attachment.make(begun);
+      attachment.setUp(begun);
       done = true;
       return attachment;
     } finally {
@@ -251,7 +251,7 @@ public final class Attachment implements Closeable {
         Thread.currentThread().interrupt();
         throw new InterruptedIOException("interrupted while connecting to a node");
       } catch (IOException e) {
-        String trouble = Failure.of(e).text();
+        String trouble = CommandFailure.of(e).text();
         if (!request.patient()) {
           throw DeviceException.kindOf(e) == IoFailure.GONE
               ? new CommandException(
@@ -273,7 +273,7 @@ public final class Attachment implements Closeable {
    * Exempts this process from the OOM killer. The kernel depends on this process when it must write
    * back pages to free memory.
    */
-  private static void surviveShortage() {
+  private static void disableOomKiller() {
     try {
       Files.writeString(Path.of("/proc/self/oom_score_adj"), "-1000");
     } catch (IOException e) {
@@ -286,39 +286,39 @@ public final class Attachment implements Closeable {
    * because their processes succeed one another.
    */
   private UUID identity() throws IOException {
-    UUID start = UUID.fromString(kernelSays("random/boot_id"));
+    UUID start = UUID.fromString(readKernelSetting("random/boot_id"));
     return new UUID(start.getMostSignificantBits(), env.randomUuid().getLeastSignificantBits());
   }
 
   private static String hostName() throws IOException {
-    return kernelSays("hostname");
+    return readKernelSetting("hostname");
   }
 
-  private static String kernelSays(String what) throws IOException {
+  private static String readKernelSetting(String what) throws IOException {
     return Files.readString(Path.of("/proc/sys/kernel", what)).strip();
   }
 
   private void pause() throws InterruptedIOException {
     try {
-      env.sleep(TRY_AGAIN);
+      env.sleep(RETRY_DELAY);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while waiting");
     }
   }
 
-  private void make(Consumer<Attachment> begun) throws IOException {
-    life.lock();
+  private void setUp(Consumer<Attachment> begun) throws IOException {
+    lifecycleLock.lock();
     try {
       begun.accept(this);
-      makeDevice();
+      createDevice();
       mount();
     } finally {
-      life.unlock();
+      lifecycleLock.unlock();
     }
   }
 
-  private void makeDevice() throws IOException {
+  private void createDevice() throws IOException {
     String name = request.array();
     Path directory = AttachedArray.directory(name);
     Path disk =
@@ -344,7 +344,7 @@ public final class Attachment implements Closeable {
 
   /** Detects that another program has disconnected the device, or has put swap space on it. */
   private void checkDevice(Path disk) {
-    if (!life.tryLock()) {
+    if (!lifecycleLock.tryLock()) {
       return;
     }
     try {
@@ -366,7 +366,7 @@ public final class Attachment implements Closeable {
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "cannot check for swap space", e);
     } finally {
-      life.unlock();
+      lifecycleLock.unlock();
     }
   }
 
@@ -379,7 +379,7 @@ public final class Attachment implements Closeable {
   public BooleanSupplier watchProgress() {
     var progress = new WritebackProgress(env.millis());
     return () -> {
-      long sectors = device.map(HostDisk::sectorsWritten).orElse(0L);
+      long sectors = device.map(BlockDeviceBackend::sectorsWritten).orElse(0L);
       return progress.sample(env.millis(), sectors, state.state().isServing()) && !blockedByUsers;
     };
   }
@@ -402,14 +402,14 @@ public final class Attachment implements Closeable {
 
   private static boolean isHostStopping() {
     try {
-      return HostProgram.runToAnyEnd("systemctl", "is-system-running").said().equals("stopping");
+      return HostProgram.runUnchecked("systemctl", "is-system-running").said().equals("stopping");
     } catch (IOException e) {
       return false; // This host does not use systemd.
     }
   }
 
   private void sync() {
-    life.lock();
+    lifecycleLock.lock();
     try {
       record().withoutLostDevice().sync();
     } catch (IOException e) {
@@ -419,7 +419,7 @@ public final class Attachment implements Closeable {
           request.array(),
           e.getMessage());
     } finally {
-      life.unlock();
+      lifecycleLock.unlock();
     }
   }
 
@@ -428,11 +428,11 @@ public final class Attachment implements Closeable {
    * would silently lose its end; the file system gets I/O errors there instead.
    */
   private void grow(long now) {
-    if (!life.tryLock()) {
+    if (!lifecycleLock.tryLock()) {
       return; // The device is being removed.
     }
     try {
-      if (device.isPresent() && !ending && now > HostDisk.bytes(device.get())) {
+      if (device.isPresent() && !ending && now > BlockDeviceBackend.bytes(device.get())) {
         request.via().grow(AttachedArray.directory(request.array()), device.get(), now);
         LOG.log(Level.INFO, "{0}: has grown to {1} bytes", request.array(), now);
       }
@@ -446,7 +446,7 @@ public final class Attachment implements Closeable {
             e.getMessage());
       }
     } finally {
-      life.unlock();
+      lifecycleLock.unlock();
     }
   }
 
@@ -487,7 +487,7 @@ public final class Attachment implements Closeable {
    * recognizes nothing on the device.
    */
   private void checkFileSystem(String disk) throws IOException {
-    HostProgram.End found = HostProgram.runToAnyEnd("blkid", "-p", "-o", "export", disk);
+    HostProgram.ExitResult found = HostProgram.runUnchecked("blkid", "-p", "-o", "export", disk);
     String why;
     if (found.status() == NOTHING_FOUND) {
       why =
@@ -512,10 +512,10 @@ public final class Attachment implements Closeable {
       stateSince = env.wallClock().instant();
     }
     state = now;
-    list();
+    saveState();
   }
 
-  private void list() {
+  private void saveState() {
     try {
       save();
     } catch (IOException e) {
@@ -571,28 +571,28 @@ public final class Attachment implements Closeable {
    */
   @Override
   public void close() throws IOException {
-    life.lock();
+    lifecycleLock.lock();
     try {
       if (!closed) {
         closed = true;
-        takeAway();
+        tearDown();
       }
     } finally {
-      life.unlock();
+      lifecycleLock.unlock();
     }
   }
 
   /** Returns whether the attachment has been closed, for example after a failed start. */
   public boolean isClosed() {
-    life.lock(); // Another thread may be closing the attachment.
+    lifecycleLock.lock(); // Another thread may be closing the attachment.
     try {
       return closed;
     } finally {
-      life.unlock();
+      lifecycleLock.unlock();
     }
   }
 
-  private void takeAway() throws IOException {
+  private void tearDown() throws IOException {
     try {
       if (device.isPresent()) {
         AttachedArray attached = record().withoutLostDevice();
@@ -600,7 +600,7 @@ public final class Attachment implements Closeable {
         ending = true;
         waitForUsers(() -> attached.disconnect(false, env));
         device = Optional.empty();
-        list(); // Another array may get the device before this process exits.
+        saveState(); // Another array may get the device before this process exits.
         if (!supervisor.detach()) {
           throw new IOException(
               request.array()

@@ -41,7 +41,7 @@ public final class AttachmentProblems {
       Await.Task<List<String>> arrays)
       throws IOException {
     List<Problem> all = attachments.stream().flatMap(one -> problem(one, node).stream()).toList();
-    if (all.isEmpty() || socket.equals(Optional.of(ControlSocket.OF_SERVICE))) {
+    if (all.isEmpty() || socket.equals(Optional.of(ControlSocket.SERVICE_PATH))) {
       return all;
     }
     List<String> own = arrays.run();

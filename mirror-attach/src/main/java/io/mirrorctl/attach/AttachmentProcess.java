@@ -3,7 +3,7 @@ package io.mirrorctl.attach;
 import com.google.common.base.Splitter;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.daemon.process.OwnJava;
+import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.BufferedReader;
 import java.io.File;
 import java.io.IOException;
@@ -23,8 +23,8 @@ import java.util.function.Consumer;
  * and classes as this process.
  */
 public final class AttachmentProcess {
-  private static final String SAID = "mirrorctl: ";
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+  private static final String ERROR_PREFIX = "mirrorctl: ";
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
    * The JVM options of the supervisor. They select FORK because, by default, Java starts processes
@@ -48,14 +48,14 @@ public final class AttachmentProcess {
     Path directory = Attachment.makeDirectory(name);
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
-    boolean _ = IoFlusher.become(); // The new process inherits the mark.
+    boolean _ = IoFlusher.markCurrentThread(); // The new process inherits the mark.
     try {
       Process process =
           HostProgram.builder(command(request))
               .directory(
                   new File(
                       "/")) // Otherwise, the process would prevent the current directory from being
-                            // unmounted.
+              // unmounted.
               .redirectErrorStream(false)
               .redirectError(log.toFile())
               .start();
@@ -63,10 +63,10 @@ public final class AttachmentProcess {
       var end = new Thread(process::destroy, "mirror-attach-end");
       Runtime.getRuntime().addShutdownHook(end);
       try (BufferedReader said = process.inputReader()) {
-        tellWhatItWaitsFor(process, said, log, notes);
+        reportWaitReasons(process, said, log, notes);
         if (said.readLine()
             == null) { // The ready line is the only thing that the process prints on standard
-                       // output.
+          // output.
           throw failure(name, process.waitFor(), log);
         }
       }
@@ -77,11 +77,11 @@ public final class AttachmentProcess {
     }
   }
 
-  private static void tellWhatItWaitsFor(
+  private static void reportWaitReasons(
       Process process, BufferedReader said, Path log, Consumer<String> notes)
       throws IOException, InterruptedException {
     String told = "";
-    while (!said.ready() && !process.waitFor(LOOK_AGAIN.toMillis(), TimeUnit.MILLISECONDS)) {
+    while (!said.ready() && !process.waitFor(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS)) {
       String last = Files.readString(log).lines().reduce("", (_, line) -> line);
       int from = last.indexOf(Attachment.WAITS);
       if (from >= 0 && !last.equals(told)) {
@@ -93,9 +93,9 @@ public final class AttachmentProcess {
 
   /** Returns the options of a JVM of an attachment, followed by those that the user has set. */
   static List<String> javaOptions(List<String> specific) {
-    List<String> options = new ArrayList<>(List.of(OwnJava.SERIAL, "-Xlog:disable"));
+    List<String> options = new ArrayList<>(List.of(JavaCommandLine.SERIAL, "-Xlog:disable"));
     options.addAll(specific);
-    options.addAll(OwnJava.LITTLE);
+    options.addAll(JavaCommandLine.SMALL_HEAP_OPTIONS);
     options.addAll(
         Splitter.on(' ')
             .omitEmptyStrings()
@@ -123,7 +123,7 @@ public final class AttachmentProcess {
     add(command, "--disk-tls-cert", request.tls().certificate());
     add(command, "--disk-tls-key", request.tls().key());
     List<String> process = new ArrayList<>(List.of("setsid"));
-    process.addAll(OwnJava.command(javaOptions(SUPERVISOR_OPTIONS), command));
+    process.addAll(JavaCommandLine.command(javaOptions(SUPERVISOR_OPTIONS), command));
     return process;
   }
 
@@ -140,9 +140,9 @@ public final class AttachmentProcess {
     String said = Files.readString(log).strip();
     String why =
         said.lines()
-            .filter(line -> line.startsWith(SAID))
+            .filter(line -> line.startsWith(ERROR_PREFIX))
             .reduce((_, last) -> last)
-            .map(line -> line.substring(SAID.length()))
+            .map(line -> line.substring(ERROR_PREFIX.length()))
             .orElseGet(() ->
                 "%s: its process exited with status %d: %s"
                     .formatted(

@@ -21,9 +21,9 @@ import java.util.stream.Stream;
 /** Finds the processes on this host that use given files and block devices. */
 final class FileUsers {
   /** The longest time for which programs such as udev keep a device open to probe it. */
-  private static final Duration LOOK = Duration.ofSeconds(5);
+  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(5);
 
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(50);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
 
   /**
    * A program that keeps open the device that it serves, and is therefore not counted as a user.
@@ -86,7 +86,7 @@ final class FileUsers {
    * such a process can be found.
    */
   static Optional<String> obstacle(Path device) throws IOException {
-    String numbers = Files.readString(HostDisk.sys(device, "dev")).strip();
+    String numbers = Files.readString(BlockDeviceBackend.sys(device, "dev")).strip();
     Optional<String> elsewhere =
         ProcessHandle.allProcesses()
             .filter(process -> hasMounted(process.pid(), numbers))
@@ -96,7 +96,7 @@ final class FileUsers {
                     .formatted(name(process), device));
     return elsewhere.isPresent()
         ? elsewhere
-        : first(HostDisk.parts(device)).map(user -> isOpen(user, device));
+        : first(BlockDeviceBackend.withPartitions(device)).map(user -> isOpen(user, device));
   }
 
   private static String isOpen(String user, Path device) {
@@ -165,13 +165,13 @@ final class FileUsers {
 
   private static void await(String array, BooleanSupplier used, Supplier<String> obstacle, Env env)
       throws IOException {
-    long until = env.millis() + LOOK.toMillis();
+    long until = env.millis() + PROBE_TIMEOUT.toMillis();
     while (used.getAsBoolean()) {
       if (env.millis() > until) {
         throw new CommandException(ExitCode.FAILED, array + ": " + obstacle.get());
       }
       try {
-        env.sleep(LOOK_AGAIN);
+        env.sleep(POLL_INTERVAL);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
         throw new InterruptedIOException("interrupted while a device was in use");

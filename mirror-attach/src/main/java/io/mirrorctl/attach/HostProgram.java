@@ -15,7 +15,7 @@ public final class HostProgram {
    * The directories that contain root's programs. They are searched even if the caller's PATH omits
    * them.
    */
-  private static final String ROOTS = "/usr/sbin:/usr/bin:/sbin:/bin";
+  private static final String SYSTEM_PATH = "/usr/sbin:/usr/bin:/sbin:/bin";
 
   /**
    * The systemd variables that are removed from a child's environment. A child that inherited them
@@ -27,7 +27,7 @@ public final class HostProgram {
   private HostProgram() {}
 
   public static boolean exists(String name) {
-    return Stream.of((System.getenv().getOrDefault("PATH", "") + ":" + ROOTS).split(":", -1))
+    return Stream.of((System.getenv().getOrDefault("PATH", "") + ":" + SYSTEM_PATH).split(":", -1))
         .filter(directory -> !directory.isEmpty())
         .anyMatch(directory -> Files.isExecutable(Path.of(directory, name)));
   }
@@ -35,14 +35,14 @@ public final class HostProgram {
   /** Returns a process builder for the command, with the environment prepared. */
   static ProcessBuilder builder(List<String> command) {
     var builder = new ProcessBuilder(command);
-    builder.environment().merge("PATH", ROOTS, (own, more) -> own + ":" + more);
+    builder.environment().merge("PATH", SYSTEM_PATH, (own, more) -> own + ":" + more);
     builder.environment().keySet().removeAll(SERVICE_VARIABLES);
     builder.environment().put("LC_ALL", "C.UTF-8");
     return builder.redirectErrorStream(true);
   }
 
   /** The exit status and the output of a program. */
-  public record End(int status, String said) {}
+  public record ExitResult(int status, String said) {}
 
   /**
    * Runs a program and waits for it to exit.
@@ -51,7 +51,7 @@ public final class HostProgram {
    * @throws IOException if the program fails; the message contains its output
    */
   public static String run(String... command) throws IOException {
-    End end = runToAnyEnd(command);
+    ExitResult end = runUnchecked(command);
     if (end.status() != 0) {
       throw new IOException(
           "%s failed: %s".formatted(String.join(" ", command), end.said().replace('\n', ' ')));
@@ -59,12 +59,12 @@ public final class HostProgram {
     return end.said();
   }
 
-  public static End runToAnyEnd(String... command) throws IOException {
+  public static ExitResult runUnchecked(String... command) throws IOException {
     Process process = builder(List.of(command)).start();
     process.getOutputStream().close();
     String said = new String(process.getInputStream().readAllBytes(), UTF_8).strip();
     try {
-      return new End(process.waitFor(), said);
+      return new ExitResult(process.waitFor(), said);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while " + command[0] + " ran");

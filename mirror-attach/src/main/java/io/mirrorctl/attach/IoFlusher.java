@@ -30,12 +30,12 @@ public final class IoFlusher {
   private IoFlusher() {}
 
   /** Marks the current thread as an I/O flusher. Returns false if the kernel refuses. */
-  static boolean become() {
+  static boolean markCurrentThread() {
     return prctl(PR_SET_IO_FLUSHER, 1) == 0;
   }
 
   /** Returns whether the current thread is marked as an I/O flusher. */
-  static boolean isOne() {
+  static boolean isCurrentThreadMarked() {
     return prctl(PR_GET_IO_FLUSHER, 0) == 1;
   }
 
@@ -44,10 +44,10 @@ public final class IoFlusher {
    * started, the process re-executes itself with the same command line. Does nothing if the process
    * is already marked or the kernel refuses.
    */
-  public static void becomeAsProcess() {
-    if (!isOne() && become()) {
+  public static void markProcess() {
+    if (!isCurrentThreadMarked() && markCurrentThread()) {
       try {
-        beginAnew();
+        reExecute();
       } catch (IOException e) {
         // Logging has not been set up yet.
         System.err.println("mirrorctl: note: this host may hang when memory is short: " + e);
@@ -56,7 +56,7 @@ public final class IoFlusher {
   }
 
   /** Re-executes this process with the same command line. This method never returns normally. */
-  static void beginAnew() throws IOException {
+  static void reExecute() throws IOException {
     String program = Path.of("/proc/self/exe").toRealPath().toString();
     byte[] arguments = Files.readAllBytes(Path.of("/proc/self/cmdline"));
     closeSocketsOnExec();

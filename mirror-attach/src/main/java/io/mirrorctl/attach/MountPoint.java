@@ -45,12 +45,13 @@ record MountPoint(Path path, String device, String type, String source) {
    */
   static List<MountPoint> of(Path device) throws IOException {
     Set<String> wanted = new HashSet<>();
-    for (Path part : HostDisk.parts(device)) {
+    for (Path part : BlockDeviceBackend.withPartitions(device)) {
       wanted.add(part.toString());
-      wanted.add(Files.readString(HostDisk.sys(part, "dev")).strip());
+      wanted.add(Files.readString(BlockDeviceBackend.sys(part, "dev")).strip());
     }
     return all().stream()
-        .filter(mount -> wanted.contains(mount.isOfDisk() ? mount.device : mount.source))
+        .filter(
+            mount -> wanted.contains(mount.hasBlockDeviceNumbers() ? mount.device : mount.source))
         .toList()
         .reversed();
   }
@@ -59,7 +60,7 @@ record MountPoint(Path path, String device, String type, String source) {
    * Returns whether the mount shows the numbers of a block device. Other mounts have anonymous
    * device numbers, including some that are on a disk, such as btrfs.
    */
-  private boolean isOfDisk() {
+  private boolean hasBlockDeviceNumbers() {
     return !device.startsWith("0:");
   }
 
@@ -67,7 +68,7 @@ record MountPoint(Path path, String device, String type, String source) {
    * Returns whether a user-space program keeps the device open for as long as it is mounted, as
    * with NTFS.
    */
-  boolean isOfProgram() {
+  boolean isFuseMount() {
     return type.startsWith("fuse");
   }
 

@@ -134,7 +134,8 @@ final class Supervisor implements Closeable {
       finished.complete(false);
       firstReport.completeExceptionally(e);
       state.restarting(
-          "the worker process cannot be restarted (%s); %s".formatted(e, AttachLock.FOR_GOOD));
+          "the worker process cannot be restarted (%s); %s"
+              .formatted(e, AttachLock.PERMANENT_REFUSAL));
     }
   }
 

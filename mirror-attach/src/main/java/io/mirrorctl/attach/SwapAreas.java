@@ -23,7 +23,7 @@ final class SwapAreas {
     if (table.size() <= 1) {
       return List.of();
     }
-    List<Path> places = new ArrayList<>(HostDisk.parts(device));
+    List<Path> places = new ArrayList<>(BlockDeviceBackend.withPartitions(device));
     MountPoint.of(device).forEach(mount -> places.add(mount.path()));
     return within(table, places);
   }

@@ -9,7 +9,7 @@ import io.mirrorctl.attach.worker.WorkerConfig;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.process.OwnJava;
+import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.EOFException;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -58,7 +58,7 @@ final class WorkerProcess {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
     return launcher != null
         ? List.of(launcher, Worker.COMMAND, socket.toString())
-        : OwnJava.command(
+        : JavaCommandLine.command(
             AttachmentProcess.javaOptions(Worker.JAVA_OPTIONS),
             List.of(Worker.COMMAND, socket.toString()));
   }

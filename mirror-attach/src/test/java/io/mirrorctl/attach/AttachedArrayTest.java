@@ -48,7 +48,7 @@ class AttachedArrayTest {
   }
 
   @Test
-  void withoutANodeDetachNamesTheWayBackBeforeForce() {
+  void withoutANodeDetachSuggestsRecoveryBeforeForce() {
     assertThatThrownBy(() -> detachWhileNodesAreAwayFor(3600))
         .isInstanceOfSatisfying(
             CommandException.class, e -> assertThat(e.code()).isEqualTo(ExitCode.PROTECTED))

@@ -25,7 +25,7 @@ class FileUsersTest {
   }
 
   @Test
-  void whoComesLaterIsNotWaitedFor() throws IOException {
+  void aProcessThatOpensTheFileLaterIsNotWaitedFor() throws IOException {
     List<Path> file = List.of(Files.createFile(directory.resolve("file")).toRealPath());
     ProcessHandle first = reader(file.getFirst());
     List<ProcessHandle> users = FileUsers.all(file);

@@ -39,7 +39,7 @@ class IoFlusherTest {
       try (var agent = new ServerSocket(port, 1, InetAddress.ofLiteral("127.0.57.1"))) {
         if (!again) {
           Files.writeString(portFile, Integer.toString(agent.getLocalPort()));
-          IoFlusher.beginAnew();
+          IoFlusher.reExecute();
         }
       }
       System.out.println("said");
@@ -47,7 +47,7 @@ class IoFlusherTest {
   }
 
   @Test
-  void aProcessBeginsAnewAsTheSameWithTheSameArguments() throws IOException {
+  void aProcessReExecutesItselfWithTheSameArguments() throws IOException {
     Path file = directory.resolve("seen");
     String said =
         HostProgram.run(
@@ -67,10 +67,10 @@ class IoFlusherTest {
 
   @Test
   @Tag("nightly")
-  void whatIsStartedByOneIsOne() throws IOException {
-    HostNeeds.require(IoFlusher.become(), "CAP_SYS_RESOURCE");
+  void theIoFlusherMarkIsInherited() throws IOException {
+    HostNeeds.require(IoFlusher.markCurrentThread(), "CAP_SYS_RESOURCE");
 
-    assertThat(IoFlusher.isOne()).isTrue();
+    assertThat(IoFlusher.isCurrentThreadMarked()).isTrue();
     String[] ofProgram = HostProgram.run("cat", "/proc/self/stat").split(" ", -1);
     assertThat(Long.parseLong(ofProgram[FLAGS - 1]) & NO_IO).isNotZero();
   }

@@ -40,7 +40,7 @@ class MountPointTest {
 
   /** Btrfs has its own device numbers. A file system without a disk behaves in the same way. */
   @Test
-  void fileSystemsWithNumbersOfTheirOwnAreThoseOfTheirDisk() throws IOException {
+  void fileSystemsWithAnonymousDeviceNumbersAreMatchedToTheirDisk() throws IOException {
     Path image = Files.write(directory.resolve("image"), new byte[1 << 20]);
     Path mounted = Files.createDirectory(directory.resolve("mnt"));
     String disk = HostProgram.run("losetup", "--find", "--show", image.toString());

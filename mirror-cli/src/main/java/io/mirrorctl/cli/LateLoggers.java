@@ -25,10 +25,10 @@ public final class LateLoggers extends System.LoggerFinder {
 
   @Override
   public System.Logger getLogger(String name, Module module) {
-    return new LateLogger(name, Suppliers.memoize(() -> SLF4J.get().getLogger(name, module)));
+    return new LazyLogger(name, Suppliers.memoize(() -> SLF4J.get().getLogger(name, module)));
   }
 
-  private record LateLogger(String name, Supplier<System.Logger> awake) implements System.Logger {
+  private record LazyLogger(String name, Supplier<System.Logger> awake) implements System.Logger {
     @Override
     public String getName() {
       return name;

@@ -37,7 +37,7 @@ public final class LogSetup extends ContextAwareBase implements Configurator {
     if (level == null) {
       return ExecutionStatus.INVOKE_NEXT_IF_ANY;
     }
-    var layout = new PlainLog();
+    var layout = new SingleLineLogLayout();
     layout.setContext(context);
     layout.start();
     var encoder = new LayoutWrappingEncoder<ILoggingEvent>();

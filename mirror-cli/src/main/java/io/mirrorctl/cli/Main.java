@@ -15,9 +15,9 @@ public final class Main {
 
   public static void main(String[] args) {
     if (servesWriteback(List.of(args))) {
-      IoFlusher.becomeAsProcess(); // This may restart the JVM, so it comes first.
+      IoFlusher.markProcess(); // This may restart the JVM, so it comes first.
     }
-    MemoryExit.prepare();
+    OutOfMemoryExit.prepare();
     LogSetup.takeOver();
     if (args.length == 2 && args[0].equals(Worker.COMMAND)) {
       Worker.run(Path.of(args[1]));

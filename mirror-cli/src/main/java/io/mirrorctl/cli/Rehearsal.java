@@ -32,7 +32,7 @@ final class Rehearsal {
    * Exits with status 0 on success.
    */
   public static void main(String[] args) {
-    MemoryExit.prepare();
+    OutOfMemoryExit.prepare();
     LogSetup.takeOver();
     try {
       new Rehearsal(Path.of(args[0])).run();

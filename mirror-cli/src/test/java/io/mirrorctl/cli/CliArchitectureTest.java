@@ -34,7 +34,7 @@ class CliArchitectureTest {
 
   @ParameterizedTest
   @MethodSource("rules")
-  void theModuleKeepsItsArrows(Rule rule) {
+  void theModuleFollowsItsDependencyRules(Rule rule) {
     rule.check(MODULE);
   }
 

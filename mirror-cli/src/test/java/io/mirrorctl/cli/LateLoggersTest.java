@@ -23,7 +23,7 @@ class LateLoggersTest {
   }
 
   @Test
-  void whatIsAskedForIsLogged() throws Exception {
+  void requestedLoggingIsWritten() throws Exception {
     assertThat(classesOf("--debug", "help", "slots")).contains(LOGBACK);
   }
 

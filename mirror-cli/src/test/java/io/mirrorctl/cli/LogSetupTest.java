@@ -29,7 +29,7 @@ class LogSetupTest {
   }
 
   @Test
-  void thePlatformsOwnLoggersGoTheSameWay() {
+  void thePlatformLoggersUseTheSameOutput() {
     var logger = System.getLogger("io.mirrorctl.core.sample");
 
     assertThat(logger.isLoggable(System.Logger.Level.WARNING)).isTrue();
@@ -48,7 +48,7 @@ class LogSetupTest {
     "org.apache.zookeeper.ClientCnxnSocketNetty, ERROR",
     "org.apache.zookeeper.client.StaticHostProvider, ERROR"
   })
-  void librariesAreQuietWhileZooKeeperIsAway(String logger, System.Logger.Level level) {
+  void librariesAreQuietWhileZooKeeperIsUnreachable(String logger, System.Logger.Level level) {
     assertThat(getClass().getClassLoader().getResource(logger.replace('.', '/') + ".class"))
         .as("the class of this logger")
         .isNotNull();
@@ -59,7 +59,7 @@ class LogSetupTest {
   @Test
   void noNameBeginsALineOfItsOwn() {
     var context = (LoggerContext) LoggerFactory.getILoggerFactory();
-    var layout = new PlainLog();
+    var layout = new SingleLineLogLayout();
     String name = "/srv/a\n12:00:00.000 ERROR Node: all is lost\u001b[2J\u2028";
     var event =
         new LoggingEvent(

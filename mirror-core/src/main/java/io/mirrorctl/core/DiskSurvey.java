@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -46,19 +46,19 @@ record DiskSurvey(List<Path> members, List<String> problems, boolean allBlank) {
       try (BlockDevice device = FileDevice.open(disk, new DeviceAccess.ReadOnly())) {
         try {
           switch (MemberMetadata.readSuperblock(device)) {
-            case SuperblockRead.Valid(Superblock superblock) -> {
+            case SuperblockReadResult.Valid(Superblock superblock) -> {
               checkName(array, disk, superblock.setName());
               members.add(disk);
             }
-            case SuperblockRead.Unsupported _ ->
+            case SuperblockReadResult.Unsupported _ ->
                 members.add(disk); // Assembly explains the refusal.
-            case SuperblockRead.Corrupt _ -> problems.add(disk + " has a corrupt superblock");
-            case SuperblockRead.Absent _
+            case SuperblockReadResult.Corrupt _ -> problems.add(disk + " has a corrupt superblock");
+            case SuperblockReadResult.Absent _
                 when isZero(device, 0, Math.min(BLANK_BYTES, device.sizeBytes())) -> {
               blank++;
               problems.add(disk + " is blank");
             }
-            case SuperblockRead.Absent _ -> problems.add(disk + " holds other data");
+            case SuperblockReadResult.Absent _ -> problems.add(disk + " holds other data");
           }
         } catch (DeviceException e) {
           problems.add(disk + " cannot be read: " + e.getMessage());

@@ -15,7 +15,7 @@ class CoreArchitectureTest {
 
   @ParameterizedTest
   @MethodSource("rules")
-  void theEngineKeepsItsArrows(Rule rule) {
+  void theEngineFollowsItsDependencyRules(Rule rule) {
     rule.check(CORE);
   }
 }

@@ -160,7 +160,7 @@ class RulesBiteTest {
 
   @ParameterizedTest
   @MethodSource("rules")
-  void aRuleFindsEveryCulprit(Rule rule) {
+  void aRuleFindsEveryViolation(Rule rule) {
     String report =
         String.join("\n", rule.rule().evaluate(FIXTURE).getFailureReport().getDetails());
 
@@ -169,7 +169,7 @@ class RulesBiteTest {
 
   @ParameterizedTest
   @MethodSource("rules")
-  void aRuleLeavesTheLawfulAlone(Rule rule) {
+  void aRuleAcceptsCompliantClasses(Rule rule) {
     var details = rule.rule().evaluate(FIXTURE).getFailureReport().getDetails();
 
     assertThat(details)

@@ -25,7 +25,7 @@ class LocalMirrorTest {
   }
 
   @Test
-  void aDiskThatHoldsSomethingIsOnlyTakenByForce() throws Exception {
+  void aDiskWithDataIsAcceptedOnlyByForce() throws Exception {
     String used = empty("used").toString();
     String other = empty("other").toString();
     LocalMirror.create(NewArray.of("old", used, empty("b").toString()).withAssumeClean()).close();
@@ -48,7 +48,7 @@ class LocalMirrorTest {
   }
 
   @Test
-  void whatNoArrayCanHaveIsSaidAtOnce() {
+  void invalidSettingsAreRejectedImmediately() {
     assertThatThrownBy(() -> NewArray.of("two words", "a", "b"))
         .hasMessageContaining("\"two words\": a name has letters, digits");
     assertThatThrownBy(() -> NewArray.of("vol", "a", "a")).hasMessage("disk a is named twice");

@@ -19,7 +19,7 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.member.PastLives;
+import io.mirrorctl.dlm.member.PastIncarnations;
 import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ChannelBinding;
@@ -70,10 +70,10 @@ public final class LockManager implements AutoCloseable {
   static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
   /** The earlier incarnations of all nodes in this process. */
-  private static final PastLives PAST = new PastLives();
+  private static final PastIncarnations PAST = new PastIncarnations();
 
   /** This exceeds the join timeout, so it expires only if ZooKeeper is unreachable. */
-  private static final Duration PATIENCE = Duration.ofSeconds(90);
+  private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
 
   private final Loop loop;
   private final Membership membership;
@@ -294,13 +294,13 @@ public final class LockManager implements AutoCloseable {
         try {
           var learnt = new CompletableFuture<Void>();
           Transaction relayed = CallbackProxies.service(Transaction.class, first, callbacks);
-          callbacks.execute(() -> learn(settings, relayed, learnt));
+          callbacks.execute(() -> runFirstTransaction(settings, relayed, learnt));
           await(learnt, what);
           await(first.end(), what);
           done = true;
         } finally {
           if (!done) {
-            loop.execute(() -> giveUp(first, what));
+            loop.execute(() -> abandonJoin(first, what));
           }
         }
       }
@@ -308,7 +308,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private void giveUp(FirstTransaction first, String what) {
+  private void abandonJoin(FirstTransaction first, String what) {
     if (first.hasSent()) {
       membership.halt(what + " failed half-way: the next holder of the token has to settle it");
     } else {
@@ -316,7 +316,7 @@ public final class LockManager implements AutoCloseable {
     }
   }
 
-  private static void learn(
+  private static void runFirstTransaction(
       ChannelSettings settings, Transaction transaction, CompletableFuture<Void> learnt) {
     try {
       Background.onCompletion(
@@ -418,10 +418,10 @@ public final class LockManager implements AutoCloseable {
 
   private <T> T await(CompletableFuture<T> future, String what) throws IOException {
     try {
-      return Await.within(callbacks.relay(future), PATIENCE, what);
+      return Await.within(callbacks.relay(future), AWAIT_TIMEOUT, what);
     } catch (TimeoutException e) {
       throw new IOException(
-          "%s did not complete within %d s".formatted(what, PATIENCE.toSeconds()), e);
+          "%s did not complete within %d s".formatted(what, AWAIT_TIMEOUT.toSeconds()), e);
     }
   }
 }

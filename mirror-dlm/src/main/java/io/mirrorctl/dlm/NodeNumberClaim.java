@@ -2,11 +2,11 @@ package io.mirrorctl.dlm;
 
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.member.Roll;
+import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import java.io.IOException;
 import java.util.List;
@@ -31,7 +31,7 @@ final class NodeNumberClaim {
       int number = 1 + env.random().nextInt(MAX_NUMBER);
       String prefix = "claim-" + number + "-";
       String name = prefix + env.randomUuid();
-      var create = new Op.Create("/" + name, Bytes.EMPTY, Op.Life.EPHEMERAL);
+      var create = new StoreOp.Create("/" + name, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
       if (Await.done(store.commit(List.of(create)), ACTION)
           instanceof CommitResult.Refused refused) {
         throw new IOException(
@@ -42,10 +42,10 @@ final class NodeNumberClaim {
           Await.done(store.children(StorePath.ROOT), ACTION).stream()
               .anyMatch(other -> other.startsWith(prefix) && !other.equals(name));
       // A dead process has no claim, but keeps its number until its lease has expired.
-      if (!contested && !Await.done(Roll.read(store), ACTION).nodes().contains(number)) {
+      if (!contested && !Await.done(ClusterRoster.read(store), ACTION).nodes().contains(number)) {
         return number;
       }
-      Await.done(store.commit(List.of(new Op.Delete(create.path(), 0))), ACTION);
+      Await.done(store.commit(List.of(new StoreOp.Delete(create.path(), 0))), ACTION);
     }
   }
 }

@@ -48,7 +48,7 @@ class KeptLocksThreadsTest {
 
   @Tag("slow")
   @Test
-  void whoTakesALockAllTheTimeNeverHasItTogetherWithAnotherNode() throws Exception {
+  void aNodeThatConstantlyTakesALockNeverHoldsItTogetherWithAnotherNode() throws Exception {
     try (var servers = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         ExecutorService threads = Executors.newSingleThreadExecutor()) {
       var options = ZooKeeperOptions.of(servers.connectString(), "/kept");

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm;
 
-import static io.mirrorctl.dlm.HearingNode.convert;
+import static io.mirrorctl.dlm.RecordingNode.convert;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
@@ -45,7 +45,7 @@ class LockManagerBroadcastsTest {
    * Settings that eject an unresponsive node quickly, but not a node that is only slow on a busy
    * machine.
    */
-  private static final ChannelSettings HASTY =
+  private static final ChannelSettings SHORT_TIMEOUTS =
       ChannelSettings.DEFAULT.withLimit(Duration.ofSeconds(3));
 
   private static final Delivery DELIVERED = new Delivery.Delivered(MemberReport.NONE);
@@ -68,10 +68,10 @@ class LockManagerBroadcastsTest {
   }
 
   @Test
-  void everyMemberHearsABroadcastBeforeItsSenderGoesOn() throws Exception {
-    try (var one = new HearingNode(cluster(), 1);
-        var two = new HearingNode(cluster(), 2)) {
-      try (var three = new HearingNode(cluster(), 3)) {
+  void everyMemberReceivesABroadcastBeforeItsSenderContinues() throws Exception {
+    try (var one = new RecordingNode(cluster(), 1);
+        var two = new RecordingNode(cluster(), 2)) {
+      try (var three = new RecordingNode(cluster(), 3)) {
         assertThat(two.send(7).join()).isEqualTo(DELIVERED);
         assertThat(one.heard).containsExactly(new ChangeCapacity(7));
         assertThat(three.heard).containsExactly(new ChangeCapacity(7));
@@ -84,8 +84,8 @@ class LockManagerBroadcastsTest {
 
   /** Covers T5. */
   @Test
-  void whatAJoinerLearnsFirstIsFollowedByEveryLaterMessageAndNoOther() throws Exception {
-    try (var one = new HearingNode(cluster(), 1)) {
+  void aJoinersInitialStateIsFollowedByEveryLaterMessageAndNoOther() throws Exception {
+    try (var one = new RecordingNode(cluster(), 1)) {
       one.send(1).join();
       var sent = new CompletableFuture<Delivery>();
       var settings =
@@ -96,7 +96,7 @@ class LockManagerBroadcastsTest {
                 CompletableFuture.delayedExecutor(300, TimeUnit.MILLISECONDS));
           });
       try (var two =
-          new HearingNode(
+          new RecordingNode(
               cluster(),
               2,
               settings,
@@ -108,8 +108,8 @@ class LockManagerBroadcastsTest {
   }
 
   @Test
-  void aJoinThatCannotLearnFailsAndKeepsNobodyWaiting() throws Exception {
-    try (var one = new HearingNode(cluster(), 1)) {
+  void aJoinThatCannotLoadItsStateFailsAndBlocksNoOtherNode() throws Exception {
+    try (var one = new RecordingNode(cluster(), 1)) {
       var settings =
           ChannelSettings.DEFAULT.learning(
               _ -> CompletableFuture.failedFuture(new IOException("the shelf is empty")));
@@ -130,7 +130,7 @@ class LockManagerBroadcastsTest {
 
   @Test
   void aJoinThatFailsWhenSomethingWasSentHaltsAndTheNextHolderHasToSettle() throws Exception {
-    try (var one = new HearingNode(cluster(), 1)) {
+    try (var one = new RecordingNode(cluster(), 1)) {
       var settings =
           ChannelSettings.DEFAULT.learning(transaction ->
               transaction
@@ -165,9 +165,9 @@ class LockManagerBroadcastsTest {
   }
 
   @Test
-  void aBrokenPromiseOnTheLoopHaltsTheNodeAndAnExceptionOfACallbackDoesNot() throws Exception {
-    try (var one = new HearingNode(cluster(), 1);
-        var two = new HearingNode(cluster(), 2)) {
+  void aViolatedInvariantOnTheLoopHaltsTheNodeAndAnExceptionOfACallbackDoesNot() throws Exception {
+    try (var one = new RecordingNode(cluster(), 1);
+        var two = new RecordingNode(cluster(), 2)) {
       Lockspace lockspace = one.warehouse.lockspace();
       convert(
           lockspace.lock(
@@ -197,11 +197,12 @@ class LockManagerBroadcastsTest {
 
   @Tag("slow")
   @Test
-  void aMemberThatDoesNotAnswerIsEjectedAndTheSenderGoesOn() throws Exception {
-    try (var one = new HearingNode(cluster(), 1, HASTY);
+  void anUnresponsiveMemberIsEjectedAndTheSenderContinues() throws Exception {
+    try (var one = new RecordingNode(cluster(), 1, SHORT_TIMEOUTS);
         var silent =
-            new HearingNode(cluster(), 2, ChannelSettings.DEFAULT, _ -> new CompletableFuture<>());
-        var three = new HearingNode(cluster(), 3)) {
+            new RecordingNode(
+                cluster(), 2, ChannelSettings.DEFAULT, _ -> new CompletableFuture<>());
+        var three = new RecordingNode(cluster(), 3)) {
       Lock lock = silent.warehouse.lockspace().lock("stock");
       convert(one.warehouse.lockspace().lock("stock"), LockMode.EX);
       var waiting = lock.convert(LockMode.EX);
@@ -219,10 +220,10 @@ class LockManagerBroadcastsTest {
   }
 
   @Test
-  void aMemberThatCannotFollowAFactHalts() throws Exception {
-    try (var one = new HearingNode(cluster(), 1);
+  void aMemberThatCannotApplyAFactHalts() throws Exception {
+    try (var one = new RecordingNode(cluster(), 1);
         var unable =
-            new HearingNode(
+            new RecordingNode(
                 cluster(),
                 2,
                 ChannelSettings.DEFAULT,

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm;
 
-import static io.mirrorctl.dlm.HearingNode.convert;
+import static io.mirrorctl.dlm.RecordingNode.convert;
 import static io.mirrorctl.dlm.message.MessageListener.applying;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
@@ -31,8 +31,8 @@ import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.LockspaceChannel;
 import io.mirrorctl.dlm.message.MessageListener;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import java.io.ByteArrayOutputStream;
@@ -108,14 +108,14 @@ class LockManagerTest {
   }
 
   @Test
-  void theNextLeaderGoesOnWhereTheLastOneStopped() throws Exception {
+  void theNextLeaderContinuesWhereTheLastOneStopped() throws Exception {
     var printed = new ByteArrayOutputStream();
     var out = new PrintStream(printed, true, UTF_8);
     // All nodes inherit this heartbeat, so that leaders continue even if the machine stalls for 5
     // s.
     var patient = MemberSettings.of(4).with(new Heartbeat(500, 10, 6));
     try (var _ = LockManager.join(cluster(), patient, new MembershipListener() {});
-        var listener = new HearingNode(cluster(), 3, "shop")) {
+        var listener = new RecordingNode(cluster(), 3, "shop")) {
       ship(cluster(), 1, out);
       ship(cluster(), 2, out);
       assertThat(listener.heard)
@@ -176,7 +176,7 @@ class LockManagerTest {
   }
 
   @Test
-  void whoIsClosedAsItHaltsCanJoinAgain() throws Exception {
+  void aNodeThatIsClosedWhileHaltingCanJoinAgain() throws Exception {
     LockManager first = LockManager.join(cluster(), 1);
     first.membership().halt("test");
     first.close();
@@ -188,7 +188,7 @@ class LockManagerTest {
   @Tag("slow")
   @Test
   void afterTheEndNothingIsWaitedFor() throws Exception {
-    var node = new HearingNode(cluster(), 63);
+    var node = new RecordingNode(cluster(), 63);
     node.close();
     await()
         .until(() ->
@@ -208,7 +208,7 @@ class LockManagerTest {
   }
 
   @Test
-  void whoHearsNothingOfItsServersHoldsNothingWhenItsLeaseIsOver() throws Exception {
+  void aNodeCutOffFromZooKeeperHoldsNoLocksWhenItsLeaseExpires() throws Exception {
     LockManager manager = LockManager.join(cluster(), 1);
     try {
       Lock lock = manager.lockspace("warehouse").lock("stock");
@@ -222,7 +222,7 @@ class LockManagerTest {
   }
 
   @Test
-  void whoseLockspaceFailsKeepsNoLocks() throws Exception {
+  void aNodeWhoseLockspaceFailsKeepsNoLocks() throws Exception {
     try (LockManager fails = LockManager.join(cluster(), 1);
         LockManager waits = LockManager.join(cluster(), 2)) {
       Lockspace jobs = fails.lockspace("jobs");
@@ -230,12 +230,14 @@ class LockManagerTest {
       var waiting = waits.lockspace("jobs").lock("held").convert(LockMode.EX);
       Store store = waits.membership().store();
       String torn = "/lockspaces/jobs/locks/torn";
-      store.commit(List.of(new Op.Create(torn, Bytes.utf8("?"), Op.Life.PERSISTENT))).join();
+      store
+          .commit(List.of(new StoreOp.Create(torn, Bytes.utf8("?"), StoreOp.Lifetime.PERSISTENT)))
+          .join();
 
       assertThat(jobs.lock("torn").convert(LockMode.EX).join())
           .isInstanceOf(LockOutcome.Halted.class);
 
-      store.commit(List.of(new Op.Delete(torn, 0))).join();
+      store.commit(List.of(new StoreOp.Delete(torn, 0))).join();
       assertThat(waiting.orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join())
           .isInstanceOf(Granted.class);
     }
@@ -243,7 +245,7 @@ class LockManagerTest {
 
   @Tag("slow")
   @Test
-  void whoDiesKeepsNobodyOutOfALockspaceNorOfItsBroadcasts() throws Exception {
+  void aDeadNodeBlocksNeitherALockspaceNorItsBroadcasts() throws Exception {
     var two = new LockspaceSettings(2, Map.of());
     var channel = ChannelSettings.DEFAULT.with(two);
     var nobody = new LockspaceListener() {};
@@ -284,7 +286,7 @@ class LockManagerTest {
 
   @Tag("slow")
   @Test
-  void whoSurvivesAsksItsFenceAgentAndHaltsIfItsArbiterSaysNo() throws Exception {
+  void aSurvivorCallsItsFenceAgentAndHaltsIfItsArbiterRefuses() throws Exception {
     var fenced = new CopyOnWriteArrayList<Incarnation>();
     var questions = new CopyOnWriteArrayList<Arbiter.Question>();
     var halts = new CopyOnWriteArrayList<HaltCode>();
@@ -348,7 +350,7 @@ class LockManagerTest {
 
   @Tag("slow")
   @Test
-  void withoutServersItSaysSo() {
+  void unreachableServersAreReported() {
     var nobody =
         ZooKeeperOptions.of("127.0.0.1:1", "/shop").withConnectTimeout(Duration.ofMillis(100));
     var listener = new MembershipListener() {};

@@ -3,8 +3,8 @@ package io.mirrorctl.dlm;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
-import io.mirrorctl.dlm.zookeeper.Sessions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperTestSessions;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -19,7 +19,7 @@ import org.apache.curator.retry.RetryOneTime;
 final class LocksRig implements AutoCloseable {
   static final String STORE = "/shop/mirrorctl-locks";
 
-  final Sessions resources = new Sessions();
+  final ZooKeeperTestSessions resources = new ZooKeeperTestSessions();
   final EmbeddedZooKeeper server;
 
   LocksRig(Path directory) throws StoreException {

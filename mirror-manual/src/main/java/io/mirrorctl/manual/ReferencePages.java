@@ -9,9 +9,9 @@ import io.mirrorctl.cli.command.CommandGroup;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
 import io.mirrorctl.cli.command.config.ArrayEntries;
-import io.mirrorctl.cli.command.config.NodeFile;
-import io.mirrorctl.cli.command.config.TargetEntries;
-import io.mirrorctl.dlm.member.Ending;
+import io.mirrorctl.cli.command.config.NodeConfigFile;
+import io.mirrorctl.cli.command.config.TargetConfigParser;
+import io.mirrorctl.dlm.member.ExitReason;
 import io.mirrorctl.dlm.member.HaltCode;
 import io.mirrorctl.dlm.member.Status;
 import io.mirrorctl.node.answer.ExitCode;
@@ -142,7 +142,7 @@ public final class ReferencePages {
         """,
         keys(
             ownOptions(requireNonNull(all.getSubcommands().get("node")).getCommandSpec())
-                .filter(option -> NodeFile.isForFiles(key(option), option))),
+                .filter(option -> NodeConfigFile.isAllowedInFile(key(option), option))),
         """
         ## disks
 
@@ -164,7 +164,7 @@ public final class ReferencePages {
         """,
         table(
             "| key | meaning |",
-            TargetEntries.KEYS.entrySet().stream()
+            TargetConfigParser.KEYS.entrySet().stream()
                 .map(key -> row(code(key.getKey()), key.getValue()))),
         targetKeys("create"),
         """
@@ -188,7 +188,7 @@ public final class ReferencePages {
     CommandLine target = requireNonNull(all.getSubcommands().get("target"));
     return keys(
         ownOptions(requireNonNull(target.getSubcommands().get(command)).getCommandSpec())
-            .filter(option -> !TargetEntries.TYPED_ONLY.contains(key(option))));
+            .filter(option -> !TargetConfigParser.COMMAND_LINE_ONLY.contains(key(option))));
   }
 
   private static String keys(Stream<OptionSpec> options) {
@@ -273,7 +273,7 @@ public final class ReferencePages {
         endings("halt code", HaltCode.values()));
   }
 
-  private static String endings(String what, Ending... all) {
+  private static String endings(String what, ExitReason... all) {
     return table(
         "| %s | exit status | meaning |".formatted(what),
         Arrays.stream(all)

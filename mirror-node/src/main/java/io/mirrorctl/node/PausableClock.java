@@ -23,7 +23,7 @@ final class PausableClock {
       new ScheduledThreadPoolExecutor(
           1, Thread.ofPlatform().name("mirror-test-timer").daemon(true).factory());
 
-  private boolean stands;
+  private boolean paused;
 
   PausableClock() {
     timer.setKeepAliveTime(1, TimeUnit.SECONDS);
@@ -40,14 +40,14 @@ final class PausableClock {
         new Ticker() {
           @Override
           public long read() {
-            pass();
+            awaitResumed();
             return system.ticker().read();
           }
         },
         new InstantSource() {
           @Override
           public Instant instant() {
-            pass();
+            awaitResumed();
             return system.wallClock().instant();
           }
         },
@@ -56,9 +56,9 @@ final class PausableClock {
         timer);
   }
 
-  private synchronized void pass() {
+  private synchronized void awaitResumed() {
     boolean interrupted = false;
-    while (stands) {
+    while (paused) {
       try {
         wait();
       } catch (InterruptedException e) {
@@ -71,11 +71,11 @@ final class PausableClock {
   }
 
   synchronized void pause() {
-    stands = true;
+    paused = true;
   }
 
   synchronized void resume() {
-    stands = false;
+    paused = false;
     notifyAll();
   }
 }

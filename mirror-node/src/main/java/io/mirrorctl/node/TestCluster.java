@@ -35,8 +35,8 @@ import java.util.Set;
 public final class TestCluster implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(9);
   private static final int TICKS_IN_A_SESSION = 5;
-  private static final Duration PATIENCE = Duration.ofSeconds(60);
-  private static final Duration LOOK = Duration.ofMillis(50);
+  private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(60);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
   private static final String NAME = "test";
   private static final int SLOTS = 8;
   private static final int CHUNK_BYTES = 64 << 10;
@@ -44,11 +44,11 @@ public final class TestCluster implements AutoCloseable {
   private final Path directory;
   private final Duration session;
   private final EmbeddedZooKeeper zookeeper;
-  private final Map<String, Place> places = new LinkedHashMap<>();
+  private final Map<String, NodeHandle> handles = new LinkedHashMap<>();
   private final Map<String, List<Path>> arrays = new LinkedHashMap<>();
 
   /** A node with its connection to ZooKeeper and its clock. */
-  private record Place(MirrorNode node, TcpProxy link, PausableClock clock) {}
+  private record NodeHandle(MirrorNode node, TcpProxy link, PausableClock clock) {}
 
   private TestCluster(Path directory, Duration session) throws IOException {
     this.directory = directory;
@@ -110,7 +110,7 @@ public final class TestCluster implements AutoCloseable {
       link.close();
       throw e;
     }
-    places.put(name, new Place(node, link, clock));
+    handles.put(name, new NodeHandle(node, link, clock));
     for (Map.Entry<String, List<Path>> array : arrays.entrySet()) {
       assemble(node, array.getKey(), array.getValue());
     }
@@ -120,18 +120,18 @@ public final class TestCluster implements AutoCloseable {
     var _ = node.assemble(array, disks.stream().map(Path::toString).toArray(String[]::new));
   }
 
-  private Place place(String name) {
-    Place place = places.get(name);
+  private NodeHandle handle(String name) {
+    NodeHandle place = handles.get(name);
     if (place == null) {
       throw new IllegalArgumentException(
-          "no node %s: there are %s".formatted(name, String.join(", ", places.keySet())));
+          "no node %s: there are %s".formatted(name, String.join(", ", handles.keySet())));
     }
     return place;
   }
 
   /** Returns a node. After {@link #restart}, the result is a different object. */
   public MirrorNode node(String name) {
-    return place(name).node();
+    return handle(name).node();
   }
 
   /**
@@ -146,7 +146,7 @@ public final class TestCluster implements AutoCloseable {
         List.of(directory.resolve(array + "-a.img"), directory.resolve(array + "-b.img"));
     new NewFiles(disks, diskBytes, CHUNK_BYTES)
         .make(array, BitmapKind.CLUSTERED, NAME, SLOTS, Env.system());
-    for (Place place : places.values()) {
+    for (NodeHandle place : handles.values()) {
       assemble(place.node(), array, disks);
     }
     arrays.put(array, disks);
@@ -158,7 +158,7 @@ public final class TestCluster implements AutoCloseable {
    * returns. The other nodes notice when its session expires.
    */
   public void kill(String name) {
-    Place place = place(name);
+    NodeHandle place = handle(name);
     place.link().cut();
     place.clock().resume();
     place.node().kill();
@@ -176,7 +176,7 @@ public final class TestCluster implements AutoCloseable {
    * After the session timeout, the other nodes continue without it.
    */
   public void pause(String name) {
-    Place place = place(name);
+    NodeHandle place = handle(name);
     place.clock().pause();
     place.link().cut();
   }
@@ -186,7 +186,7 @@ public final class TestCluster implements AutoCloseable {
    * notices that and rejoins automatically; {@link #awaitUp} waits for the rejoin.
    */
   public void resume(String name) {
-    Place place = place(name);
+    NodeHandle place = handle(name);
     place.link().restore();
     place.clock().resume();
   }
@@ -196,7 +196,7 @@ public final class TestCluster implements AutoCloseable {
    * before the other nodes continue without it.
    */
   public void cut(String name) {
-    place(name).link().cut();
+    handle(name).link().cut();
   }
 
   /**
@@ -204,7 +204,7 @@ public final class TestCluster implements AutoCloseable {
    * it.
    */
   public void heal(String name) {
-    place(name).link().restore();
+    handle(name).link().restore();
   }
 
   /**
@@ -215,15 +215,15 @@ public final class TestCluster implements AutoCloseable {
    */
   public void awaitUp(String... names) throws IOException {
     Env env = Env.system();
-    long end = env.millis() + PATIENCE.toMillis();
+    long end = env.millis() + AWAIT_TIMEOUT.toMillis();
     while (!areUp(Set.of(names))) {
       if (env.millis() > end) {
         throw new IOException(
             "timed out after %d s waiting until just %s are up"
-                .formatted(PATIENCE.toSeconds(), String.join(", ", names)));
+                .formatted(AWAIT_TIMEOUT.toSeconds(), String.join(", ", names)));
       }
       try {
-        env.sleep(LOOK);
+        env.sleep(POLL_INTERVAL);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
         throw (IOException) new InterruptedIOException("interrupted").initCause(e);
@@ -261,7 +261,7 @@ public final class TestCluster implements AutoCloseable {
   /** Terminates all nodes immediately, like {@link #kill}. The files are kept. */
   @Override
   public void close() {
-    places.keySet().forEach(this::kill);
+    handles.keySet().forEach(this::kill);
     zookeeper.close();
   }
 }

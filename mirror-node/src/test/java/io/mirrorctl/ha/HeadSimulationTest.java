@@ -1,7 +1,7 @@
 package io.mirrorctl.ha;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -11,10 +11,10 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Runs {@link HeadWorld} and {@link LoneHeadWorld} simulations. {@code -Dheads.seed=NUMBER} replays
  * one run, and {@code -Dheads.lives} sets the number of runs per build.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class HeadSimulationTest {
   /** An ordinary build has one run in each mode, and {@code .ci/long} has two. */
-  private static final int LIVES = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(60)));
+  private static final int RUNS = Integer.getInteger("heads.lives", Math.min(10, Seeds.count(60)));
 
   private static LongStream seeds(long first, long end) {
     Long one = Long.getLong("heads.seed");
@@ -29,22 +29,22 @@ class HeadSimulationTest {
 
   @Test
   void aNodeAloneRefusesNobodyWhileNothingGoesWrong() {
-    seeds(0, Math.ceilDiv(LIVES, 10)).forEach(seed -> new LoneHeadWorld(seed, true).run());
+    seeds(0, Math.ceilDiv(RUNS, 10)).forEach(seed -> new LoneHeadWorld(seed, true).run());
   }
 
   @Test
   void aNodeAloneKeepsItsPromisesWhateverHappensToIt() {
-    seeds(0, LIVES).forEach(seed -> new LoneHeadWorld(seed, false).run());
+    seeds(0, RUNS).forEach(seed -> new LoneHeadWorld(seed, false).run());
   }
 
   @Test
   void nobodyIsRefusedWhileNothingGoesWrong() {
-    run(true, 0, Math.ceilDiv(LIVES, 10));
+    run(true, 0, Math.ceilDiv(RUNS, 10));
   }
 
   @Test
   void headsKeepTheirPromisesWhateverHappensToThem() {
-    run(false, 0, LIVES);
+    run(false, 0, RUNS);
   }
 
   @Tag("nightly")

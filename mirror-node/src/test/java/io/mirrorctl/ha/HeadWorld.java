@@ -9,7 +9,7 @@ import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.node.targets.SimulatedUnit;
 import io.mirrorctl.node.targets.TargetMode;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -71,7 +71,7 @@ final class HeadWorld {
   private final TargetMode mode;
   private final HostBlocks blocks;
   private final SimulatedHosts hosts;
-  private final HeadAnswers answers = new HeadAnswers();
+  private final HeadResponseChecker answers = new HeadResponseChecker();
 
   /** The number of times the record was created. Its versions restart each time. */
   private int beginnings;
@@ -133,7 +133,7 @@ final class HeadWorld {
     simulation.run(SESSIONS); // Nodes whose sessions have expired now find out.
     check(
         simulation.runUntil(this::allServe, PEACE), "%d of %d heads serve in the end", up(), nodes);
-    hosts.countAnew();
+    hosts.resetCounts();
     int ways = SimulatedUnit.writers(mode, nodes);
     check(
         simulation.runUntil(() -> hosts.haveWritten(ways), PEACE),
@@ -290,10 +290,11 @@ final class HeadWorld {
 
   /** Tracks the changes of the record in the cluster's store. */
   private void follow(MemoryServers.Done done) {
-    for (Op op : done.ops()) {
+    for (StoreOp op : done.ops()) {
       switch (op) {
-        case Op.Create(String path, Bytes data, Op.Life _) when isOfLun(path) -> kept(data.text());
-        case Op.Put(String path, Bytes data, int _) when isOfLun(path) -> kept(data.text());
+        case StoreOp.Create(String path, Bytes data, StoreOp.Lifetime _) when isOfLun(path) ->
+            kept(data.text());
+        case StoreOp.Put(String path, Bytes data, int _) when isOfLun(path) -> kept(data.text());
         default -> {}
       }
     }
@@ -567,7 +568,7 @@ final class HeadWorld {
       long number = number(now);
       answer(head, now, number, before);
       array
-          .underWay()
+          .inFlight()
           .forEach(write ->
               check(
                   write.version() >= number,

@@ -196,7 +196,7 @@ final class HostBlocks {
     }
 
     private boolean isAlone(int host) {
-      return array.underWay().stream()
+      return array.inFlight().stream()
           .filter(write -> write.incarnation() != head.incarnation())
           .noneMatch(write -> write.range().equals(range(host)));
     }
@@ -230,7 +230,7 @@ final class HostBlocks {
       if (!calm
           && random.nextInt(10)
               == 0) { // Pause the node just before the request starts, more often than would occur
-                      // at random.
+        // at random.
         simulation.after(Duration.ofMillis(1), head.node::pause);
         simulation.after(Duration.ofMillis(2600).plus(below(1000)), head.node::resume);
         isLate = true;

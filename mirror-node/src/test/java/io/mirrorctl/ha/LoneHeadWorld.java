@@ -211,7 +211,7 @@ final class LoneHeadWorld {
           now.version(),
           old.version());
       if (!now.reservations().equals(old.reservations())) {
-        check(array.underWay().isEmpty(), "%s is under way in a change", array.underWay());
+        check(array.inFlight().isEmpty(), "%s is under way in a change", array.inFlight());
         answered = now.reservations();
       }
     }

@@ -1,6 +1,6 @@
 package io.mirrorctl.ha;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.List;
 import org.junit.jupiter.api.Tag;
@@ -9,7 +9,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that a test fails when a rule for commands forwarded between heads is removed. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 @Tag("slow")
 class PlantedForwardingBugsTest {
   private static final String SCHEDULES = "scsi.CommandsBetweenHeadsTest#";
@@ -49,8 +49,8 @@ class PlantedForwardingBugsTest {
         bug(
             "a head refuses a visit that it carries out",
             "ha/ReceivedCommands",
-            "if (visit == Visit.REFUSED) { end(GuestResult.AGAIN); return;",
-            "if (visit == Visit.REFUSED) { end(GuestResult.AGAIN);",
+            "if (visit == Visit.REFUSED) { end(ForwardedResult.AGAIN); return;",
+            "if (visit == Visit.REFUSED) { end(ForwardedResult.AGAIN);",
             THIRD_NODE,
             "[writers]"),
         bug(
@@ -91,16 +91,16 @@ class PlantedForwardingBugsTest {
         bug(
             "a head trusts the other one's judgement",
             "scsi/ScsiTask",
-            "Admission.check(",
-            "if (!nexus().isGuest()) Admission.check(",
+            "CommandAdmission.check(",
+            "if (!nexus().isGuest()) CommandAdmission.check(",
             RESERVATION,
             "[the write]"),
         bug(
             "a head passes an answer on without its lease",
-            "node/targets/HeadCommand",
+            "node/targets/LeaseCheckedCommand",
             "caller.ended(answer(result));",
             "caller.ended(result);",
-            "node.targets.HeadCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
+            "node.targets.LeaseCheckedCommandTest#anAnswerOfTheMasterNeedsTheLeaseOfThisHead",
             "[the answer]"),
         bug(
             "a head does not say by which record it has judged",

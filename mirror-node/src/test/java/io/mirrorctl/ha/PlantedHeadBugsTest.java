@@ -1,6 +1,6 @@
 package io.mirrorctl.ha;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
@@ -10,7 +10,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Verifies that the simulation of heads fails when a step of the protocol is removed. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 @Tag("slow")
 class PlantedHeadBugsTest {
   /**
@@ -70,155 +70,155 @@ class PlantedHeadBugsTest {
               GATE,
               "copy.drain(); // A head that has not read",
               "// A head that has not read",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               " answers "),
           bug(
               "a head does not wait for its own commands",
               STATE,
               "if (settled && commands.close()) {",
               "if (settled && (commands.close() || true)) {",
-              HeadLife.TROUBLED,
+              HeadSimulationRun.TROUBLED,
               "is under way"),
           bug(
               "a head answers before what a dead one had begun is taken over",
               STATE,
               "boolean settled = gate.isSettled();",
               "boolean settled = true;",
-              HeadLife.TROUBLED,
+              HeadSimulationRun.TROUBLED,
               "is under way"),
           bug(
               "a head goes by the record that it knew when a newer one is lost",
               GATE,
               "LunRecord now = kept.known();",
               "LunRecord now = kept.load().orElse(copy.record());",
-              HeadLife.TROUBLED,
+              HeadSimulationRun.TROUBLED,
               " as LunRecord"),
           bug(
               "a head is in NL for a commit before it asks for PR",
               LOCK,
               "lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, again)));",
               "lockspace.run(List.of(Step.to(gate, LockMode.NL))).thenCompose(_ -> lockspace.run(List.of(new Step(gate, again))));",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "hears of version"),
           bug(
               "a head that gives way passes the one that waits",
               LOCK,
               "LockRequest.to(LockMode.PR).behindOthers();",
               "LockRequest.to(LockMode.PR);",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "refuses without a cause"),
           bug(
               "heads ask for EX without a turn",
               LOCK,
               "CompletableFuture<LockOutcome> asked = turn.convert(LockMode.EX); return isGranted(turn, asked, isDone(asked, deadline));",
               "return true;",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "Deadlock"),
           bug(
               "a node alone does not wait for its commands",
               STATE,
               "if (settled && commands.close()) {",
               "if (settled && (commands.close() || true)) {",
-              HeadLife.ALONE,
+              HeadSimulationRun.ALONE,
               "is under way"),
           bug(
               "a node alone does not save registrations",
               "scsi/state/LunRecord",
               "sanitizing, reservations, SessionHolds.NONE,",
               "sanitizing, Reservations.NONE, SessionHolds.NONE,",
-              HeadLife.ALONE,
+              HeadSimulationRun.ALONE,
               "the node starts with"),
           bug(
               "a node alone leaves a refused change in its store",
               "scsi/state/LunStore",
               "save(old);",
               "load();",
-              HeadLife.ALONE,
+              HeadSimulationRun.ALONE,
               "the node starts with"),
           bug(
               "a node alone starts with the holds of its last process",
-              "scsi/state/OpenGate",
+              "scsi/state/SingleHeadGate",
               "found.map(LunRecord::started)",
               "found",
-              HeadLife.ALONE,
+              HeadSimulationRun.ALONE,
               "outlasts its process"),
-          new Sought(OWN_MASTER, HeadLife.TROUBLED, "and the master is"),
+          new Sought(OWN_MASTER, HeadSimulationRun.TROUBLED, "and the master is"),
           bug(
               "a head that hears nothing by the link makes itself the master",
-              "node/targets/Masters",
-              "cares.computeIfAbsent(array, _ -> new Care(array, unit)).look()",
+              "node/targets/MasterElection",
+              "elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).look()",
               """
               {
-                Care care = cares.computeIfAbsent(array, _ -> new Care(array, unit));
+                LunElection care = elections.computeIfAbsent(array, _ -> new LunElection(array, unit));
                 if (unit.groups().proxy() instanceof io.mirrorctl.ha.CommandProxy link && !link.isReachable()) {
                   env.ioWhenPossible(() -> care.take(unit.state().record().roles().master()));
                 }
                 care.look();
               }
               """,
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "and all heads are well"),
           bug(
               "each head tells that it is the preferred one",
               GROUPS,
               "boolean isPreferred = isMaster && roles.preferred().filter(one -> one == tag).isPresent();",
               "boolean isPreferred = tag == own;",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "answers REPORT TARGET PORT GROUPS with"),
           bug(
               "each head names the LUN by a number of its own",
               "scsi/VitalPages",
               "toHexDigits(task.unit().state().record().identity())",
               "toHexDigits(task.nexus().session().head())",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "answers INQUIRY, page 80 with"),
           bug(
               "a head keeps others from the record while the master carries out a command",
               "scsi/TaskRunner",
               "task.leave(); return new ForwardedTask(task).execute(",
               "return new ForwardedTask(task).execute(",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "refuses without a cause"),
           bug(
               "a head gives a range away while it writes there",
               RANGE,
               "if (inside == 0) { boolean mayRead",
               "if (true) { boolean mayRead",
-              HeadLife.TROUBLED,
+              HeadSimulationRun.TROUBLED,
               "while another head does"),
           bug(
               "a range opens before a dead head is taken over",
               RANGE,
-              "half = mode != LockMode.NL && unfinished.getAsBoolean();",
+              "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
               "",
-              HeadLife.TROUBLED,
+              HeadSimulationRun.TROUBLED,
               "while another head does"),
           bug(
               "a head drops the data that come with the end of a read",
               "ha/ForwardedCommands",
               "room.put(0, returned, returned.position(), returned.remaining());",
               "",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               " reads "),
           bug(
               "a head does not take a range when it is told to",
               RANGE,
               "takesNext = held == LockMode.NL;",
               "",
-              HeadLife.CALM,
+              HeadSimulationRun.CALM,
               "goes on visiting"),
           bug(
               "a write begins although its host has given the path up",
               "core/block/ClientLease",
               "if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean())",
               "if (false)",
-              HeadLife.TROUBLED,
+              HeadSimulationRun.TROUBLED,
               "lands behind"));
 
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(Sought sought) throws Exception {
-    new SeedSearch(HeadLife.class, sought.profile(), MAX_RUNS)
+    new SeedSearch(HeadSimulationRun.class, sought.profile(), MAX_RUNS)
         .assertFinds(sought.bug(), sought.shows());
   }
 }

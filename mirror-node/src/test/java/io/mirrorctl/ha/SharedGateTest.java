@@ -190,7 +190,7 @@ class SharedGateTest {
     CompletableFuture<LunRecord> change = b.begin(change(b, true));
     assertThat(simulation.runUntil(change::isDone, LONG)).isTrue();
     assertThat(change.get().version()).isEqualTo(old.version() + 1);
-    assertThat(array.underWay()).isEmpty();
+    assertThat(array.inFlight()).isEmpty();
   }
 
   /** Issues commands on a head so that one is always inside the gate. */
@@ -336,7 +336,7 @@ class SharedGateTest {
   }
 
   private static boolean hasRecord(SimulatedHead head) throws Exception {
-    return head.call(() -> new KeptRecord(head.gates, SimulatedHead.ARRAY).load().isPresent());
+    return head.call(() -> new ClusterLunStore(head.gates, SimulatedHead.ARRAY).load().isPresent());
   }
 
   @Test

@@ -31,7 +31,7 @@ final class SimulatedArray {
       CompletableFuture<Void> done) {}
 
   private final Simulation simulation;
-  private final List<Write> underWay = new ArrayList<>();
+  private final List<Write> inFlight = new ArrayList<>();
   private final Set<Long> fenced = new HashSet<>();
 
   SimulatedArray(Simulation simulation) {
@@ -52,21 +52,21 @@ final class SimulatedArray {
       SimulatedNode from, long incarnation, OptionalInt range, long version, Duration takes) {
     var write = new Write(from, incarnation, range, version, new CompletableFuture<>());
     if (!fenced.contains(incarnation)) {
-      underWay.add(write);
+      inFlight.add(write);
       simulation.after(takes, () -> arrives(write, true));
     }
     return write.done;
   }
 
   private void arrives(Write write, boolean mayBeLate) {
-    if (!underWay.contains(write)) {
+    if (!inFlight.contains(write)) {
       return;
     }
     if (mayBeLate && write.from.isKilled()) {
       long late = simulation.random().nextLong(LONGEST_DELAY.toNanos());
       simulation.after(Duration.ofNanos(late), () -> arrives(write, false));
     } else {
-      underWay.remove(write);
+      inFlight.remove(write);
       write.done.complete(null);
     }
   }
@@ -74,20 +74,20 @@ final class SimulatedArray {
   /** Prevents any further request of that incarnation from taking effect. */
   void fence(long incarnation) {
     fenced.add(incarnation);
-    underWay.removeIf(write -> write.incarnation == incarnation);
+    inFlight.removeIf(write -> write.incarnation == incarnation);
   }
 
   /** Returns a future that completes when that incarnation has no request in flight. */
   CompletableFuture<Void> idle(long incarnation) {
     return CompletableFuture.allOf(
-        underWay.stream()
+        inFlight.stream()
             .filter(write -> write.incarnation == incarnation)
             .map(Write::done)
             .toArray(CompletableFuture[]::new));
   }
 
   /** Returns the writes that may still take effect. */
-  List<Write> underWay() {
-    return underWay;
+  List<Write> inFlight() {
+    return inFlight;
   }
 }

@@ -116,7 +116,7 @@ final class SimulatedHead implements MembershipListener, LockspaceListener {
 
   /** Creates the record of the LUN if there is none. */
   void map() throws IOException {
-    var _ = new KeptRecord(gates, ARRAY).restore(LunRecord.first(IDENTITY));
+    var _ = new ClusterLunStore(gates, ARRAY).restore(LunRecord.first(IDENTITY));
   }
 
   /** Serves the LUN if it has a record. */

@@ -35,7 +35,7 @@ final class SimulatedHosts {
   private static final byte WRITE = 0x2a;
 
   /** The time without a response after which a host abandons a path. */
-  private static final Duration PATIENCE = Duration.ofSeconds(12);
+  private static final Duration PATH_TIMEOUT = Duration.ofSeconds(12);
 
   /**
    * The delay between the failure of a path and the use of the next one, as the manual recommends
@@ -47,7 +47,7 @@ final class SimulatedHosts {
   private static final long LEASE = Duration.ofSeconds(4).toNanos();
 
   /** The maximum time that a write may wait at a head before it starts. */
-  private static final long LONGEST_WAIT = Duration.ofSeconds(25).toNanos();
+  private static final long MAX_WAIT = Duration.ofSeconds(25).toNanos();
 
   private final Simulation simulation;
   private final SplittableRandom random;
@@ -93,7 +93,7 @@ final class SimulatedHosts {
   }
 
   /** Resets the record of which hosts have written. */
-  void countAnew() {
+  void resetCounts() {
     active.clear();
     used.clear();
   }
@@ -201,7 +201,7 @@ final class SimulatedHosts {
               heard.complete(done);
             }
           });
-      long end = env.ticker().read() + PATIENCE.toNanos();
+      long end = env.ticker().read() + PATH_TIMEOUT.toNanos();
       while (!heard.isDone() && !broken && env.ticker().read() - end < 0) {
         sleep(env, Duration.ofMillis(20));
       }
@@ -215,11 +215,11 @@ final class SimulatedHosts {
 
     private Optional<ScsiResult> answer(byte[] cdb, @Nullable ByteBuffer data) {
       long arrival = head.env.ticker().read();
-      while (!broken && head.env.ticker().read() - arrival < LONGEST_WAIT) {
+      while (!broken && head.env.ticker().read() - arrival < MAX_WAIT) {
         ScsiResult result = run(nexus.take(0, cdb), data, new Caller(arrival));
         if (result == null) { // The host must respond to a ping first.
           sleep(head.env, Duration.ofMillis(100));
-        } else if (!isNews(result)) {
+        } else if (!isUnitAttention(result)) {
           return Optional.of(result).filter(one -> one.status() == ScsiStatus.GOOD);
         }
       }
@@ -228,7 +228,7 @@ final class SimulatedHosts {
 
     /** Executes a command as a portal does, without a thread if possible. */
     private static @Nullable ScsiResult run(
-        ScsiCommand command, @Nullable ByteBuffer data, Patient caller) {
+        ScsiCommand command, @Nullable ByteBuffer data, WaitingCaller caller) {
       Batch batch = Batch.withoutFiles();
       if (command.start(batch, rewound(data), caller)) {
         batch.submit();
@@ -244,7 +244,7 @@ final class SimulatedHosts {
       return data == null ? null : data.duplicate().clear();
     }
 
-    private final class Caller extends Patient {
+    private final class Caller extends WaitingCaller {
       private final long arrival;
 
       Caller(long arrival) {
@@ -258,13 +258,13 @@ final class SimulatedHosts {
 
       @Override
       public long mayWaitFor() {
-        return arrival + LONGEST_WAIT - head.env.ticker().read();
+        return arrival + MAX_WAIT - head.env.ticker().read();
       }
     }
   }
 
   /** A caller that never abandons a command. */
-  private static class Patient implements ScsiCommand.Caller {
+  private static class WaitingCaller implements ScsiCommand.Caller {
     private final CompletableFuture<Optional<ScsiResult>> end = new CompletableFuture<>();
 
     @Override
@@ -274,12 +274,12 @@ final class SimulatedHosts {
 
     @Override
     public long countsFor() {
-      return LONGEST_WAIT;
+      return MAX_WAIT;
     }
 
     @Override
     public long mayWaitFor() {
-      return LONGEST_WAIT;
+      return MAX_WAIT;
     }
 
     @Override
@@ -295,13 +295,13 @@ final class SimulatedHosts {
     byte[] bytes = HexFormat.of().parseHex(cdb.replace(" ", ""));
     ScsiResult result;
     do {
-      result = nexus.take(0, bytes).execute(null, new Patient());
-    } while (isNews(result));
+      result = nexus.take(0, bytes).execute(null, new WaitingCaller());
+    } while (isUnitAttention(result));
     return result;
   }
 
   /** Returns whether a command was rejected with a unit attention and must be retried. */
-  private static boolean isNews(ScsiResult result) {
+  private static boolean isUnitAttention(ScsiResult result) {
     ByteBuffer sense = result.sense();
     return sense != null && (sense.get(sense.get(0) >= 0x72 ? 1 : 2) & 0xf) == 6;
   }

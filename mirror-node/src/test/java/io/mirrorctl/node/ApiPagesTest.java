@@ -69,7 +69,7 @@ class ApiPagesTest {
   }
 
   @Test
-  void whatTheDoorsTakeAndGiveIsApi() throws IOException {
+  void entryPointsAcceptAndReturnOnlyApiTypes() throws IOException {
     var met = new TreeSet<String>();
     for (Class<?> door : DOORS) {
       Stream.of(door.getConstructors(), door.getMethods())

@@ -50,7 +50,7 @@ class AttachedAfterRestartTest {
 
   /** Otherwise the host would overwrite the other host's data with old data. */
   @Test
-  void whoWasNotLetInAgainIsNotAfterARestartEither() throws Exception {
+  void aRejectedHostIsStillRejectedAfterARestart() throws Exception {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
     new NewFiles(disks, 8 << 20, 1 << 20).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     try (MirrorNode node = start(disks)) {
@@ -74,7 +74,7 @@ class AttachedAfterRestartTest {
 
   /** Otherwise the node would mistake an earlier host for the most recent one after a restart. */
   @Test
-  void onlyTheLastHostIsLetInWhileTheNodeCannotWriteDownWhoItIs() throws Exception {
+  void onlyTheLastHostIsAdmittedWhileTheNodeCannotRecordAttachments() throws Exception {
     List<Path> disks = List.of(directory.resolve("a.img"), directory.resolve("b.img"));
     new NewFiles(disks, 8 << 20, 1 << 20).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
     Path obstacle = directory.resolve("state.json.new");

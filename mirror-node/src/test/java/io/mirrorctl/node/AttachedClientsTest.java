@@ -52,7 +52,7 @@ class AttachedClientsTest {
   }
 
   @Test
-  void oneHostAtATimeHasAnArrayAndNobodyGoesOnByWhatItKnewBefore() throws Exception {
+  void oneHostAtATimeAttachesAnArrayAndNoneResumesWithStaleState() throws Exception {
     try (NbdDevice device = attach(a, H1, false)) {
       device.write(0, ByteBuffer.allocate(4096));
 
@@ -70,13 +70,13 @@ class AttachedClientsTest {
 
     assertThatThrownBy(() -> attach(a, H1, true))
         .hasMessageContaining("h2 has had it attached since")
-        .hasMessageContaining(AttachLock.FOR_GOOD);
+        .hasMessageContaining(AttachLock.PERMANENT_REFUSAL);
     attach(a, H1, false).close();
   }
 
   @Tag("slow")
   @Test
-  void aHostGoesOnByAnotherNodeWhenItsNodeHasSurelyEnded() throws Exception {
+  void aHostFailsOverOnceItsNodeIsConfirmedDead() throws Exception {
     try (NbdDevice lost = attach(a, H1, false)) {
       lost.write(0, ByteBuffer.allocate(4096));
       cluster.kill("a");

@@ -99,14 +99,14 @@ final class IscsiHosts implements Closeable {
     final TcpProxy link;
 
     /** The path to the second disk, or empty if the node opens that disk directly. */
-    final Optional<DiskWay> disk;
+    final Optional<FaultyDiskPath> disk;
 
     final PausableClock clock = new PausableClock();
     final Node node;
 
     private Host(String name, IscsiHosts all, TargetConfig targets) throws Exception {
       link = new TcpProxy(all.zookeeper.connectString());
-      disk = all.disk == null ? Optional.empty() : Optional.of(new DiskWay(all.disk));
+      disk = all.disk == null ? Optional.empty() : Optional.of(new FaultyDiskPath(all.disk));
       ClusterConfig cluster =
           ClusterConfig.of("test", name, link.connectString()).withSessionTimeout(all.session);
       node =
@@ -174,7 +174,7 @@ final class IscsiHosts implements Closeable {
   }
 
   /** Makes nodes started from now on reach the second disk through paths that can fail. */
-  IscsiHosts withWaysToDisk() throws IOException {
+  IscsiHosts withDiskPaths() throws IOException {
     disk = FileDevice.open(disks.get(1), new DeviceAccess.Exclusive());
     return this;
   }
@@ -190,8 +190,8 @@ final class IscsiHosts implements Closeable {
                 certificates.file("ca-cert.pem")));
   }
 
-  private NodeRequest.Assemble assemble(Optional<DiskWay> way) {
-    String second = way.map(DiskWay::uri).orElse(disks.get(1).toString());
+  private NodeRequest.Assemble assemble(Optional<FaultyDiskPath> way) {
+    String second = way.map(FaultyDiskPath::uri).orElse(disks.get(1).toString());
     return assemble(List.of(disks.get(0).toString(), second), coherent);
   }
 

@@ -97,7 +97,7 @@ class JointOutcomesTest {
   }
 
   @Test
-  void aMasterThatLosesItsWayToADiskLeavesTheLunToTheOtherHead() throws Exception {
+  void aMasterThatLosesItsPathToADiskLeavesTheLunToTheOtherHead() throws Exception {
     loseTheWayToADisk(TargetMode.ACTIVE_ACTIVE);
   }
 
@@ -106,13 +106,13 @@ class JointOutcomesTest {
   @EnumSource(
       mode = EnumSource.Mode.EXCLUDE,
       names = {"ACTIVE_ACTIVE", "PROXY"})
-  void aMasterThatLosesItsWayToADiskLeavesTheLunInEveryModeButProxy(TargetMode mode)
+  void aMasterThatLosesItsPathToADiskLeavesTheLunInEveryModeButProxy(TargetMode mode)
       throws Exception {
     loseTheWayToADisk(mode);
   }
 
   private void loseTheWayToADisk(TargetMode mode) throws Exception {
-    try (IscsiHosts hosts = hosts(mode).withWaysToDisk()) {
+    try (IscsiHosts hosts = hosts(mode).withDiskPaths()) {
       Host a = hosts.startWithTarget(Optional.of(mode));
       Host b = hosts.start("b");
       awaitState(slaveState(mode), "b", a, b);
@@ -148,7 +148,7 @@ class JointOutcomesTest {
    * Retries while the disk is busy, as initiators do. In proxy mode the disk is busy while it has
    * no master.
    */
-  private static void askPatiently(Command command) {
+  private static void retryWhileBusy(Command command) {
     await()
         .atMost(GiveUp.AFTER)
         .until(() -> {
@@ -164,8 +164,8 @@ class JointOutcomesTest {
 
   @Tag("nightly")
   @Test
-  void inProxyModeThePathOfAMasterThatLosesItsWayToADiskStays() throws Exception {
-    try (IscsiHosts hosts = hosts(TargetMode.PROXY).withWaysToDisk()) {
+  void inProxyModeAMasterThatLosesItsDiskPathStaysAvailable() throws Exception {
+    try (IscsiHosts hosts = hosts(TargetMode.PROXY).withDiskPaths()) {
       Host a = hosts.startWithTarget(Optional.of(TargetMode.PROXY));
       Host b = hosts.start("b");
       awaitState("active/non-optimized", "b", a, b);
@@ -175,7 +175,7 @@ class JointOutcomesTest {
 
         a.disk.orElseThrow().cut();
 
-        askPatiently(() -> byA.write(3, 2));
+        retryWhileBusy(() -> byA.write(3, 2));
         awaitMaster("b", a, b);
         awaitState("active/non-optimized", "a", a, b);
         assertThat(byB.read(3)).isEqualTo(2);
@@ -187,7 +187,7 @@ class JointOutcomesTest {
 
   @Test
   void aHeadWhoseArrayTakesLongToStopFollowsTheOthersMeanwhile() throws Exception {
-    try (IscsiHosts hosts = hosts(TargetMode.ACTIVE_ACTIVE).withWaysToDisk()) {
+    try (IscsiHosts hosts = hosts(TargetMode.ACTIVE_ACTIVE).withDiskPaths()) {
       Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
       awaitState("active/non-optimized", "b", a, b);
@@ -201,7 +201,7 @@ class JointOutcomesTest {
           .hasSize(2);
 
       assertThat(stop.isDone()).as("the array has stopped").isFalse();
-      b.disk.orElseThrow().goOn();
+      b.disk.orElseThrow().resume();
       var _ = stop.get();
     }
   }
@@ -255,7 +255,7 @@ class JointOutcomesTest {
   }
 
   @Test
-  void aHeadWithoutTheArrayIsNoneThatCanTakeOver() throws Exception {
+  void aHeadWithoutTheArrayCannotTakeOver() throws Exception {
     try (var hosts = new IscsiHosts(directory, true)) {
       Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
@@ -270,7 +270,7 @@ class JointOutcomesTest {
   }
 
   @Test
-  void aHeadWhoseDeathIsNotSureIsShownWithWhatThatWaitsFor() throws Exception {
+  void anUnconfirmedDeathOfAHeadIsShownWithWhatItWaitsFor() throws Exception {
     try (var hosts = new IscsiHosts(directory, true).withFence("exit 1")) {
       Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
       Host b = hosts.start("b");
@@ -335,7 +335,7 @@ class JointOutcomesTest {
           try (PlainInitiator again = PlainInitiator.loginPatiently(head.awaitPortal())) {
             assertThat(again.keys()).containsExactly(7L);
             assertThat(again.holder()).containsExactly(7L);
-            askPatiently(() -> assertThat(again.read(3)).isEqualTo(1));
+            retryWhileBusy(() -> assertThat(again.read(3)).isEqualTo(1));
           }
         }
       }
@@ -359,7 +359,7 @@ class JointOutcomesTest {
   }
 
   @Test
-  void aHeadAnswersNobodyWithoutItsLeaseAndGoesOnWhenThatIsBack() throws Exception {
+  void aHeadDoesNotRespondWithoutItsLeaseAndResumesWhenItIsRenewed() throws Exception {
     try (var hosts = new IscsiHosts(directory, true).withTimeBehindLeases(Duration.ofSeconds(10))) {
       Host a = hosts.startWithTarget(Optional.of(TargetMode.ACTIVE_ACTIVE));
       try (PlainInitiator initiator = PlainInitiator.loginPatiently(a.awaitPortal())) {

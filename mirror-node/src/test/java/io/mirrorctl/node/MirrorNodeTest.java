@@ -98,7 +98,7 @@ class MirrorNodeTest {
 
   /** A stop flushes the writes, so the next flush need not report them as possibly lost. */
   @Test
-  void writesBeforeAStopLast() throws Exception {
+  void writesBeforeAStopAreDurable() throws Exception {
     String[] disks = array("vol");
     BlockDevice vol = node.assemble("vol", disks);
     vol.write(0, block("hello"));
@@ -188,7 +188,7 @@ class MirrorNodeTest {
   }
 
   @Test
-  void disksThatHoldSomethingAreOnlyTakenByForce() throws Exception {
+  void disksThatContainDataAreUsedOnlyWithForce() throws Exception {
     String[] old = array("old");
     String a = disk("a");
     assertThatThrownBy(() -> node.create(NewArray.of("vol", a, old[0])))

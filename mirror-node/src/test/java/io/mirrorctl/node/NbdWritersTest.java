@@ -131,7 +131,7 @@ class NbdWritersTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void whoComesAtTheSameMomentAsALunCanOnlyReadOrKeepsItAway(Served served) throws Exception {
+  void aClientThatRacesWithALunIsReadOnlyOrPreventsTheMapping(Served served) throws Exception {
     start(served);
     for (int i = 0; i < ROUNDS; i++) {
       // The change takes some time to propagate.
@@ -161,7 +161,7 @@ class NbdWritersTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void aWriterOfADeadNodeIsInNobodysWay(Served served) throws Exception {
+  void aWriterOfADeadNodeDoesNotBlockAMapping(Served served) throws Exception {
     start(served);
     try (NbdDevice _ = connect()) {
       assertThat(isMapped()).isFalse();

@@ -50,7 +50,7 @@ class TestClusterTest {
    */
   @Tag("slow")
   @Test
-  void theOthersGoOnWithoutNodesThatAreKilledPausedOrCutOff() throws Exception {
+  void theOthersKeepRunningWithoutNodesThatAreKilledPausedOrCutOff() throws Exception {
     try (TestCluster cluster =
         TestCluster.start(directory, SESSION, "lives", "killed", "paused", "cut")) {
       cluster.create("vol", 16 << 20);

@@ -28,7 +28,7 @@ import org.jspecify.annotations.Nullable;
  * of {@link Env#io}.
  */
 public final class CommandProxy implements LinkListener, MasterPath {
-  private static final long PATIENCE = TimeUnit.SECONDS.toNanos(2);
+  private static final long GRACE_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   private final Function<String, Optional<ScsiTarget>> targets;
   private final Env env;
@@ -64,7 +64,7 @@ public final class CommandProxy implements LinkListener, MasterPath {
    * in which initiators receive BUSY and retry.
    */
   public boolean isReachable() {
-    return isUp() || env.ticker().read() - downSince < PATIENCE;
+    return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;
   }
 
   @Override
@@ -108,8 +108,8 @@ public final class CommandProxy implements LinkListener, MasterPath {
     if (now == null) {
       return;
     }
-    ProxyWord word = ProxyWord.read(message);
-    if (word == ProxyWord.RESULT) {
+    ProxyMessageType word = ProxyMessageType.read(message);
+    if (word == ProxyMessageType.RESULT) {
       now.forwarded.ended(id, message);
     } else {
       now.guests.received(word, id, message);

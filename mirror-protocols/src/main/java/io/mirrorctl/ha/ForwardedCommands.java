@@ -3,16 +3,16 @@ package io.mirrorctl.ha;
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.Burst;
+import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.link.LinkAnswer;
+import io.mirrorctl.ha.link.BufferLoan;
+import io.mirrorctl.ha.link.BufferLoan.Access;
+import io.mirrorctl.ha.link.BufferLoan.Region;
+import io.mirrorctl.ha.link.LinkResult;
 import io.mirrorctl.ha.link.LinkSession;
-import io.mirrorctl.ha.link.Loan;
-import io.mirrorctl.ha.link.Loan.Access;
-import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.MasterPath.ForwardedCommand;
 import io.mirrorctl.scsi.MasterPath.LostException;
@@ -53,18 +53,18 @@ final class ForwardedCommands {
    * The maximum number of commands in flight; further commands wait on this head. Each command
    * lends the other head at most one buffer.
    */
-  private static final int MOST = 128;
+  private static final int MAX_IN_FLIGHT = 128;
 
   /** The size of the response buffer for commands that do not specify how much data they return. */
-  private static final int LITTLE = 64 << 10;
+  private static final int DEFAULT_BUFFER_BYTES = 64 << 10;
 
-  private static final Duration LOOK = Duration.ofMillis(500);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(500);
 
   /**
    * The longest validity period that this head reports for a command, which is the time for which
    * the initiator is certain to keep waiting.
    */
-  private static final long LONGEST = TimeUnit.SECONDS.toNanos(5);
+  private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
    * The time after which a visit (a command forwarded to the head that holds its range) indicates
@@ -78,15 +78,15 @@ final class ForwardedCommands {
   private final LinkSession link;
   private final Set<NexusSession> known;
   private final Env env;
-  private final Semaphore places = new Semaphore(MOST, true);
-  private final Map<Long, Waiting> waiting = new ConcurrentHashMap<>();
+  private final Semaphore places = new Semaphore(MAX_IN_FLIGHT, true);
+  private final Map<Long, PendingCommand> waiting = new ConcurrentHashMap<>();
   private final AtomicLong last = new AtomicLong();
 
   /**
    * The sessions that have been announced to the other head, each with the number that identifies
    * it there.
    */
-  private final Map<NexusSession, Long> told = new ConcurrentHashMap<>();
+  private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
    * Whether the other head may support visits. A head of an earlier release acquires the range
@@ -101,10 +101,10 @@ final class ForwardedCommands {
   private volatile boolean isHeldUp;
 
   /** The commands to send when the next batch is submitted. */
-  private final Queue<Waiting> started = new ConcurrentLinkedQueue<>();
+  private final Queue<PendingCommand> started = new ConcurrentLinkedQueue<>();
 
-  private final Runnable asking = this::askStarted;
-  private final Future<?> looks;
+  private final Runnable asking = this::sendStarted;
+  private final Future<?> pollTask;
 
   /**
    * Creates the state for one connection.
@@ -116,13 +116,13 @@ final class ForwardedCommands {
     this.link = link;
     this.known = known;
     this.env = env;
-    this.looks = env.repeat("look after commands at the other head", LOOK, this::look);
+    this.pollTask = env.repeat("look after commands at the other head", POLL_INTERVAL, this::poll);
   }
 
-  private void look() {
+  private void poll() {
     long now = env.ticker().read();
     isHeldUp = waiting.values().stream().anyMatch(one -> one.isOverdueVisit(now));
-    waiting.values().forEach(Waiting::look);
+    waiting.values().forEach(PendingCommand::sendInitiatorState);
   }
 
   /**
@@ -132,7 +132,8 @@ final class ForwardedCommands {
     places.acquireUninterruptibly();
     try {
       var over = new CountDownLatch(1);
-      var one = new Waiting(forwarded, introduced(forwarded.session()), _ -> over.countDown());
+      var one =
+          new PendingCommand(forwarded, introduced(forwarded.session()), _ -> over.countDown());
       one.ask();
       Uninterruptibles.awaitUninterruptibly(over);
       return one.outcome();
@@ -156,14 +157,14 @@ final class ForwardedCommands {
       places.release();
       return false;
     }
-    started.add(new Waiting(forwarded, session, this::tell));
+    started.add(new PendingCommand(forwarded, session, this::complete));
     batch.onSubmit(asking);
     return true;
   }
 
-  private void askStarted() {
-    Burst.of(() -> {
-      for (Waiting one = started.poll(); one != null; one = started.poll()) {
+  private void sendStarted() {
+    CompletionBurst.of(() -> {
+      for (PendingCommand one = started.poll(); one != null; one = started.poll()) {
         try {
           one.ask();
         } catch (DeviceException | OutOfMemoryError e) {
@@ -175,15 +176,15 @@ final class ForwardedCommands {
   }
 
   /** Reports the outcome of a command that was started without blocking. */
-  private void tell(Waiting one) {
+  private void complete(PendingCommand one) {
     if (one.mustWait()) {
-      env.ioWhenPossible(() -> tellOutcome(one));
+      env.ioWhenPossible(() -> reportOutcome(one));
     } else {
-      tellOutcome(one);
+      reportOutcome(one);
     }
   }
 
-  private void tellOutcome(Waiting one) {
+  private void reportOutcome(PendingCommand one) {
     try {
       ScsiResult of = one.outcome();
       places.release();
@@ -194,7 +195,7 @@ final class ForwardedCommands {
     }
   }
 
-  private static DeviceException notAsked(LinkAnswer why) {
+  private static DeviceException notForwarded(LinkResult why) {
     return new DeviceException(
         IoFailure.BUSY, "cannot forward the request to the master now: " + why);
   }
@@ -206,36 +207,36 @@ final class ForwardedCommands {
    * command.
    */
   private long introduced(NexusSession session) throws DeviceException {
-    Long number = told.get(session);
+    Long number = announced.get(session);
     return number != null ? number : introduce(session);
   }
 
   private synchronized long introduce(NexusSession session) throws DeviceException {
-    Long other = told.get(session);
+    Long other = announced.get(session);
     if (other != null) {
       return other;
     }
     long number = last.incrementAndGet();
-    for (ByteBuffer part : GuestSession.encode(session, known.contains(session))) {
-      send(ProxyWord.SESSION, number, part);
+    for (ByteBuffer part : SessionAnnouncement.encode(session, known.contains(session))) {
+      send(ProxyMessageType.SESSION, number, part);
     }
-    told.put(session, number);
+    announced.put(session, number);
     known.add(session);
     return number;
   }
 
   /** Notifies the other head that a session has ended and that its commands have completed. */
   void ended(NexusSession session) {
-    Long number = told.remove(session);
+    Long number = announced.remove(session);
     if (number != null) {
-      LinkAnswer _ = link.send(number, ProxyWord.SESSION_OVER::begin);
+      LinkResult _ = link.send(number, ProxyMessageType.SESSION_OVER::begin);
     }
   }
 
-  private void send(ProxyWord word, long id, ByteBuffer content) throws DeviceException {
-    LinkAnswer sent = link.send(id, message -> word.begin(message).put(content));
-    if (sent != LinkAnswer.SUCCESS) {
-      throw notAsked(sent);
+  private void send(ProxyMessageType word, long id, ByteBuffer content) throws DeviceException {
+    LinkResult sent = link.send(id, message -> word.begin(message).put(content));
+    if (sent != LinkResult.SUCCESS) {
+      throw notForwarded(sent);
     }
   }
 
@@ -243,28 +244,28 @@ final class ForwardedCommands {
 
   /** Handles the other head's report that a command has completed. */
   void ended(long id, ByteBuffer message) throws ProtocolViolation {
-    Waiting one = waiting.get(id);
+    PendingCommand one = waiting.get(id);
     if (one == null) {
       throw new ProtocolViolation("received a completion for a command that was not sent");
     }
-    one.take(GuestResult.read(message), LinkSession.dataBehind(message));
+    one.take(ForwardedResult.read(message), LinkSession.inlineData(message));
     one.end();
   }
 
   /** Ends all pending commands because the link is down. */
   void lost() {
-    looks.cancel(false);
-    waiting.values().forEach(Waiting::end);
+    pollTask.cancel(false);
+    waiting.values().forEach(PendingCommand::end);
   }
 
   /** A command that has been sent to the other head or is about to be sent. */
-  private final class Waiting {
+  private final class PendingCommand {
     private final long id = last.incrementAndGet();
     private final long since = env.ticker().read();
     private final ForwardedCommand forwarded;
     private final long session;
-    private final Consumer<Waiting> whenOver;
-    private volatile @Nullable GuestResult result;
+    private final Consumer<PendingCommand> whenOver;
+    private volatile @Nullable ForwardedResult result;
 
     /**
      * The buffer for the data that the command returns, or null if the command sends data to the
@@ -272,7 +273,7 @@ final class ForwardedCommands {
      */
     private @Nullable ByteBuffer room;
 
-    private @Nullable Loan loan;
+    private @Nullable BufferLoan loan;
 
     /** The time, on this head's ticker, until which the other head may start the command. */
     private volatile long until;
@@ -284,7 +285,7 @@ final class ForwardedCommands {
      * @param whenOver called once when the command has completed or the link is down, unless the
      *     command was not sent; {@link #outcome} must be called afterwards
      */
-    Waiting(ForwardedCommand forwarded, long session, Consumer<Waiting> whenOver) {
+    PendingCommand(ForwardedCommand forwarded, long session, Consumer<PendingCommand> whenOver) {
       this.forwarded = forwarded;
       this.session = session;
       this.whenOver = whenOver;
@@ -294,51 +295,54 @@ final class ForwardedCommands {
     void ask() throws DeviceException {
       ByteBuffer data = forwarded.data();
       if (data == null) {
-        room = AlignedBuffers.shared().acquire(forwarded.gives() > 0 ? forwarded.gives() : LITTLE);
+        room =
+            AlignedBuffers.shared()
+                .acquire(forwarded.gives() > 0 ? forwarded.gives() : DEFAULT_BUFFER_BYTES);
       }
       ByteBuffer memory = data == null ? room : data;
-      boolean isLoaded = link.takesLoaded(memory.remaining());
+      boolean isLoaded = link.acceptsInline(memory.remaining());
       boolean begun = false;
       try {
         if (!isLoaded) {
           loan = link.lend(memory, data == null ? Access.WRITE : Access.READ);
           if (loan == null) {
-            throw notAsked(LinkAnswer.BUSY);
+            throw notForwarded(LinkResult.BUSY);
           }
         }
         waiting.put(id, this);
         begun = true;
-        Place place = loan == null ? new Place(-1, 0, 0, memory.remaining()) : loan.place();
-        Consumer<ByteBuffer> command = message -> write(ProxyWord.EXECUTE.begin(message), place);
-        LinkAnswer sent =
+        Region place = loan == null ? new Region(-1, 0, 0, memory.remaining()) : loan.place();
+        Consumer<ByteBuffer> command =
+            message -> write(ProxyMessageType.EXECUTE.begin(message), place);
+        LinkResult sent =
             isLoaded && data != null
-                ? link.sendLoaded(id, command, data, () -> {})
+                ? link.sendInline(id, command, data, () -> {})
                 : link.send(id, command);
-        if (sent != LinkAnswer.SUCCESS) {
-          throw notAsked(sent);
+        if (sent != LinkResult.SUCCESS) {
+          throw notForwarded(sent);
         }
       } catch (DeviceException | RuntimeException | Error e) {
         // The command may already have ended with the link.
         boolean hasEnded = begun && waiting.remove(id) == null;
         if (!hasEnded) {
-          giveBack(false);
+          releaseBuffers(false);
           throw e;
         }
       }
     }
 
-    private void write(ByteBuffer command, Place memory) {
+    private void write(ByteBuffer command, Region memory) {
       command.putLong(session);
-      ProxyWord.put(command, forwarded.unit());
+      ProxyMessageType.put(command, forwarded.unit());
       byte[] cdb = forwarded.cdb();
-      command.putInt(cdb.length).put(Arrays.copyOf(cdb, ReceivedCommands.LONGEST_CDB));
+      command.putInt(cdb.length).put(Arrays.copyOf(cdb, ReceivedCommands.MAX_CDB_BYTES));
       command.putInt(room == null ? ReceivedCommands.SENDS : ReceivedCommands.RECEIVES);
       memory.write(command);
-      putCounts(command);
+      putValidity(command);
       command.putInt(forwarded.isVisit() ? 1 : 0).putLong(forwarded.version());
     }
 
-    private void giveBack(boolean keepsRoom) {
+    private void releaseBuffers(boolean keepsRoom) {
       if (loan != null) {
         loan.end();
       }
@@ -352,10 +356,10 @@ final class ForwardedCommands {
      * command may wait before it starts. Both periods are measured from a ping that both heads
      * know.
      */
-    private void putCounts(ByteBuffer message) {
+    private void putValidity(ByteBuffer message) {
       // Read the ping first, because it must be older than the periods that follow.
-      long ping = link.heard();
-      long counts = Math.min(forwarded.countsFor(), LONGEST);
+      long ping = link.lastReceivedPing();
+      long counts = Math.min(forwarded.countsFor(), MAX_VALIDITY_NANOS);
       message.putLong(ping).putLong(counts).putLong(forwarded.mayWaitFor());
       until = env.ticker().read() + counts + counts / DRIFT;
     }
@@ -365,11 +369,12 @@ final class ForwardedCommands {
     }
 
     /** Reports the state of the command's initiator to the other head. */
-    void look() {
+    void sendInitiatorState() {
       if (forwarded.isAborted()) {
-        LinkAnswer _ = link.send(id, ProxyWord.ABORT::begin);
+        LinkResult _ = link.send(id, ProxyMessageType.ABORT::begin);
       } else if (forwarded.modifies() && forwarded.countsFor() > 0) {
-        LinkAnswer _ = link.send(id, message -> putCounts(ProxyWord.COUNTS.begin(message)));
+        LinkResult _ =
+            link.send(id, message -> putValidity(ProxyMessageType.COUNTS.begin(message)));
       }
     }
 
@@ -378,7 +383,7 @@ final class ForwardedCommands {
      *
      * @param returned the data that arrived with the result
      */
-    void take(GuestResult end, ByteBuffer returned) throws ProtocolViolation {
+    void take(ForwardedResult end, ByteBuffer returned) throws ProtocolViolation {
       if (returned.hasRemaining()) {
         if (room == null || returned.remaining() != end.length() || end.length() > room.limit()) {
           throw new ProtocolViolation(
@@ -409,15 +414,15 @@ final class ForwardedCommands {
      * still waiting for the command.
      */
     @Nullable ScsiResult outcome() throws DeviceException {
-      GuestResult end = result;
+      ForwardedResult end = result;
       boolean isFailedVisit = end != null && forwarded.isVisit() && hasFailed(end);
       ScsiResult of =
           end == null || end.status() == null || isFailedVisit ? null : end.toScsi(room);
-      giveBack(of != null && of.pooled());
+      releaseBuffers(of != null && of.pooled());
       if (end == null) {
-        throw lostAtLast();
+        throw awaitExpiry();
       }
-      forwarded.heard(end.blocks());
+      forwarded.onCapacityReported(end.blocks());
       return of;
     }
 
@@ -425,7 +430,7 @@ final class ForwardedCommands {
      * Processes the outcome of a visit, and returns whether this head must execute the command
      * itself.
      */
-    private boolean hasFailed(GuestResult end) {
+    private boolean hasFailed(ForwardedResult end) {
       if (end.visit() == null) {
         knowsVisits = false;
       } else if (end.visit() == Visit.LAST) {
@@ -438,9 +443,9 @@ final class ForwardedCommands {
      * Waits until the other head can no longer start the command, and returns the exception to
      * report.
      */
-    private DeviceException lostAtLast() {
+    private DeviceException awaitExpiry() {
       if (!forwarded.modifies()) {
-        return notAsked(LinkAnswer.DISCONNECTED);
+        return notForwarded(LinkResult.DISCONNECTED);
       }
       for (long left = until - env.ticker().read(); left > 0; left = until - env.ticker().read()) {
         var past = new CountDownLatch(1);

@@ -39,13 +39,13 @@ import java.util.stream.Stream;
  * participation has ended.
  */
 final class GateLock {
-  private static final long LOOK = TimeUnit.SECONDS.toNanos(1);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final Lockspace lockspace;
   private final Lock gate;
   private final Lock turn;
   private final Env env;
-  private final Overdue overdue;
+  private final GateWatchdog overdue;
   private boolean closed;
 
   /**
@@ -57,7 +57,7 @@ final class GateLock {
   GateLock(HeadGates gates, UUID array, Runnable wanted) {
     this.lockspace = gates.lockspace();
     this.env = gates.env();
-    this.overdue = new Overdue(gates);
+    this.overdue = new GateWatchdog(gates);
     this.turn = lockspace.lock("turn-" + array);
     this.gate =
         lockspace.lock(
@@ -73,7 +73,7 @@ final class GateLock {
    * Converts both locks to NL, so that this head blocks no other head. Must be called first: all
    * later requests are then conversions, which take precedence over new requests.
    */
-  void rest() throws IOException {
+  void downgradeAll() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
@@ -81,7 +81,7 @@ final class GateLock {
    * Converts the gate to NL and so stops admitting commands, so that other heads do not assume that
    * this head has the record.
    */
-  void letGo() throws IOException {
+  void downgradeGate() throws IOException {
     var _ = all(List.of(Step.to(gate, LockMode.NL)));
   }
 
@@ -115,7 +115,7 @@ final class GateLock {
    * @param left returns whether the lock is no longer needed; a dead head may hold EX until its
    *     death is confirmed
    */
-  ValueBlock giveWay(BooleanSupplier left) throws IOException {
+  ValueBlock yieldToExclusive(BooleanSupplier left) throws IOException {
     // Queue behind the EX request. Otherwise, one of several heads could always regain PR before
     // the last head releases it.
     LockRequest again = LockRequest.to(LockMode.PR).behindOthers();
@@ -123,7 +123,7 @@ final class GateLock {
     // of them.
     CompletableFuture<RunOutcome> asked =
         lockspace.run(List.of(Step.to(gate, LockMode.NL), new Step(gate, again)));
-    while (!isDoneInTime(asked, LockMode.PR, env.ticker().read() + LOOK)) {
+    while (!isDoneInTime(asked, LockMode.PR, env.ticker().read() + POLL_INTERVAL_NANOS)) {
       if (left.getAsBoolean()) {
         gate.cancel();
         break;
@@ -210,11 +210,13 @@ final class GateLock {
    * Converts the gate from EX to PR, so that all heads admit commands under the given version of
    * the record. This head keeps the turn.
    */
-  void giveBack(long version) throws IOException {
+  void downgradeToShared(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version))));
   }
 
-  /** Converts the gate from EX to PR like {@link #giveBack}, and also releases the turn. */
+  /**
+   * Converts the gate from EX to PR like {@link #downgradeToShared}, and also releases the turn.
+   */
   void endExclusive(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version)), Step.to(turn, LockMode.NL)));
   }
@@ -233,7 +235,7 @@ final class GateLock {
   }
 
   /** Returns whether the value block proves that the record has the given version. */
-  static boolean tells(ValueBlock value, long version) {
+  static boolean hasVersion(ValueBlock value, long version) {
     return value.valid() && value.content().equals(block(version));
   }
 

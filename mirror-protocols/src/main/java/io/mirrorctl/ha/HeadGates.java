@@ -8,9 +8,9 @@ import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
+import io.mirrorctl.dlm.lock.SlotOccupancy;
 import io.mirrorctl.dlm.lock.SlotState;
 import io.mirrorctl.dlm.lock.Standing;
-import io.mirrorctl.dlm.lock.Tenures;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.record.SharedRecords;
 import java.io.Closeable;
@@ -34,9 +34,9 @@ public final class HeadGates implements Closeable {
   private static final System.Logger LOG = System.getLogger(HeadGates.class.getName());
 
   private static final String LOCKSPACE = "heads";
-  private static final int MOST_HEADS = 64;
+  private static final int MAX_HEADS = 64;
 
-  private static final long PATIENCE = TimeUnit.SECONDS.toNanos(5);
+  private static final long GATE_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
   private static final long RECENT = TimeUnit.SECONDS.toNanos(30);
 
   private final Lockspace.Node node;
@@ -49,7 +49,7 @@ public final class HeadGates implements Closeable {
   private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
 
   /** The ticker time at which a wait for a gate last timed out, or 0 if none has. */
-  private volatile long lastInVain;
+  private volatile long lastTimeout;
 
   private HeadGates(Lockspace.Node node, Membership membership, Lockspace lockspace) {
     this.node = node;
@@ -75,7 +75,7 @@ public final class HeadGates implements Closeable {
             Lockspace.join(
                 node,
                 LOCKSPACE,
-                new LockspaceSettings(MOST_HEADS, parameters),
+                new LockspaceSettings(MAX_HEADS, parameters),
                 new LockspaceListener() {}),
             what);
     switch (outcome) {
@@ -182,14 +182,16 @@ public final class HeadGates implements Closeable {
    * without it. If one dead head holds several gates, the head waits for the full timeout only
    * once.
    */
-  long patience() {
-    long vain = lastInVain;
-    return vain != 0 && env().ticker().read() - vain < RECENT ? PATIENCE / 50 : PATIENCE;
+  long gateTimeoutNanos() {
+    long vain = lastTimeout;
+    return vain != 0 && env().ticker().read() - vain < RECENT
+        ? GATE_TIMEOUT_NANOS / 50
+        : GATE_TIMEOUT_NANOS;
   }
 
   /** Records that a wait for a gate has timed out. */
-  void waitedInVain() {
-    lastInVain = env().ticker().read();
+  void recordTimeout() {
+    lastTimeout = env().ticker().read();
   }
 
   /**
@@ -241,12 +243,13 @@ public final class HeadGates implements Closeable {
    * their slots have been taken over.
    */
   boolean isSettled(UUID array) throws IOException {
-    return Await.done(Tenures.slots(node.store(), "md-" + array), "reading who uses array " + array)
+    return Await.done(
+            SlotOccupancy.slots(node.store(), "md-" + array), "reading who uses array " + array)
         .stream()
-        .noneMatch(this::isOfTheDead);
+        .noneMatch(this::belongsToDeadNode);
   }
 
-  private boolean isOfTheDead(SlotState slot) {
+  private boolean belongsToDeadNode(SlotState slot) {
     return switch (slot) {
       case SlotState.Free _ -> false;
       case SlotState.NeedsTakeover _ -> true;

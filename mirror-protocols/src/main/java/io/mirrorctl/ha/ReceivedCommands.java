@@ -4,11 +4,11 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SharedRanges.Visit;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.ha.link.LinkAnswer;
+import io.mirrorctl.ha.link.BufferLoan.Region;
+import io.mirrorctl.ha.link.LinkResult;
 import io.mirrorctl.ha.link.LinkSession;
-import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.ProtocolViolation;
-import io.mirrorctl.scsi.Guest;
+import io.mirrorctl.scsi.RemoteSession;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -41,7 +41,7 @@ import org.jspecify.annotations.Nullable;
 final class ReceivedCommands {
   private static final System.Logger LOG = System.getLogger(ReceivedCommands.class.getName());
 
-  static final int LONGEST_CDB = 16;
+  static final int MAX_CDB_BYTES = 16;
 
   /** The direction of a command for which the other head supplies data. */
   static final int SENDS = 0;
@@ -49,21 +49,21 @@ final class ReceivedCommands {
   /** The direction of a command for which the other head has a buffer for the returned data. */
   static final int RECEIVES = 1;
 
-  private static final int MOST_COMMANDS = 128;
+  private static final int MAX_COMMANDS = 128;
 
   /** The maximum number of sessions. No head has enough memory for this many. */
-  private static final int MOST_SESSIONS = 64 << 10;
+  private static final int MAX_SESSIONS = 64 << 10;
 
   /** The maximum number of memory pages for command data, which amounts to 64 MiB. */
-  private static final int MOST_PAGES = 16 << 10;
+  private static final int MAX_PAGES = 16 << 10;
 
   private final LinkSession link;
   private final Function<String, Optional<ScsiTarget>> targets;
   private final Env env;
-  private final GuestSession.Reader introduction = new GuestSession.Reader();
-  private final Map<Long, Guest> guests = new ConcurrentHashMap<>();
+  private final SessionAnnouncement.Reader introduction = new SessionAnnouncement.Reader();
+  private final Map<Long, RemoteSession> guests = new ConcurrentHashMap<>();
   private final Map<Long, Running> running = new ConcurrentHashMap<>();
-  private final Semaphore pages = new Semaphore(MOST_PAGES, true);
+  private final Semaphore pages = new Semaphore(MAX_PAGES, true);
   private volatile boolean lost;
 
   /**
@@ -78,15 +78,15 @@ final class ReceivedCommands {
   }
 
   /** Handles a message from the other head. */
-  void received(ProxyWord word, long id, ByteBuffer message) throws ProtocolViolation {
+  void received(ProxyMessageType word, long id, ByteBuffer message) throws ProtocolViolation {
     switch (word) {
       case SESSION -> {
         if (introduction.add(message)) {
-          welcome(id, introduction.session());
+          registerSession(id, introduction.session());
         }
       }
       case SESSION_OVER -> {
-        Guest guest = guests.remove(id);
+        RemoteSession guest = guests.remove(id);
         if (guest != null) {
           guest.close();
         }
@@ -108,13 +108,13 @@ final class ReceivedCommands {
     }
   }
 
-  private void welcome(long id, GuestSession who) throws ProtocolViolation {
-    if (guests.size() >= MOST_SESSIONS) {
+  private void registerSession(long id, SessionAnnouncement who) throws ProtocolViolation {
+    if (guests.size() >= MAX_SESSIONS) {
       throw new ProtocolViolation("the other head exceeded the session limit");
     }
     Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
     if (target.isPresent()) { // Otherwise the session's commands are refused.
-      Guest guest = target.get().welcome(who.session(), who.known());
+      RemoteSession guest = target.get().acceptGuest(who.session(), who.known());
       if (guests.putIfAbsent(id, guest) != null) {
         throw new ProtocolViolation("the other head announced a session twice");
       }
@@ -123,10 +123,10 @@ final class ReceivedCommands {
 
   private void begin(long id, ByteBuffer message) throws ProtocolViolation {
     var one = new Running(id, message);
-    if (running.putIfAbsent(id, one) != null || running.size() > MOST_COMMANDS) {
+    if (running.putIfAbsent(id, one) != null || running.size() > MAX_COMMANDS) {
       throw new ProtocolViolation("the other head sent more commands than it may send");
     }
-    ByteBuffer came = LinkSession.dataBehind(message);
+    ByteBuffer came = LinkSession.inlineData(message);
     if (came.hasRemaining()) {
       one.take(came);
     } else if (pages.tryAcquire(one.pages())) {
@@ -142,20 +142,20 @@ final class ReceivedCommands {
   /** Handles the loss of the link. No further command starts to modify anything. */
   void lost() {
     lost = true;
-    guests.values().forEach(Guest::close);
+    guests.values().forEach(RemoteSession::close);
   }
 
   /** A command that the other head has forwarded. */
   private final class Running implements ScsiCommand.Caller {
     private final long id;
-    private final @Nullable Guest guest;
+    private final @Nullable RemoteSession guest;
     private final UUID unit;
     private final byte[] cdb;
     private final boolean sends;
-    private final Place there;
+    private final Region there;
     private final boolean visits;
     private final long version;
-    private volatile Counts counts;
+    private volatile Validity counts;
     private volatile @Nullable ScsiCommand command;
     private volatile boolean aborted;
 
@@ -181,35 +181,35 @@ final class ReceivedCommands {
      * @param nanos how long the initiator is certain to keep waiting for the command
      * @param waits how long the command may wait before it starts
      */
-    private record Counts(long ping, long nanos, long waits) {
-      static Counts read(ByteBuffer message) {
-        return new Counts(message.getLong(), message.getLong(), message.getLong());
+    private record Validity(long ping, long nanos, long waits) {
+      static Validity read(ByteBuffer message) {
+        return new Validity(message.getLong(), message.getLong(), message.getLong());
       }
     }
 
     Running(long id, ByteBuffer message) throws ProtocolViolation {
       this.id = id;
       this.guest = guests.get(message.getLong());
-      this.unit = ProxyWord.uuid(message);
+      this.unit = ProxyMessageType.uuid(message);
       int length = message.getInt();
-      if (length <= 0 || length > LONGEST_CDB) {
+      if (length <= 0 || length > MAX_CDB_BYTES) {
         throw new ProtocolViolation("a CDB of %d bytes".formatted(length));
       }
       this.cdb = new byte[length];
       int at = message.position();
-      message.get(cdb).position(at + LONGEST_CDB);
+      message.get(cdb).position(at + MAX_CDB_BYTES);
       this.sends = message.getInt() == SENDS;
-      this.there = Place.read(message);
+      this.there = Region.read(message);
       if (there.length() <= 0 || there.length() > AlignedBuffers.LARGEST) {
         throw new ProtocolViolation("a command with " + there);
       }
-      this.counts = Counts.read(message);
+      this.counts = Validity.read(message);
       this.visits = message.getInt() != 0;
       this.version = message.getLong();
     }
 
     void counts(ByteBuffer message) {
-      counts = Counts.read(message);
+      counts = Validity.read(message);
     }
 
     @Override
@@ -223,13 +223,13 @@ final class ReceivedCommands {
 
     @Override
     public long countsFor() {
-      Counts now = counts;
+      Validity now = counts;
       return left(now.ping, now.nanos);
     }
 
     @Override
     public long mayWaitFor() {
-      Counts now = counts;
+      Validity now = counts;
       return left(now.ping, now.waits);
     }
 
@@ -243,7 +243,7 @@ final class ReceivedCommands {
      * because their data travels inline with the messages and only a few commands run at a time.
      */
     int pages() {
-      return link.takesLoaded(there.length())
+      return link.acceptsInline(there.length())
           ? 0
           : Math.ceilDiv(there.length(), AlignedBuffers.ALIGNMENT);
     }
@@ -252,9 +252,9 @@ final class ReceivedCommands {
     void fetch() {
       if (!sends) {
         link.begin(this::start);
-      } else if (hasRoom()) {
-        LinkAnswer begun = link.pull(there, data, this::fetched);
-        if (begun != LinkAnswer.WAIT) {
+      } else if (allocateBuffer()) {
+        LinkResult begun = link.pull(there, data, this::fetched);
+        if (begun != LinkResult.WAIT) {
           fetched(begun);
         }
       }
@@ -265,7 +265,7 @@ final class ReceivedCommands {
       if (!sends || came.remaining() != there.length()) {
         throw new ProtocolViolation("%d bytes for a command".formatted(came.remaining()));
       }
-      if (hasRoom()) {
+      if (allocateBuffer()) {
         data.put(came).flip();
         link.begin(this::start);
       }
@@ -275,22 +275,22 @@ final class ReceivedCommands {
      * Allocates a buffer for the data. If there is no memory, this method ends the command and
      * returns false.
      */
-    private boolean hasRoom() {
+    private boolean allocateBuffer() {
       try {
         data = AlignedBuffers.shared().acquire(there.length());
         return true;
       } catch (OutOfMemoryError e) {
         LOG.log(Level.WARNING, "{0}: no memory for a command: {1}", link, e.toString());
-        end(GuestResult.of(ScsiStatus.BUSY));
+        end(ForwardedResult.of(ScsiStatus.BUSY));
         return false;
       }
     }
 
-    private void fetched(LinkAnswer how) {
-      if (how == LinkAnswer.SUCCESS) {
+    private void fetched(LinkResult how) {
+      if (how == LinkResult.SUCCESS) {
         link.begin(this::start);
       } else {
-        end(GuestResult.of(ScsiStatus.BUSY)); // The other head has abandoned the command.
+        end(ForwardedResult.of(ScsiStatus.BUSY)); // The other head has abandoned the command.
       }
     }
 
@@ -298,18 +298,20 @@ final class ReceivedCommands {
     void start(Batch batch) {
       run(() -> {
         if (guest == null) {
-          end(GuestResult.of(ScsiStatus.BUSY)); // This head does not currently serve the target.
+          end(
+              ForwardedResult.of(
+                  ScsiStatus.BUSY)); // This head does not currently serve the target.
           return;
         }
         ScsiCommand taken = guest.take(unit, cdb, version);
         command = taken;
         if (aborted) {
-          end(GuestResult.of(ScsiStatus.UNANSWERED));
+          end(ForwardedResult.of(ScsiStatus.UNANSWERED));
           return;
         }
         visit = visits ? taken.visit() : null;
         if (visit == Visit.REFUSED) {
-          end(GuestResult.AGAIN);
+          end(ForwardedResult.AGAIN);
           return;
         }
         if (data != null) { // Use no more data than the CDB specifies.
@@ -334,7 +336,7 @@ final class ReceivedCommands {
       run(() -> {
         ScsiResult result = command.execute(data == null ? null : data.position(0), this);
         if (result == null) {
-          end(GuestResult.AGAIN);
+          end(ForwardedResult.AGAIN);
         } else {
           answer(result);
         }
@@ -360,8 +362,8 @@ final class ReceivedCommands {
       }
     }
 
-    private static GuestResult failed() {
-      return new GuestResult(
+    private static ForwardedResult failed() {
+      return new ForwardedResult(
           ScsiStatus.CHECK_CONDITION, Sense.INTERNAL_FAILURE.encode(false), 0, 0, null);
     }
 
@@ -371,43 +373,46 @@ final class ReceivedCommands {
       int length = returned == null ? 0 : returned.remaining();
       if (length == 0) {
         result.release();
-        end(new GuestResult(result.status(), result.sense(), 0, 0, null));
+        end(new ForwardedResult(result.status(), result.sense(), 0, 0, null));
       } else if (sends || length > there.length()) {
         result.release();
         end(failed());
       } else {
-        GuestResult said =
-            complete(new GuestResult(result.status(), result.sense(), length, 0, null));
-        Consumer<ByteBuffer> content = message -> said.write(ProxyWord.RESULT.begin(message));
+        ForwardedResult said =
+            complete(new ForwardedResult(result.status(), result.sense(), length, 0, null));
+        Consumer<ByteBuffer> content =
+            message -> said.write(ProxyMessageType.RESULT.begin(message));
         Runnable whenGone =
             () -> {
               result.release();
               free();
             };
         running.remove(id);
-        LinkAnswer begun =
-            link.takesLoaded(length)
-                ? link.sendLoaded(id, content, returned, whenGone)
+        LinkResult begun =
+            link.acceptsInline(length)
+                ? link.sendInline(id, content, returned, whenGone)
                 : link.push(returned, there.part(0, length), id, content, _ -> whenGone.run());
-        if (begun != LinkAnswer.WAIT && begun != LinkAnswer.SUCCESS) {
+        if (begun != LinkResult.WAIT && begun != LinkResult.SUCCESS) {
           result.release();
-          end(GuestResult.of(ScsiStatus.BUSY));
+          end(ForwardedResult.of(ScsiStatus.BUSY));
         }
       }
     }
 
-    private GuestResult complete(GuestResult result) {
-      GuestResult ofVisit = visits && visit == null ? result.of(Visit.REFUSED) : result.of(visit);
+    private ForwardedResult complete(ForwardedResult result) {
+      ForwardedResult ofVisit =
+          visits && visit == null ? result.of(Visit.REFUSED) : result.of(visit);
       return guest == null ? ofVisit : ofVisit.withBlocks(guest.blocks(unit));
     }
 
     /** Reports to the other head that the command has ended and will have no further effect. */
-    private void end(GuestResult result) {
-      GuestResult said = complete(result);
+    private void end(ForwardedResult result) {
+      ForwardedResult said = complete(result);
       running.remove(id);
       free();
-      LinkAnswer sent = link.send(id, message -> said.write(ProxyWord.RESULT.begin(message)));
-      if (sent == LinkAnswer.BUSY) {
+      LinkResult sent =
+          link.send(id, message -> said.write(ProxyMessageType.RESULT.begin(message)));
+      if (sent == LinkResult.BUSY) {
         link.end(
             "there is no room to send a response"); // Otherwise the other head would wait forever.
       }

@@ -6,8 +6,8 @@ import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.state.LunGate;
 import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordCopy;
 import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.RecordCopy;
 import io.mirrorctl.scsi.state.Turns;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -39,13 +39,13 @@ public final class SharedGate implements LunGate {
    */
   private static final long ATTEMPT = TimeUnit.SECONDS.toNanos(1);
 
-  private static final Duration AFTER_FAILURE = Duration.ofMillis(100);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(100);
 
   private final HeadGates gates;
   private final UUID array;
   private final Env env;
-  private final KeptRecord kept;
-  private final RecordCopy copy;
+  private final ClusterLunStore kept;
+  private final LunRecordCopy copy;
   private final GateLock lock;
 
   /** Serializes the use of the lock and the draining and opening of the copy. */
@@ -64,9 +64,9 @@ public final class SharedGate implements LunGate {
     this.gates = gates;
     this.array = array;
     this.env = gates.env();
-    this.kept = new KeptRecord(gates, array);
-    this.copy = new RecordCopy(kept, identity, env);
-    this.lock = new GateLock(gates, array, this::giveWaySoon);
+    this.kept = new ClusterLunStore(gates, array);
+    this.copy = new LunRecordCopy(kept, identity, env);
+    this.lock = new GateLock(gates, array, this::scheduleYield);
     this.use = new Turns(env);
     this.restorer = copy::restore;
   }
@@ -96,11 +96,11 @@ public final class SharedGate implements LunGate {
     use.take();
     try {
       copy.drain(); // Admit no commands until the record is known.
-      lock.rest();
-      long deadline = env.ticker().read() + gates.patience();
+      lock.downgradeAll();
+      long deadline = env.ticker().read() + gates.gateTimeoutNanos();
       while (!copy.isKnown() && !copy.isLost()) {
         if (env.ticker().read() - deadline >= 0) {
-          gates.waitedInVain();
+          gates.recordTimeout();
           break;
         }
         attempt();
@@ -123,9 +123,9 @@ public final class SharedGate implements LunGate {
 
   private void beginLate() {
     try {
-      while (!copy.isKnown() && !copy.isOver()) {
+      while (!copy.isKnown() && !copy.isStopped()) {
         if (!tryToBegin()) {
-          env.sleep(AFTER_FAILURE);
+          env.sleep(RETRY_DELAY);
         } else if (copy.isLost()) {
           env.sleep(Duration.ofSeconds(1)); // Wait for an operator to intervene.
         }
@@ -144,13 +144,13 @@ public final class SharedGate implements LunGate {
     copy.changes().take(); // A change that began before the record was lost may hold the turn.
     use.take();
     try {
-      if (!copy.isKnown() && !copy.isOver()) {
+      if (!copy.isKnown() && !copy.isStopped()) {
         attempt();
       }
       return true;
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "array {0} will be retried: {1}", array, e.getMessage());
-      rest();
+      downgradeLocks();
       return false;
     } finally {
       use.end();
@@ -158,9 +158,11 @@ public final class SharedGate implements LunGate {
     }
   }
 
-  private void rest() {
+  private void downgradeLocks() {
     try {
-      lock.rest(); // Otherwise, heads that find no record would each assume that the other has it.
+      lock
+          .downgradeAll(); // Otherwise, heads that find no record would each assume that the other
+                           // has it.
     } catch (IOException e) {
       // This node is out of the cluster.
       LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
@@ -175,7 +177,7 @@ public final class SharedGate implements LunGate {
     if (kept.load().isEmpty()) {
       if (!copy.isLost()
           && !lock.isShared()) { // Otherwise a head that has a copy of the record rewrites it.
-        copy.lose();
+        copy.markLost();
       }
       kept.pause();
       return;
@@ -191,8 +193,8 @@ public final class SharedGate implements LunGate {
       } else if (lock.enter(soon)) {
         copy.serve(kept.known());
       }
-    } catch (KeptRecord.LostException e) { // The record was lost in the meantime.
-      lock.rest();
+    } catch (ClusterLunStore.LostException e) { // The record was lost in the meantime.
+      lock.downgradeAll();
     }
   }
 
@@ -272,8 +274,8 @@ public final class SharedGate implements LunGate {
   }
 
   @Override
-  public void giveBack() throws IOException {
-    lock.giveBack(copy.record().version());
+  public void releaseExclusive() throws IOException {
+    lock.downgradeToShared(copy.record().version());
   }
 
   @Override
@@ -299,29 +301,29 @@ public final class SharedGate implements LunGate {
   // Changes made by other heads
 
   /** Handles another head's request to change the record. Called on the event loop. */
-  private void giveWaySoon() {
+  private void scheduleYield() {
     if (!wanted.getAndSet(true)) {
-      env.ioWhenPossible(this::giveWay);
+      env.ioWhenPossible(this::yieldGate);
     }
   }
 
-  private void giveWay() {
+  private void yieldGate() {
     use.take();
     try {
       wanted.set(false);
       if (copy.isKnown()
-          && !copy.isOver()) { // Otherwise this head does not participate in the gate.
+          && !copy.isStopped()) { // Otherwise this head does not participate in the gate.
         copy.drain();
         // A head that has not read the record yet may need it to be restored.
         gates.restore(array, restorer);
-        copy.outdate();
-        learn(lock.giveWay(copy::isOver));
+        copy.markPossiblyStale();
+        refreshRecord(lock.yieldToExclusive(copy::isStopped));
         reportDeaths(); // The head that made the last change may have died during it.
       }
     } catch (
-        KeptRecord.LostException
+        ClusterLunStore.LostException
             e) { // The record is lost, and the head that made the last change has died.
-      beginAnew();
+      restart();
     } catch (IOException e) {
       end(e);
     } finally {
@@ -333,9 +335,9 @@ public final class SharedGate implements LunGate {
    * Adopts the changes that other heads have made to the record, and resumes serving. Called when
    * PR has been granted and no command is in progress.
    */
-  private void learn(ValueBlock value) throws IOException {
+  private void refreshRecord(ValueBlock value) throws IOException {
     long version = copy.record().version();
-    if (!GateLock.tells(value, version)) {
+    if (!GateLock.hasVersion(value, version)) {
       LunRecord now = kept.known();
       if (now.version() != version) {
         copy.publish(now);
@@ -348,7 +350,7 @@ public final class SharedGate implements LunGate {
    * Starts over as at startup, because this head does not know the latest record. No command may be
    * in progress.
    */
-  private void beginAnew() {
+  private void restart() {
     copy.forget();
     LOG.log(
         Level.WARNING,
@@ -356,7 +358,7 @@ public final class SharedGate implements LunGate {
         array,
         LunState.LOST);
     try {
-      lock.letGo();
+      lock.downgradeGate();
       env.ioWhenPossible(this::beginLate);
     } catch (IOException e) {
       end(e);
@@ -367,7 +369,7 @@ public final class SharedGate implements LunGate {
 
   private void watchNodes() {
     gates.onViewChange(viewChanged);
-    if (copy.isOver()) { // The gate may have been closed just before.
+    if (copy.isStopped()) { // The gate may have been closed just before.
       unwatch();
     }
     viewChanged();
@@ -392,7 +394,7 @@ public final class SharedGate implements LunGate {
 
   /** Stops serving the unit on this head. Other heads may continue to serve it. */
   private void end(IOException why) {
-    if (!copy.isOver()) {
+    if (!copy.isStopped()) {
       copy.end();
       LOG.log(
           Level.WARNING,
@@ -414,7 +416,7 @@ public final class SharedGate implements LunGate {
     use.take();
     try {
       copy.drain();
-      copy.outdate();
+      copy.markPossiblyStale();
       lock.close();
     } catch (IOException e) {
       // The lock is released when the node's membership ends.

@@ -4,8 +4,8 @@ import static io.mirrorctl.iscsi.Login.LoginStatus.AUTHENTICATION_FAILED;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.iscsi.Login.LoginRefusal;
-import io.mirrorctl.iscsi.Targets.Chap;
-import io.mirrorctl.iscsi.Targets.Credentials;
+import io.mirrorctl.iscsi.TargetDirectory.Chap;
+import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import io.mirrorctl.iscsi.TextValues.TextOutput;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
@@ -26,7 +26,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class Authentication {
   private static final int CHALLENGE_BYTES = 32;
-  private static final int MOST_CHALLENGE_BYTES = 1024;
+  private static final int MAX_CHALLENGE_BYTES = 1024;
 
   private final List<Chap> known;
   private final boolean required;
@@ -87,7 +87,7 @@ final class Authentication {
     if (name != null || response != null) {
       Chap proved = check(name, response);
       if (theirIdentifier != null || theirChallenge != null) {
-        prove(proved, theirIdentifier, theirChallenge, out);
+        authenticateTarget(proved, theirIdentifier, theirChallenge, out);
       }
       state = State.DONE;
     } else if (theirIdentifier != null || theirChallenge != null) {
@@ -135,7 +135,7 @@ final class Authentication {
     Chap proved = null;
     for (Chap one :
         known) { // Compare all entries and both fields, so that timing does not reveal which one
-                 // was wrong.
+      // was wrong.
       Credentials expected = one.initiator();
       boolean sameUser = MessageDigest.isEqual(expected.user().getBytes(UTF_8), user);
       boolean sameSecret =
@@ -151,7 +151,7 @@ final class Authentication {
     return proved;
   }
 
-  private void prove(
+  private void authenticateTarget(
       Chap proved,
       @Nullable String theirIdentifier,
       @Nullable String theirChallenge,
@@ -166,7 +166,7 @@ final class Authentication {
         theirIdentifier == null ? OptionalInt.empty() : TextValues.number(theirIdentifier, 0, 255);
     byte[] question =
         Optional.ofNullable(theirChallenge).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
-    if (number.isEmpty() || question.length == 0 || question.length > MOST_CHALLENGE_BYTES) {
+    if (number.isEmpty() || question.length == 0 || question.length > MAX_CHALLENGE_BYTES) {
       throw failed("the initiator sent an invalid CHAP challenge");
     }
     if (MessageDigest.isEqual(question, challenge)) {

@@ -50,7 +50,7 @@ final class CommandWindow {
       throw new ProtocolViolation(
           "received command %d, expected %d".formatted(number, Integer.toUnsignedLong(next)));
     }
-    goOn(next + 1);
+    advance(next + 1);
     return true;
   }
 
@@ -60,10 +60,10 @@ final class CommandWindow {
    */
   void skip(int number) {
     skipped.add(number);
-    goOn(expected);
+    advance(expected);
   }
 
-  private void goOn(int from) {
+  private void advance(int from) {
     int next = from;
     while (!skipped.isEmpty() && skipped.remove(next)) {
       next++;

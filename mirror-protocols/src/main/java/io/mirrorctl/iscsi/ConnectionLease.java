@@ -80,7 +80,7 @@ final class ConnectionLease {
     return LENGTH.toNanos() - seen.nanosUntil(now());
   }
 
-  private boolean isYoung(Moment moment, Duration age) {
+  private boolean isWithin(Moment moment, Duration age) {
     return moment.nanosUntil(now()) < age.toNanos();
   }
 
@@ -93,11 +93,11 @@ final class ConnectionLease {
 
   /**
    * Returns whether a ping should be sent now. If so, the caller must call {@link #sending} or
-   * {@link #putOff}.
+   * {@link #deferPing}.
    */
   synchronized boolean wantsPing() {
-    boolean due = wanted != null || (busy && !isYoung(sent, PERIOD));
-    boolean underWay = unsent || (unanswered && isYoung(sent, LENGTH));
+    boolean due = wanted != null || (busy && !isWithin(sent, PERIOD));
+    boolean underWay = unsent || (unanswered && isWithin(sent, LENGTH));
     if (!due || underWay) {
       return false;
     }
@@ -116,7 +116,7 @@ final class ConnectionLease {
   }
 
   /** Records that the ping was not sent and remains due. */
-  synchronized void putOff() {
+  synchronized void deferPing() {
     unsent = false;
     busy = true;
   }
@@ -168,8 +168,8 @@ final class ConnectionLease {
   }
 
   /** Returns whether the initiator has kept an operation waiting for too long. */
-  synchronized boolean isGivenUp() {
-    return wanted != null && !isYoung(wanted, SILENCE);
+  synchronized boolean isTimedOut() {
+    return wanted != null && !isWithin(wanted, SILENCE);
   }
 
   /** Waits until the lease is valid. Returns false if it never will be. */

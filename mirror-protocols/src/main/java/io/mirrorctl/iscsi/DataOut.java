@@ -6,7 +6,7 @@ import io.mirrorctl.net.ProtocolViolation;
  * The state of the Data-Out sequences in which the data of a command arrives: an optional
  * unsolicited sequence, followed by one sequence for each R2T.
  *
- * <p>Threading: used by the reader thread, except for {@link #ask}.
+ * <p>Threading: used by the reader thread, except for {@link #solicit}.
  */
 final class DataOut {
   private int tag = Pdu.NO_TAG;
@@ -30,7 +30,7 @@ final class DataOut {
    * @param at the offset of the first byte after the immediate data
    * @param end the limit for unsolicited data
    */
-  static DataOut unasked(int at, int end) {
+  static DataOut unsolicited(int at, int end) {
     var data = new DataOut();
     data.at = at;
     data.end = end;
@@ -38,12 +38,12 @@ final class DataOut {
   }
 
   /** Returns the state for a command whose data arrives only on request. */
-  static DataOut whenAsked() {
+  static DataOut solicitedOnly() {
     return new DataOut();
   }
 
   /** Starts a solicited sequence, and returns its number, which is also its tag. */
-  int ask(long from, int length) {
+  int solicit(long from, int length) {
     tag = asked++;
     number = 0;
     at = from;

@@ -3,15 +3,15 @@ package io.mirrorctl.iscsi;
 import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
-import io.mirrorctl.iscsi.IscsiSessions.Ends;
+import io.mirrorctl.iscsi.IscsiSessionRegistry.SessionKey;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginStatus;
-import io.mirrorctl.net.ConnectionWatch;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
-import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.StallTimer;
 import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.Nexus;
 import java.io.IOException;
@@ -33,15 +33,16 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: {@link #run} runs in its own thread; the other methods may be called from any
  * thread.
  */
-final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiSession.Fate {
+final class IscsiConnection
+    implements Runnable, ConnectionWatchdog.Watched, IscsiSession.LifecycleListener {
   private static final System.Logger LOG = System.getLogger(IscsiConnection.class.getName());
 
-  private static final long GIVING_WAY_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long EVICTION_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(1);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(1);
 
   /** The delay before the response to a login that failed authentication. */
-  private static final Duration PENALTY = Duration.ofSeconds(1);
+  private static final Duration AUTH_FAILURE_DELAY = Duration.ofSeconds(1);
 
   /** The services that the server provides to a connection. */
   interface Owner {
@@ -52,7 +53,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     void over(IscsiConnection connection);
   }
 
-  private final Line line;
+  private final PeerSocket line;
   private final String peer;
   private final InetAddress from;
   private final InetSocketAddress reached;
@@ -61,18 +62,19 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
   private final long arrival;
   private final CountDownLatch over = new CountDownLatch(1);
 
-  private final ByteBuffer inputMemory = AlignedBuffers.shared().acquire(Input.BUFFER_BYTES);
+  private final ByteBuffer inputMemory =
+      AlignedBuffers.shared().acquire(ConnectionInput.BUFFER_BYTES);
 
-  private volatile boolean late;
-  private volatile @Nullable String endedWhy;
+  private volatile boolean loginTimedOut;
+  private volatile @Nullable String endReason;
   private volatile @Nullable IscsiSession session;
   private volatile Instant since = Instant.EPOCH;
-  private volatile @Nullable Ends ends;
+  private volatile @Nullable SessionKey ends;
 
   /**
    * The quota against which this connection is counted; initially the quota of logins in progress.
    */
-  private Quota place;
+  private Quota quota;
 
   /**
    * Creates a connection. The caller must already have counted it against the quota of logins in
@@ -83,7 +85,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
    * @param reached the local end of the connection
    */
   IscsiConnection(
-      Line line,
+      PeerSocket line,
       String peer,
       InetAddress from,
       InetSocketAddress reached,
@@ -96,7 +98,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     this.server = server;
     this.owner = owner;
     this.arrival = server.env().ticker().read();
-    this.place = server.logins();
+    this.quota = server.logins();
   }
 
   /** Moves this connection to another quota. Returns false if that quota is exhausted. */
@@ -104,13 +106,13 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     if (!next.tryTake()) {
       return false;
     }
-    place.give();
-    place = next;
+    quota.give();
+    quota = next;
     return true;
   }
 
   /** Returns whether this connection comes from the given address and is still logging in. */
-  boolean logsInFrom(InetAddress address) {
+  boolean isLoggingInFrom(InetAddress address) {
     return session == null && from.equals(address);
   }
 
@@ -120,14 +122,14 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
   }
 
   /** Aborts this unfinished login to make room for a new login from the same address. */
-  void giveWay() {
+  void evictLogin() {
     LOG.log(
         Level.INFO,
         "iscsi {0}: closed during login to make room for other logins from the same address",
         peer);
     line.abort();
     try {
-      boolean _ = awaitOver(GIVING_WAY_NANOS);
+      boolean _ = awaitClosed(EVICTION_TIMEOUT_NANOS);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     }
@@ -139,8 +141,8 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
   }
 
   /** Returns whether this connection has a session with the given target. */
-  boolean isAt(String target) {
-    Ends known = ends;
+  boolean hasSessionWith(String target) {
+    SessionKey known = ends;
     return known != null && known.target().equals(target);
   }
 
@@ -159,7 +161,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
    * Returns the reason for terminating an older session of the same initiator port. If the
    * addresses differ, the text warns that two hosts may share an initiator name.
    */
-  String replaces(IscsiConnection before) {
+  String replacementReason(IscsiConnection before) {
     return from.equals(before.from)
         ? "replaced by a new login"
         : ("replaced by a new login from %s, which has the same initiator name as %s; if"
@@ -169,7 +171,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
 
   /** Terminates the connection as if it had been lost, without waiting for it to close. */
   void end(String why) {
-    endedWhy = why;
+    endReason = why;
     IscsiSession begun = session;
     if (begun == null) {
       line.abort();
@@ -185,7 +187,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
   }
 
   /** Waits until the connection has released all its resources. Returns false on timeout. */
-  boolean awaitOver(long nanos) throws InterruptedException {
+  boolean awaitClosed(long nanos) throws InterruptedException {
     return over.await(nanos, TimeUnit.NANOSECONDS);
   }
 
@@ -193,10 +195,10 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
    * Waits until the connection has released all its resources, or is known to have still been open
    * when the later connection arrived, or the deadline passes.
    */
-  void awaitOverOrOpen(IscsiConnection later, long until) throws InterruptedException {
+  void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {
-      line.askWhetherOpen();
-      if (awaitOver(LOOK_AGAIN_NANOS)) {
+      line.requestOpenCheck();
+      if (awaitClosed(POLL_INTERVAL_NANOS)) {
         return;
       }
     }
@@ -211,7 +213,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "iscsi {0}: closed, {1}", peer, e.getMessage());
     } catch (IOException e) {
-      if (late) {
+      if (loginTimedOut) {
         LOG.log(Level.WARNING, "iscsi {0}: closed, the login took too long", peer);
       } else {
         LOG.log(Level.DEBUG, "iscsi {0}: connection lost during login: {1}", peer, e.toString());
@@ -234,10 +236,10 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
    */
   private @Nullable IscsiSession login() throws IOException, InterruptedException {
     Transport transport = Transport.plain(line);
-    var patience = new Patience(server.env().ticker(), server.config().stallLimit());
-    var pdu = new PduReader(new Input(transport, inputMemory), patience);
+    var patience = new StallTimer(server.env().ticker(), server.config().stallLimit());
+    var pdu = new PduReader(new ConnectionInput(transport, inputMemory), patience);
     var login = new Login(server.targets(), server.env().random());
-    var responses = new LoginResponses(transport);
+    var responses = new LoginPduCodec(transport);
     while (pdu.next()) {
       LoginAnswer answer = login.answer(responses.request(pdu));
       if (answer.agreed().isPresent()) {
@@ -268,20 +270,20 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
       LoginAnswer answer,
       Transport transport,
       PduReader pdu,
-      Patience patience,
-      LoginResponses responses)
+      StallTimer patience,
+      LoginPduCodec responses)
       throws InterruptedException {
-    Agreed agreed = answer.agreed().orElseThrow();
+    LoginParameters agreed = answer.agreed().orElseThrow();
     Nexus nexus = null;
     if (agreed.target().isPresent()) {
-      var wanted = new Ends(agreed.initiator(), agreed.target().get(), agreed.group());
+      var wanted = new SessionKey(agreed.initiator(), agreed.target().get(), agreed.group());
       if (!server.sessions().enter(wanted, this)) {
         return LoginAnswer.refused(
             LoginStatus.SERVICE_UNAVAILABLE,
             "commands of the session that this login replaces are still in flight on a disk");
       }
       ends = wanted;
-      server.sessions().awaitLeft(wanted, this);
+      server.sessions().awaitAbandonedSessions(wanted, this);
     }
     // The session quota is taken only now, because a replaced session had to release its share
     // first.
@@ -298,7 +300,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
           .refused(
               agreed.initiator().name(), peer, "it looked for targets, and none is offered to it");
     }
-    Ends known = ends;
+    SessionKey known = ends;
     if (known != null) {
       try {
         nexus =
@@ -309,12 +311,12 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
                     known.initiator(),
                     known.group(),
                     () -> end("the target is not offered to the initiator any more"));
-      } catch (Targets.Unavailable e) {
+      } catch (TargetDirectory.Unavailable e) {
         return LoginAnswer.refused(LoginStatus.SERVICE_UNAVAILABLE, e.getMessage());
       }
     }
     since = server.env().wallClock().instant();
-    pdu.agreed(agreed);
+    pdu.applyLoginParameters(agreed);
     IscsiSession begun;
     try {
       begun =
@@ -337,14 +339,14 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
       throw e;
     }
     session = begun;
-    String why = endedWhy;
+    String why = endReason;
     if (why != null) {
       begun.cut(why, Level.INFO);
     }
     return answer;
   }
 
-  private void refuse(String initiator, LoginAnswer answer, LoginResponses responses)
+  private void refuse(String initiator, LoginAnswer answer, LoginPduCodec responses)
       throws IOException, InterruptedException {
     LOG.log(Level.WARNING, "iscsi {0} {1}: login refused, {2}", peer, initiator, answer.reason());
     server.targets().refused(initiator, peer, answer.reason());
@@ -354,15 +356,15 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
         // guessing.
         return;
       }
-      server.env().sleep(PENALTY);
+      server.env().sleep(AUTH_FAILURE_DELAY);
     }
     responses.send(answer, 0);
   }
 
   @Override
-  public void look(long now) {
-    if (now - arrival > server.config().loginLimit().toNanos() && !late) {
-      late = true;
+  public void check(long now) {
+    if (now - arrival > server.config().loginLimit().toNanos() && !loginTimedOut) {
+      loginTimedOut = true;
       line.abort();
     }
   }
@@ -387,7 +389,7 @@ final class IscsiConnection implements Runnable, ConnectionWatch.Watched, IscsiS
       server.sessions().leave(ends, this);
     }
     AlignedBuffers.shared().release(inputMemory);
-    place.give();
+    quota.give();
     over.countDown();
     owner.over(this);
   }

@@ -13,7 +13,7 @@ import java.util.regex.Pattern;
  * names of its guests, and targetcli copies them from host names into target names.
  */
 public final class IscsiName {
-  static final int MOST_BYTES = 223;
+  static final int MAX_BYTES = 223;
 
   private static final Pattern FORM =
       Pattern.compile(
@@ -59,11 +59,11 @@ public final class IscsiName {
    */
   public static String of(String text) {
     String name = Ascii.toLowerCase(text);
-    if (name.length() > MOST_BYTES || !FORM.matcher(name).matches()) {
+    if (name.length() > MAX_BYTES || !FORM.matcher(name).matches()) {
       throw new IllegalArgumentException(
           ("\"%s\" is not a valid iSCSI name, such as iqn.2026-01.com.example:disks; it"
                   + " may contain only letters, digits and .:-_, and at most %d characters")
-              .formatted(text, MOST_BYTES));
+              .formatted(text, MAX_BYTES));
     }
     return name;
   }

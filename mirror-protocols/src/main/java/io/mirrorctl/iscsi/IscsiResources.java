@@ -2,8 +2,8 @@ package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.ConnectionTerms;
-import io.mirrorctl.net.ConnectionWatch;
+import io.mirrorctl.net.ConnectionResources;
+import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Quota;
 
 /**
@@ -20,13 +20,13 @@ import io.mirrorctl.net.Quota;
 record IscsiResources(
     Env env,
     IscsiConfig config,
-    Targets targets,
+    TargetDirectory targets,
     ByteBudget little,
     ByteBudget asked,
     ByteBudget unasked,
     Quota extraThreads,
-    ConnectionWatch watch,
-    IscsiSessions sessions,
+    ConnectionWatchdog watch,
+    IscsiSessionRegistry sessions,
     Quota logins,
     Quota places,
     Quota discoveries,
@@ -43,7 +43,7 @@ record IscsiResources(
    */
   private static final int THREADS = 2048;
 
-  static IscsiResources of(IscsiConfig config, Targets targets, Env env) {
+  static IscsiResources of(IscsiConfig config, TargetDirectory targets, Env env) {
     long asked = config.inFlightBytes() / 4 * 3;
     long unasked = config.inFlightBytes() - asked;
     return new IscsiResources(
@@ -54,15 +54,15 @@ record IscsiResources(
         new ByteBudget(asked, config.inFlightBytes() / 4),
         new ByteBudget(unasked, unasked),
         new Quota(THREADS),
-        new ConnectionWatch(env),
-        new IscsiSessions(env.ticker()),
+        new ConnectionWatchdog(env),
+        new IscsiSessionRegistry(env.ticker()),
         new Quota(config.logins()),
         new Quota(config.sessions()),
         new Quota(config.logins()),
         new Quota(config.logins()));
   }
 
-  ConnectionTerms terms() {
-    return new ConnectionTerms(env, watch, extraThreads, REQUESTS, config.stallLimit());
+  ConnectionResources terms() {
+    return new ConnectionResources(env, watch, extraThreads, REQUESTS, config.stallLimit());
   }
 }

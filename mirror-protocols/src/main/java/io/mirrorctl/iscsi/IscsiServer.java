@@ -4,8 +4,8 @@ import com.google.common.base.Ticker;
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Line;
 import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.Closeable;
 import java.io.IOException;
@@ -26,7 +26,7 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.function.Consumer;
 
 /**
- * An iSCSI server that exports the logical units of {@link Targets} to initiators.
+ * An iSCSI server that exports the logical units of {@link TargetDirectory} to initiators.
  *
  * <p>Threading: thread-safe. Every connection has at least one thread of {@link Env#io}.
  *
@@ -38,7 +38,7 @@ public final class IscsiServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiServer.class.getName());
 
   /** The maximum time that shutdown waits for hosts to accept the final message. */
-  private static final Duration GOODBYE = Duration.ofSeconds(1);
+  private static final Duration SHUTDOWN_NOTICE_TIMEOUT = Duration.ofSeconds(1);
 
   private static final Comparator<IscsiConnection> OLDEST =
       Comparator.comparingLong(IscsiConnection::arrival);
@@ -52,7 +52,7 @@ public final class IscsiServer implements Closeable {
    * connections.
    */
   @GuardedBy("itself")
-  private final Map<String, TargetTraffic> past = new TreeMap<>();
+  private final Map<String, TargetTraffic> closedSessionTraffic = new TreeMap<>();
 
   private volatile boolean closed;
 
@@ -70,7 +70,7 @@ public final class IscsiServer implements Closeable {
    *     has been started
    */
   public static IscsiServer start(
-      IscsiConfig config, Targets targets, Consumer<List<Endpoint>> listens, Env env)
+      IscsiConfig config, TargetDirectory targets, Consumer<List<Endpoint>> listens, Env env)
       throws IOException {
     List<Listener> listeners = Listener.openAll(config.portals(), config.allowed());
     var server = new IscsiServer(IscsiResources.of(config, targets, env), listeners);
@@ -89,10 +89,10 @@ public final class IscsiServer implements Closeable {
     InetAddress from = ((InetSocketAddress) socket.getRemoteAddress()).getAddress();
     int most = server.config().logins();
     List<IscsiConnection> same =
-        connections.stream().filter(one -> one.logsInFrom(from)).sorted(OLDEST).toList();
+        connections.stream().filter(one -> one.isLoggingInFrom(from)).sorted(OLDEST).toList();
     if (same.size()
         >= most - most / 4) { // A quarter of the login quota is reserved for other addresses.
-      same.getFirst().giveWay();
+      same.getFirst().evictLogin();
     }
     if (!server.logins().tryTake()) {
       LOG.log(Level.WARNING, "iscsi {0}: closed, too many logins are in progress", peer);
@@ -102,7 +102,7 @@ public final class IscsiServer implements Closeable {
     IscsiConnection connection;
     try {
       var reached = (InetSocketAddress) socket.getLocalAddress();
-      var line = new Line(socket, server.env().ticker());
+      var line = new PeerSocket(socket, server.env().ticker());
       connection = new IscsiConnection(line, peer, from, reached, server, new Owner());
     } catch (IOException | RuntimeException | Error e) {
       server.logins().give();
@@ -130,13 +130,16 @@ public final class IscsiServer implements Closeable {
     public void endAll(String target, String why) {
       // Collect the connections first, because initiators reconnect while other sessions are still
       // being terminated.
-      connections.stream().filter(one -> one.isAt(target)).toList().forEach(one -> one.end(why));
+      connections.stream()
+          .filter(one -> one.hasSessionWith(target))
+          .toList()
+          .forEach(one -> one.end(why));
     }
 
     @Override
     public void over(IscsiConnection connection) {
-      synchronized (past) {
-        connection.status().ifPresent(session -> count(session, past));
+      synchronized (closedSessionTraffic) {
+        connection.status().ifPresent(session -> count(session, closedSessionTraffic));
         connections.remove(connection);
       }
     }
@@ -169,8 +172,8 @@ public final class IscsiServer implements Closeable {
    * Returns the traffic of each target since the server started, including that of closed sessions.
    */
   public Map<String, TargetTraffic> traffic() {
-    synchronized (past) {
-      Map<String, TargetTraffic> all = new TreeMap<>(past);
+    synchronized (closedSessionTraffic) {
+      Map<String, TargetTraffic> all = new TreeMap<>(closedSessionTraffic);
       sessions().forEach(session -> count(session, all));
       return all;
     }
@@ -201,10 +204,10 @@ public final class IscsiServer implements Closeable {
       for (IscsiSession session : sessions) {
         session.awaitAnswered(until - ticker.read());
       }
-      sessions.forEach(IscsiSession::sayGoodbye);
-      long told = ticker.read() + GOODBYE.toNanos();
+      sessions.forEach(IscsiSession::sendShutdownNotice);
+      long told = ticker.read() + SHUTDOWN_NOTICE_TIMEOUT.toNanos();
       for (IscsiSession session : sessions) {
-        session.awaitGoodbye(told - ticker.read());
+        session.awaitShutdownNotice(told - ticker.read());
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -213,7 +216,7 @@ public final class IscsiServer implements Closeable {
     all.forEach(connection -> connection.end("closed by the server"));
     try {
       for (IscsiConnection connection : all) {
-        connection.awaitOver(Long.MAX_VALUE);
+        connection.awaitClosed(Long.MAX_VALUE);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();

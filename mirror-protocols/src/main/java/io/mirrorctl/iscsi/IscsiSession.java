@@ -4,9 +4,9 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.iscsi.IscsiServer.SessionStatus;
-import io.mirrorctl.net.ConnectionWatch;
-import io.mirrorctl.net.Exchange;
-import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.RequestDispatcher;
+import io.mirrorctl.net.StallTimer;
 import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
@@ -25,31 +25,33 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * An iSCSI session in the full feature phase. It applies the initiator's requests to logical units.
- * The {@link Exchange} handles receiving, scheduling and sending the messages.
+ * The {@link RequestDispatcher} handles receiving, scheduling and sending the messages.
  *
  * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
  * which may be before the session has ended. The other methods are thread-safe.
  */
 final class IscsiSession
-    implements Exchange.Protocol<Message, Message>, IscsiTask.Owner, ConnectionWatch.Watched {
+    implements RequestDispatcher.Protocol<IscsiMessage, IscsiMessage>,
+        IscsiTask.Owner,
+        ConnectionWatchdog.Watched {
   private static final System.Logger LOG = System.getLogger(IscsiSession.class.getName());
 
-  private static final long LOOK_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long DATA_CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /** The maximum number of queued notices. Each command needs at most two at a time. */
-  private static final int MOST_NOTICES = 4 * CommandWindow.SIZE;
+  private static final int MAX_NOTICES = 4 * CommandWindow.SIZE;
 
   /**
    * The maximum time that a new login waits for all heads to release the resources of the old
    * session.
    */
-  private static final Duration FREEING = Duration.ofSeconds(1);
+  private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
 
   /**
    * Receives the lifecycle events of a session. It is implemented by the code that started the
    * session.
    */
-  interface Fate {
+  interface LifecycleListener {
     /** Called when the session is about to end for a reason other than a logout. */
     void lost(String why);
 
@@ -61,16 +63,16 @@ final class IscsiSession
   }
 
   private final IscsiResources server;
-  private final Agreed agreed;
+  private final LoginParameters agreed;
   private final @Nullable Nexus nexus;
-  private final Fate fate;
-  private final Patience arriving;
+  private final LifecycleListener fate;
+  private final StallTimer receiveTimeout;
   private final MessageReader reader;
   private final TaskTable tasks = new TaskTable();
   private final CommandWindow window;
-  private final DataMemory memory;
+  private final SessionMemoryBudget memory;
   private final ConnectionLease lease;
-  private final Exchange<Message, Message> exchange;
+  private final RequestDispatcher<IscsiMessage, IscsiMessage> exchange;
 
   /** The number of notices that are waiting to be sent. */
   private final AtomicInteger notices = new AtomicInteger();
@@ -83,10 +85,10 @@ final class IscsiSession
    * The timeout of a discovery session, which must free its share of the quota for other
    * initiators; null in a normal session.
    */
-  private final @Nullable Patience discovering;
+  private final @Nullable StallTimer discoveryTimeout;
 
   /** The time of the last check for overdue write data; used by the connection watch. */
-  private long looked;
+  private long lastDataCheck;
 
   private volatile long lastLun;
 
@@ -116,22 +118,22 @@ final class IscsiSession
       String peer,
       Transport transport,
       PduReader pdu,
-      Patience patience,
-      Agreed agreed,
+      StallTimer patience,
+      LoginParameters agreed,
       int command,
       int status,
       @Nullable Nexus nexus,
       TextRequests texts,
       IscsiResources server,
-      Fate fate) {
+      LifecycleListener fate) {
     this.server = server;
     this.agreed = agreed;
     this.nexus = nexus;
     this.fate = fate;
-    this.arriving = patience;
+    this.receiveTimeout = patience;
     this.window = new CommandWindow(command);
     this.memory =
-        new DataMemory(
+        new SessionMemoryBudget(
             server.env(),
             server.little().share(),
             server.asked().share(),
@@ -139,7 +141,7 @@ final class IscsiSession
     this.lease = new ConnectionLease(server.env());
     this.reader = new MessageReader(this, pdu, agreed, window, memory, lease, texts);
     this.exchange =
-        new Exchange<>(
+        new RequestDispatcher<>(
             peer + " " + agreed.initiator().name(),
             transport,
             this,
@@ -149,12 +151,12 @@ final class IscsiSession
                 window,
                 lease,
                 this::dataArrives,
-                this::leaves,
+                this::retire,
                 AlignedBuffers.shared()),
             server.terms(),
             this::over);
-    this.looked = server.env().ticker().read();
-    this.discovering = nexus == null ? patience(0) : null;
+    this.lastDataCheck = server.env().ticker().read();
+    this.discoveryTimeout = nexus == null ? startDataTimeout(0) : null;
   }
 
   @Override
@@ -162,7 +164,7 @@ final class IscsiSession
     return exchange.toString();
   }
 
-  /** Serves the session in the calling thread; see {@link Exchange#serve}. */
+  /** Serves the session in the calling thread; see {@link RequestDispatcher#serve}. */
   void serve() {
     server.watch().add(this);
     exchange.serve();
@@ -182,15 +184,15 @@ final class IscsiSession
   }
 
   /** Notifies the initiator that the session is about to end. */
-  void sayGoodbye() {
+  void sendShutdownNotice() {
     endWanted = true;
-    tell(new Message.Event(Message.Event.SESSION_DROPPED));
+    sendNotice(new IscsiMessage.Event(IscsiMessage.Event.SESSION_DROPPED));
   }
 
   /**
    * Waits until the initiator has been notified that the session is ending, or the timeout expires.
    */
-  void awaitGoodbye(long nanos) throws InterruptedException {
+  void awaitShutdownNotice(long nanos) throws InterruptedException {
     boolean _ = goodbye.await(nanos, TimeUnit.NANOSECONDS);
   }
 
@@ -252,8 +254,8 @@ final class IscsiSession
    * Starts and returns a timeout within which the initiator must send the given number of data
    * bytes.
    */
-  Patience patience(int bytes) {
-    var patience = new Patience(exchange.ticker(), server.config().stallLimit());
+  StallTimer startDataTimeout(int bytes) {
+    var patience = new StallTimer(exchange.ticker(), server.config().stallLimit());
     patience.begin(bytes);
     return patience;
   }
@@ -262,17 +264,17 @@ final class IscsiSession
    * Sends a notice, which does not count as a response. Terminates the session if too many notices
    * are queued.
    */
-  void tell(Message.Notice notice) {
-    if (notices.incrementAndGet() > MOST_NOTICES) {
+  void sendNotice(IscsiMessage.Notice notice) {
+    if (notices.incrementAndGet() > MAX_NOTICES) {
       exchange.cut("closed, the initiator is not reading the messages sent to it", Level.WARNING);
     }
-    exchange.tell(notice);
+    exchange.send(notice);
   }
 
   /** Pings the initiator if a ping is due. */
   void ping() {
     if (lease.wantsPing()) {
-      tell(new Message.Ping(lastLun));
+      sendNotice(new IscsiMessage.Ping(lastLun));
     }
   }
 
@@ -282,17 +284,17 @@ final class IscsiSession
 
   /** Discards a command that has not been dispatched yet, without sending a response. */
   void forget(IscsiTask task) {
-    if (leaves(task)) {
+    if (retire(task)) {
       task.release();
     }
   }
 
   /** Completes a command that has not been dispatched yet with the given status. */
   void end(IscsiTask task, ScsiStatus status) {
-    if (leaves(task)) {
+    if (retire(task)) {
       task.refuse(status);
       task.release(); // Release now, because queued messages may be dropped when the session ends.
-      exchange.tell(task);
+      exchange.send(task);
     }
   }
 
@@ -301,7 +303,7 @@ final class IscsiSession
    * may then reuse the tag and send one more command. Returns false if the task has already been
    * removed.
    */
-  private boolean leaves(IscsiTask task) {
+  private boolean retire(IscsiTask task) {
     boolean first = tasks.remove(task);
     if (first && !task.isImmediate()) {
       window.ended();
@@ -317,12 +319,12 @@ final class IscsiSession
   }
 
   @Override
-  public @Nullable Message next() throws IOException {
+  public @Nullable IscsiMessage next() throws IOException {
     return reader.next();
   }
 
   @Override
-  public @Nullable Message tryNext() throws IOException {
+  public @Nullable IscsiMessage tryNext() throws IOException {
     return reader.tryNext();
   }
 
@@ -333,23 +335,23 @@ final class IscsiSession
 
   @Override
   public boolean isStalled(long now) {
-    return arriving.isOver(now);
+    return receiveTimeout.isExpired(now);
   }
 
   @Override
-  public boolean isGoodbye(Message request) {
+  public boolean isDisconnect(IscsiMessage request) {
     return false; // A logout requires a response.
   }
 
   @Override
-  public void taken(Message request) {
+  public void taken(IscsiMessage request) {
     if (request instanceof IscsiTask task) {
-      task.completed();
+      task.markDispatched();
     }
   }
 
   @Override
-  public void giveUp(Message request) {
+  public void discard(IscsiMessage request) {
     if (request instanceof IscsiTask task) {
       tasks.remove(task);
       task.release();
@@ -357,34 +359,34 @@ final class IscsiSession
   }
 
   @Override
-  public Message refused(Message request) {
+  public IscsiMessage refused(IscsiMessage request) {
     if (request instanceof IscsiTask task) {
       task.refuse(ScsiStatus.BUSY);
       task.releaseData();
     }
-    return new Message.Last(request);
+    return new IscsiMessage.Last(request);
   }
 
   @Override
-  public boolean start(Message request, Batch batch) {
+  public boolean start(IscsiMessage request, Batch batch) {
     return switch (request) {
       case IscsiTask task -> start(task, batch);
       case TaskManagement _ -> false;
-      case Message.Logout logout when logout.endsSession() -> {
+      case IscsiMessage.Logout logout when logout.endsSession() -> {
         exchange.drain(); // A write may still receive its data, but must no longer start.
         yield false;
       }
-      case Message.Answer answer -> {
+      case IscsiMessage.Answer answer -> {
         exchange.ended(answer);
         yield true;
       }
-      case Message.Notice notice ->
+      case IscsiMessage.Notice notice ->
           throw new IllegalStateException("a notice was submitted as a request: " + notice);
     };
   }
 
   private boolean start(IscsiTask task, Batch batch) {
-    if (task.isOld()) {
+    if (task.isExpired()) {
       task.refuse(ScsiStatus.BUSY);
     }
     if (task.hasEnded()) {
@@ -393,12 +395,12 @@ final class IscsiSession
     }
     int gives = task.gives();
     if (gives > 0 && !task.holdsMemory() && !memory.tryTake(task, gives)) {
-      memory.takeLater(task, gives, () -> exchange.undone(task));
+      memory.takeLater(task, gives, () -> exchange.executeOnThread(task));
       return true;
     }
     if (task
         .isLong()) { // Its thread will wait for the initiator, and this thread must keep reading.
-      exchange.undone(task);
+      exchange.executeOnThread(task);
       return true;
     }
     return task.start(batch);
@@ -406,7 +408,7 @@ final class IscsiSession
 
   @Override
   public void undone(IscsiTask task) {
-    exchange.undone(task);
+    exchange.executeOnThread(task);
   }
 
   /** Queues the response of a completed task. The calling thread must not be blocked. */
@@ -417,19 +419,20 @@ final class IscsiSession
   }
 
   @Override
-  public Message reply(Message request) {
+  public IscsiMessage reply(IscsiMessage request) {
     switch (request) {
       case IscsiTask task -> {
         execute(task);
         task.releaseData();
       }
-      case TaskManagement management -> uncut(() -> management.run(this));
-      case Message.Logout logout when logout.endsSession() -> {
+      case TaskManagement management -> runUntilInterrupted(() -> management.run(this));
+      case IscsiMessage.Logout logout when logout.endsSession() -> {
         endWanted = true;
-        uncut(this::leave);
+        runUntilInterrupted(this::leave);
       }
-      case Message.Answer _,
-          Message.Notice _ -> {} // These are never sent, because the session has been terminated.
+      case IscsiMessage.Answer _,
+          IscsiMessage.Notice
+              _ -> {} // These are never sent, because the session has been terminated.
     }
     return request;
   }
@@ -442,7 +445,7 @@ final class IscsiSession
    * Runs an action that is interrupted only when the connection closes. In that case the outcome is
    * not reported.
    */
-  private static void uncut(Waiting task) {
+  private static void runUntilInterrupted(Waiting task) {
     try {
       task.run();
     } catch (InterruptedException e) {
@@ -455,25 +458,25 @@ final class IscsiSession
     try {
       while (!task.hasEnded()) {
         if (exchange.isCut() || task.isAborted()) {
-          task.forsake();
-        } else if (task.isOld()) {
+          task.endWithoutResponse();
+        } else if (task.isExpired()) {
           task.refuse(ScsiStatus.BUSY);
         } else if (task.modifies() && !lease.isValid()) {
-          uncut(lease::await);
+          runUntilInterrupted(lease::await);
         } else if (task.execute()) {
-          moveOn(task);
+          advanceToNextPiece(task);
         }
       }
     } finally {
       if (isLong) {
-        uncut(() -> letGo(task));
+        runUntilInterrupted(() -> abandonRemainder(task));
       }
     }
   }
 
-  private void letGo(IscsiTask task) throws InterruptedException {
+  private void abandonRemainder(IscsiTask task) throws InterruptedException {
     try {
-      task.letGo();
+      task.abandonRemainder();
     } catch (TimeoutException e) {
       LOG.log(Level.WARNING, "{0}: {1}", this, e.getMessage());
     }
@@ -483,14 +486,14 @@ final class IscsiSession
    * Sends the data of the current piece to the initiator, or requests and waits for the data of the
    * next piece.
    */
-  private void moveOn(IscsiTask task) {
+  private void advanceToNextPiece(IscsiTask task) {
     if (task.returned() > 0) {
       var gone = new CountDownLatch(1);
-      tell(new Message.Part(task, gone));
+      sendNotice(new IscsiMessage.Part(task, gone));
       // The buffer is in use until the data has been sent.
       Uninterruptibles.awaitUninterruptibly(gone);
     }
-    task.goOn();
+    task.nextPiece();
     if (task.wanted() > 0) {
       reader.ask(task);
       task.awaitData();
@@ -502,7 +505,7 @@ final class IscsiSession
    */
   void abort(IscsiTask task) throws InterruptedException, TimeoutException {
     if (memory.forget(task)) {
-      task.forsake();
+      task.endWithoutResponse();
       ended(task);
     } else {
       task.abort();
@@ -537,58 +540,58 @@ final class IscsiSession
   }
 
   @Override
-  public Exchange.Ended gone(Message reply) {
+  public RequestDispatcher.Ended gone(IscsiMessage reply) {
     return switch (reply) {
       case IscsiTask task -> {
         readBytes.lazySet(readBytes.getPlain() + task.returned());
         task.release();
         tasks.signal();
-        yield task.isComplete() ? Exchange.Ended.REQUEST : Exchange.Ended.NOTHING;
+        yield task.isComplete() ? RequestDispatcher.Ended.REQUEST : RequestDispatcher.Ended.NOTHING;
       }
-      case Message.Last last -> {
-        Exchange.Ended _ = gone(last.message());
-        yield Exchange.Ended.REFUSED;
+      case IscsiMessage.Last last -> {
+        RequestDispatcher.Ended _ = gone(last.message());
+        yield RequestDispatcher.Ended.REFUSED;
       }
-      case Message.Logout logout when logout.endsSession() -> {
+      case IscsiMessage.Logout logout when logout.endsSession() -> {
         exchange.cut("logged out", Level.DEBUG);
-        yield Exchange.Ended.REQUEST;
+        yield RequestDispatcher.Ended.REQUEST;
       }
       case TaskManagement management when management.endsSessions() -> {
         fate.resetTarget();
-        yield Exchange.Ended.REQUEST;
+        yield RequestDispatcher.Ended.REQUEST;
       }
-      case Message.Notice notice -> {
+      case IscsiMessage.Notice notice -> {
         notices.decrementAndGet();
-        if (notice instanceof Message.Event) {
+        if (notice instanceof IscsiMessage.Event) {
           goodbye.countDown();
-        } else if (notice instanceof Message.Part part) {
+        } else if (notice instanceof IscsiMessage.Part part) {
           readBytes.lazySet(readBytes.getPlain() + part.task().returned());
           part.gone().countDown();
         }
-        yield Exchange.Ended.NOTHING;
+        yield RequestDispatcher.Ended.NOTHING;
       }
-      default -> Exchange.Ended.REQUEST;
+      default -> RequestDispatcher.Ended.REQUEST;
     };
   }
 
   // ---- session termination
 
   @Override
-  public void look(long now) {
+  public void check(long now) {
     ping();
-    if (lease.isGivenUp()) {
+    if (lease.isTimedOut()) {
       exchange.cut(
           "closed, the initiator has not answered a ping for %d s"
               .formatted(ConnectionLease.SILENCE.toSeconds()),
           Level.WARNING);
-    } else if (discovering != null && discovering.isOver(now)) {
+    } else if (discoveryTimeout != null && discoveryTimeout.isExpired(now)) {
       exchange.cut("closed, the discovery session timed out", Level.INFO);
-    } else if (now - looked > LOOK_NANOS) {
-      looked = now;
+    } else if (now - lastDataCheck > DATA_CHECK_INTERVAL_NANOS) {
+      lastDataCheck = now;
       if (tasks.all().stream().anyMatch(task -> task.isOverdue(now))) {
         exchange.cut(
             "closed, the initiator did not send the data of a write in time", Level.WARNING);
-      } else if (!lease.isValid() && tasks.all().stream().anyMatch(IscsiTask::fetches)) {
+      } else if (!lease.isValid() && tasks.all().stream().anyMatch(IscsiTask::isAwaitingData)) {
         lease.want(); // Other commands may be waiting for that write.
       }
     }
@@ -607,7 +610,7 @@ final class IscsiSession
   /** Cancels the commands that have not started on a device. */
   private void cancel() {
     memory.close();
-    uncut(this::abortAll);
+    runUntilInterrupted(this::abortAll);
   }
 
   private void over() {
@@ -638,6 +641,6 @@ final class IscsiSession
         server
             .env()
             .timer()
-            .schedule(() -> known.complete(null), FREEING.toNanos(), TimeUnit.NANOSECONDS);
+            .schedule(() -> known.complete(null), RELEASE_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS);
   }
 }

@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.StallTimer;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -29,12 +29,12 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: a task is handed from one thread to the next; only {@link #abort} may be called
  * concurrently.
  */
-final class IscsiTask implements Message, ScsiCommand.Caller {
+final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /**
    * The maximum time that a command may wait to reach the device. After that it is not executed,
    * because the initiator may be gone.
    */
-  private static final long LONGEST_WAIT = TimeUnit.SECONDS.toNanos(25);
+  private static final long MAX_WAIT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
   private static final ByteBuffer NOTHING = ByteBuffer.allocate(0);
 
@@ -86,7 +86,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   private volatile long sequenceBegan;
 
   /** The timeout for the data that the initiator still has to send. */
-  private volatile @Nullable Patience patience;
+  private volatile @Nullable StallTimer patience;
 
   private @Nullable ByteBuffer data;
   private int received;
@@ -173,7 +173,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   /** Returns whether the command has waited so long that it must no longer start. */
-  boolean isOld() {
+  boolean isExpired() {
     return mayWaitFor() <= 0;
   }
 
@@ -183,7 +183,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
    */
   @Override
   public long mayWaitFor() {
-    return moved > 0 ? Long.MAX_VALUE : arrival + LONGEST_WAIT - ticker.read();
+    return moved > 0 ? Long.MAX_VALUE : arrival + MAX_WAIT_NANOS - ticker.read();
   }
 
   // ---- data transfer
@@ -213,7 +213,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
    * Allocates a buffer of the given size and copies the received data into it. Returns false if
    * there is not enough memory.
    */
-  boolean makeRoom(int bytes) {
+  boolean allocateBuffer(int bytes) {
     ByteBuffer larger;
     try {
       larger = AlignedBuffers.shared().acquire(bytes);
@@ -257,22 +257,22 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   /**
    * Sets the timeout for the data that the initiator must now send. Null means that no data is due.
    */
-  void owes(@Nullable Patience until) {
+  void setDataTimeout(@Nullable StallTimer until) {
     patience = until;
   }
 
   /** Returns whether the initiator's data is overdue at the given ticker time. */
   boolean isOverdue(long now) {
-    Patience until = patience;
-    return until != null && (!complete || fetches()) && until.isOver(now);
+    StallTimer until = patience;
+    return until != null && (!complete || isAwaitingData()) && until.isExpired(now);
   }
 
   /** Returns an R2T that requests the missing data, up to the given number of bytes. */
   Ready ask(int most) {
-    DataOut sequences = dataOut == null ? DataOut.whenAsked() : dataOut;
+    DataOut sequences = dataOut == null ? DataOut.solicitedOnly() : dataOut;
     int length = Math.min(most, wanted - received);
     long from = moved + received;
-    Ready ready = new Ready(this, sequences.ask(from, length), from, length);
+    Ready ready = new Ready(this, sequences.solicit(from, length), from, length);
     expect(sequences);
     return ready;
   }
@@ -288,7 +288,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   private boolean takeWanted(PduReader pdu) throws IOException {
-    if (data == null || hasEnded() || (complete && !fetches())) {
+    if (data == null || hasEnded() || (complete && !isAwaitingData())) {
       return pdu.take(NOTHING);
     }
     boolean intact = pdu.take(data.position(received));
@@ -301,13 +301,13 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
    * executing and is not waiting for data.
    */
   synchronized void lost(Sense sense) {
-    if (!complete || fetches()) {
+    if (!complete || isAwaitingData()) {
       refuse(sense);
     }
   }
 
   /** Marks the task as having its data and being dispatched for execution. */
-  void completed() {
+  void markDispatched() {
     complete = true;
   }
 
@@ -354,7 +354,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
 
   @Override
   public boolean mayBegin() {
-    boolean may = !command.modifies() || (countsFor() > 0 && (begun || !isOld()));
+    boolean may = !command.modifies() || (countsFor() > 0 && (begun || !isExpired()));
     if (may) {
       begun = true;
     }
@@ -382,7 +382,8 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
    * Executes the command, or its current piece, and blocks until that is done. If the command may
    * not start now, it remains unfinished.
    *
-   * @return whether the caller must call {@link #goOn} after transferring the data of the piece
+   * @return whether the caller must call {@link #nextPiece} after transferring the data of the
+   *     piece
    */
   boolean execute() {
     begun = false;
@@ -422,7 +423,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
    * Advances to the next piece. The data of the previous piece must have been sent to the
    * initiator.
    */
-  void goOn() {
+  void nextPiece() {
     part.release();
     part = null;
     long done = moved + command.piece();
@@ -444,7 +445,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   /** Returns whether the task's thread is waiting for data. */
-  boolean fetches() {
+  boolean isAwaitingData() {
     return dataIsHere.getCount() > 0;
   }
 
@@ -454,12 +455,12 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   /** Abandons the remaining pieces of the command, whatever its result was. */
-  void letGo() throws InterruptedException, TimeoutException {
+  void abandonRemainder() throws InterruptedException, TimeoutException {
     boolean _ = command.abort();
   }
 
   /** Discards the result, if any, and ends the task without a response. */
-  void forsake() {
+  void endWithoutResponse() {
     result().release();
     end(ScsiResult.UNANSWERED);
   }
@@ -574,7 +575,7 @@ final class IscsiTask implements Message, ScsiCommand.Caller {
   }
 
   /** Returns whether the task has released all its resources. */
-  boolean isOver() {
+  boolean isReleased() {
     return over;
   }
 }

@@ -16,8 +16,8 @@ import static java.util.Objects.requireNonNull;
 
 import com.google.common.base.Ascii;
 import com.google.common.base.CharMatcher;
-import io.mirrorctl.iscsi.Targets.Chap;
-import io.mirrorctl.iscsi.Targets.Offer;
+import io.mirrorctl.iscsi.TargetDirectory.Chap;
+import io.mirrorctl.iscsi.TargetDirectory.Offer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.iscsi.TextValues.TextOutput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -33,11 +33,11 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The state machine of the login phase of one connection, independent of the socket. Each request
- * gets one response, until a response refuses the login or carries the {@link Agreed}.
+ * gets one response, until a response refuses the login or carries the {@link LoginParameters}.
  *
  * <p>Contract: an initiator reaches a target only if the target is offered to it, and only after it
  * has authenticated if the offer requires that. Memory use is bounded by {@link
- * TextInput#MOST_BYTES}; the duration is bounded by the code that closes the connection.
+ * TextInput#MAX_BYTES}; the duration is bounded by the code that closes the connection.
  *
  * <p>A session has only one connection, so a request to add another is refused with {@link
  * LoginStatus#NO_SUCH_SESSION}.
@@ -58,7 +58,7 @@ final class Login {
 
   private static final CharMatcher FOREIGN = CharMatcher.inRange('!', '~').negate();
 
-  private final Targets targets;
+  private final TargetDirectory targets;
   private final RandomGenerator random;
 
   private final TextInput input = new TextInput();
@@ -82,7 +82,7 @@ final class Login {
   private record Peer(
       InitiatorPort initiator, Optional<Offer> offer, Authentication authentication) {}
 
-  Login(Targets targets, RandomGenerator random) {
+  Login(TargetDirectory targets, RandomGenerator random) {
     this.targets = targets;
     this.random = random;
   }
@@ -121,7 +121,7 @@ final class Login {
     try {
       return IscsiName.ofInitiator(name);
     } catch (IllegalArgumentException e) {
-      return FOREIGN.replaceFrom(Ascii.truncate(name, IscsiName.MOST_BYTES, "..."), '?');
+      return FOREIGN.replaceFrom(Ascii.truncate(name, IscsiName.MAX_BYTES, "..."), '?');
     }
   }
 
@@ -203,7 +203,7 @@ final class Login {
     }
     String target = Ascii.toLowerCase(required(keys, "TargetName"));
     Optional<Offer> found = offers.stream().filter(one -> one.target().equals(target)).findFirst();
-    if (found.isEmpty() && targets.isAway(target, initiator)) {
+    if (found.isEmpty() && targets.isTemporarilyUnavailable(target, initiator)) {
       throw new LoginRefusal(SERVICE_UNAVAILABLE, "this node does not serve the target now");
     }
     if (offers.isEmpty()) {
@@ -252,12 +252,13 @@ final class Login {
         stage == FULL_FEATURE ? Optional.of(agreed()) : Optional.empty());
   }
 
-  private Agreed agreed() {
+  private LoginParameters agreed() {
     Peer who = requireNonNull(peer);
     return operational.agreed(who.initiator(), requireNonNull(first).cid(), who.offer());
   }
 
-  private static LoginAnswer accepted(int flags, ByteBuffer text, Optional<Agreed> agreed) {
+  private static LoginAnswer accepted(
+      int flags, ByteBuffer text, Optional<LoginParameters> agreed) {
     return new LoginAnswer(flags, SUCCESS, text, agreed, "");
   }
 
@@ -302,7 +303,11 @@ final class Login {
    *     login is not refused
    */
   record LoginAnswer(
-      int flags, LoginStatus status, ByteBuffer text, Optional<Agreed> agreed, String reason) {
+      int flags,
+      LoginStatus status,
+      ByteBuffer text,
+      Optional<LoginParameters> agreed,
+      String reason) {
 
     /** Returns a response that refuses the login. The connection closes after this response. */
     static LoginAnswer refused(LoginStatus status, String reason) {

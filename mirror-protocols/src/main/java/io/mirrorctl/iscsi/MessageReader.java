@@ -1,10 +1,10 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.env.Moment;
-import io.mirrorctl.iscsi.Message.Echo;
-import io.mirrorctl.iscsi.Message.Logout;
-import io.mirrorctl.iscsi.Message.Rejection;
-import io.mirrorctl.iscsi.Message.Text;
+import io.mirrorctl.iscsi.IscsiMessage.Echo;
+import io.mirrorctl.iscsi.IscsiMessage.Logout;
+import io.mirrorctl.iscsi.IscsiMessage.Rejection;
+import io.mirrorctl.iscsi.IscsiMessage.Text;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
@@ -25,13 +25,13 @@ import org.jspecify.annotations.Nullable;
  */
 final class MessageReader {
   /** The maximum number of ping data bytes that are echoed. */
-  private static final int LONGEST_ECHO = 8 << 10;
+  private static final int MAX_ECHO_BYTES = 8 << 10;
 
   /**
    * The size of the command window, plus an allowance for immediate commands, which the window does
    * not count.
    */
-  private static final int MOST_TASKS = CommandWindow.SIZE + 32;
+  private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
   /** ABORTED COMMAND, protocol service CRC error. This sense is also reported for lost data. */
   private static final Sense DATA_LOST = new Sense(0xb, 0x4705);
@@ -41,24 +41,24 @@ final class MessageReader {
 
   private final IscsiSession session;
   private final PduReader pdu;
-  private final Agreed agreed;
+  private final LoginParameters agreed;
   private final CommandWindow window;
-  private final DataMemory memory;
+  private final SessionMemoryBudget memory;
   private final ConnectionLease lease;
   private final TextRequests texts;
 
   /** Writes that have their data and are waiting for the response to a ping. */
-  private final List<IscsiTask> unproven = new ArrayList<>();
+  private final List<IscsiTask> awaitingLease = new ArrayList<>();
 
   /** Tasks that are ready to execute, such as writes whose ping has been answered. */
-  private final ArrayDeque<IscsiTask> proven = new ArrayDeque<>();
+  private final ArrayDeque<IscsiTask> readyTasks = new ArrayDeque<>();
 
   MessageReader(
       IscsiSession session,
       PduReader pdu,
-      Agreed agreed,
+      LoginParameters agreed,
       CommandWindow window,
-      DataMemory memory,
+      SessionMemoryBudget memory,
       ConnectionLease lease,
       TextRequests texts) {
     this.session = session;
@@ -72,12 +72,12 @@ final class MessageReader {
 
   /** Returns whether a request is available immediately or has begun to arrive. */
   boolean moreArrived() {
-    return !proven.isEmpty() || pdu.moreArrived();
+    return !readyTasks.isEmpty() || pdu.moreArrived();
   }
 
   /** Waits for the next request to execute. Returns null if the stream ends first. */
-  @Nullable Message next() throws IOException {
-    Message message = proven.poll();
+  @Nullable IscsiMessage next() throws IOException {
+    IscsiMessage message = readyTasks.poll();
     while (message == null) {
       if (!pdu.next()) {
         return null;
@@ -88,8 +88,8 @@ final class MessageReader {
   }
 
   /** Returns the next request to execute if it has arrived completely, and null otherwise. */
-  @Nullable Message tryNext() throws IOException {
-    Message message = proven.poll();
+  @Nullable IscsiMessage tryNext() throws IOException {
+    IscsiMessage message = readyTasks.poll();
     while (message == null && pdu.tryNext()) {
       message = take();
     }
@@ -100,7 +100,7 @@ final class MessageReader {
    * Reads the rest of the PDU whose header has been read. Returns null if there is nothing to
    * execute.
    */
-  private @Nullable Message take() throws IOException {
+  private @Nullable IscsiMessage take() throws IOException {
     int opcode = pdu.opcode();
     if (opcode == Pdu.DATA_OUT) {
       return dataOut();
@@ -138,25 +138,25 @@ final class MessageReader {
     return new Rejection(reason, ByteBuffer.wrap(pdu.header()));
   }
 
-  private @Nullable Message pingAnswered() throws IOException {
+  private @Nullable IscsiMessage pingAnswered() throws IOException {
     boolean _ = pdu.drop();
     releaseIf(lease.answered(pdu.u32(Pdu.TRANSFER_TAG)));
-    return proven.poll();
+    return readyTasks.poll();
   }
 
   private void releaseIf(boolean isProven) {
     if (isProven) {
-      proven.addAll(unproven);
-      unproven.clear();
+      readyTasks.addAll(awaitingLease);
+      awaitingLease.clear();
     }
   }
 
-  private Message echo() throws IOException {
-    ByteBuffer data = pdu.data(Math.min(LONGEST_ECHO, texts.segmentToInitiator()));
+  private IscsiMessage echo() throws IOException {
+    ByteBuffer data = pdu.data(Math.min(MAX_ECHO_BYTES, texts.segmentToInitiator()));
     return data == null ? rejection(Pdu.DATA_DIGEST) : new Echo(pdu.u32(Pdu.TASK_TAG), data);
   }
 
-  private Message text() throws IOException {
+  private IscsiMessage text() throws IOException {
     ByteBuffer data = pdu.data();
     if (data == null) {
       return rejection(Pdu.DATA_DIGEST);
@@ -170,7 +170,7 @@ final class MessageReader {
     }
   }
 
-  private Message logout() throws IOException {
+  private IscsiMessage logout() throws IOException {
     boolean _ = pdu.drop();
     int tag = pdu.u32(Pdu.TASK_TAG);
     return switch (pdu.flags() & 0x7f) {
@@ -187,13 +187,13 @@ final class MessageReader {
    * Starts a task management function. Affected commands that are still waiting for data are
    * discarded immediately, because only the reader knows of them.
    */
-  private Message management(TaskManagement management) throws IOException {
+  private IscsiMessage management(TaskManagement management) throws IOException {
     boolean _ = pdu.drop();
     boolean found = false;
     for (IscsiTask task : session.tasks().all()) {
       if (!task.isComplete() && management.concerns(task)) {
         boolean _ = memory.forget(task);
-        boolean _ = unproven.remove(task) || proven.remove(task);
+        boolean _ = awaitingLease.remove(task) || readyTasks.remove(task);
         session.forget(task);
         found = true;
       }
@@ -202,11 +202,11 @@ final class MessageReader {
     return management;
   }
 
-  private @Nullable Message command() throws IOException {
+  private @Nullable IscsiMessage command() throws IOException {
     if (agreed.isDiscovery()) {
       return refuse(Pdu.PROTOCOL_ERROR);
     }
-    if (session.tasks().size() >= MOST_TASKS) {
+    if (session.tasks().size() >= MAX_TASKS) {
       return refuse(Pdu.TOO_MANY_IMMEDIATE);
     }
     IscsiTask task = session.take(pdu);
@@ -220,16 +220,17 @@ final class MessageReader {
       throw new ProtocolViolation("a command has more immediate data than was negotiated");
     }
     if (length > 0 || follows) {
-      makeRoomAtOnce(task, follows ? agreed.firstBurst() : length);
+      allocateInitialBuffer(task, follows ? agreed.firstBurst() : length);
     }
     if (!follows) {
       takeData(task);
       return proceed(task);
     }
     int most = (int) Math.min(agreed.firstBurst(), task.expected());
-    task.expect(DataOut.unasked(length, Math.max(length, most))); // No ping is sent from here on.
+    task.expect(
+        DataOut.unsolicited(length, Math.max(length, most))); // No ping is sent from here on.
     takeData(task);
-    task.owes(session.patience(most));
+    task.setDataTimeout(session.startDataTimeout(most));
     return null;
   }
 
@@ -245,13 +246,13 @@ final class MessageReader {
    *
    * @param unasked the number of unsolicited bytes
    */
-  private void makeRoomAtOnce(IscsiTask task, int unasked) {
+  private void allocateInitialBuffer(IscsiTask task, int unasked) {
     int all = task.wanted();
-    if (all == 0 || (memory.tryTake(task, all) && task.makeRoom(all))) {
+    if (all == 0 || (memory.tryTake(task, all) && task.allocateBuffer(all))) {
       return;
     }
     int first = Math.min(all, unasked);
-    if (!memory.tryTakeUnasked(task, first) || !task.makeRoom(first)) {
+    if (!memory.tryTakeUnsolicited(task, first) || !task.allocateBuffer(first)) {
       task.refuse(ScsiStatus.TASK_SET_FULL);
     }
   }
@@ -259,13 +260,13 @@ final class MessageReader {
   private void takeData(IscsiTask task) throws IOException {
     int before = task.received();
     if (!task.take(pdu) && !task.hasEnded()) {
-      session.tell(new Message.Damage(ByteBuffer.wrap(pdu.header())));
+      session.sendNotice(new IscsiMessage.Damage(ByteBuffer.wrap(pdu.header())));
       task.lost(DATA_LOST);
     }
     session.count(task.received() - before);
   }
 
-  private @Nullable Message dataOut() throws IOException {
+  private @Nullable IscsiMessage dataOut() throws IOException {
     IscsiTask task = session.tasks().get(pdu.u32(Pdu.TASK_TAG));
     if (task == null) { // The task has already ended.
       boolean _ = pdu.drop();
@@ -290,9 +291,9 @@ final class MessageReader {
     }
     IscsiTask next = proceed(task);
     if (next != null) {
-      proven.add(next); // Queue it after the tasks that were waiting for the lease.
+      readyTasks.add(next); // Queue it after the tasks that were waiting for the lease.
     }
-    return proven.poll();
+    return readyTasks.poll();
   }
 
   /** Advances a task that has no data in transit, and requests more data if the task needs it. */
@@ -309,20 +310,21 @@ final class MessageReader {
     if (isHere) {
       return complete(task);
     }
-    if (task.hasRoom() || (memory.tryTake(task, task.wanted()) && task.makeRoom(task.wanted()))) {
+    if (task.hasRoom()
+        || (memory.tryTake(task, task.wanted()) && task.allocateBuffer(task.wanted()))) {
       ask(task);
     } else {
-      task.owes(null);
-      memory.takeLater(task, task.wanted(), () -> askWithRoom(task));
+      task.setDataTimeout(null);
+      memory.takeLater(task, task.wanted(), () -> allocateAndRequestData(task));
     }
     return null;
   }
 
-  private void askWithRoom(IscsiTask task) {
+  private void allocateAndRequestData(IscsiTask task) {
     if (session.isCut()) {
       return; // The memory was not charged, and the initiator will send nothing more.
     }
-    if (task.makeRoom(task.wanted())) {
+    if (task.allocateBuffer(task.wanted())) {
       ask(task);
     } else {
       session.end(task, ScsiStatus.TASK_SET_FULL);
@@ -332,15 +334,16 @@ final class MessageReader {
   /** Requests data for which a buffer has been allocated. */
   void ask(IscsiTask task) {
     if (task.asked() == 0 || task.received() == 0) {
-      task.owes(session.patience(task.wanted())); // One timeout covers all the bursts.
+      task.setDataTimeout(
+          session.startDataTimeout(task.wanted())); // One timeout covers all the bursts.
     }
     task.askedAt(lease.now());
-    session.tell(task.ask(agreed.maxBurst()));
+    session.sendNotice(task.ask(agreed.maxBurst()));
   }
 
   private @Nullable IscsiTask complete(IscsiTask task) {
     if (!task.hasEnded() && task.modifies() && !lease.isValid()) {
-      unproven.add(task);
+      awaitingLease.add(task);
       lease.want();
       session.ping();
       return null;

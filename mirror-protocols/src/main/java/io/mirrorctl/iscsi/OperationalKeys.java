@@ -1,6 +1,6 @@
 package io.mirrorctl.iscsi;
 
-import io.mirrorctl.iscsi.Targets.Offer;
+import io.mirrorctl.iscsi.TargetDirectory.Offer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.iscsi.TextValues.TextOutput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -31,11 +31,11 @@ final class OperationalKeys {
    * The amount of unsolicited data that this target accepts. It is small enough that memory is
    * always available, however many commands arrive concurrently.
    */
-  private static final int OUR_FIRST_BURST = DataMemory.LITTLE;
+  private static final int OUR_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
 
-  private static final int LEAST_BYTES = 512;
-  private static final int MOST_BYTES = (1 << 24) - 1;
-  private static final int MOST_SECONDS = 3600;
+  private static final int MIN_BYTES = 512;
+  private static final int MAX_BYTES = (1 << 24) - 1;
+  private static final int MAX_SECONDS = 3600;
 
   private boolean headerDigest;
   private boolean dataDigest;
@@ -69,7 +69,7 @@ final class OperationalKeys {
 
   /** Parses a declared MaxRecvDataSegmentLength. A declaration gets no response. */
   static int segment(String value) throws TextInput.Malformed {
-    OptionalInt bytes = TextValues.number(value, LEAST_BYTES, MOST_BYTES);
+    OptionalInt bytes = TextValues.number(value, MIN_BYTES, MAX_BYTES);
     return bytes.orElseThrow(() -> new TextInput.Malformed("a wrong " + SEGMENT));
   }
 
@@ -104,17 +104,16 @@ final class OperationalKeys {
       }
       case "DataPDUInOrder", "DataSequenceInOrder" -> yesOrNo(value, true);
       case "IFMarker", "OFMarker" -> yesOrNo(value, false);
-      case "MaxBurstLength" ->
-          number(value, LEAST_BYTES, MOST_BYTES, offered -> maxBurst = offered);
+      case "MaxBurstLength" -> number(value, MIN_BYTES, MAX_BYTES, offered -> maxBurst = offered);
       case "FirstBurstLength" ->
           number(
               value,
-              LEAST_BYTES,
-              MOST_BYTES,
+              MIN_BYTES,
+              MAX_BYTES,
               offered -> firstBurst = Math.min(Math.min(offered, maxBurst), OUR_FIRST_BURST));
       case "MaxConnections", "MaxOutstandingR2T" -> number(value, 1, 65_535, _ -> 1);
-      case "DefaultTime2Wait" -> number(value, 0, MOST_SECONDS, offered -> time2Wait = offered);
-      case "DefaultTime2Retain" -> number(value, 0, MOST_SECONDS, _ -> 0);
+      case "DefaultTime2Wait" -> number(value, 0, MAX_SECONDS, offered -> time2Wait = offered);
+      case "DefaultTime2Retain" -> number(value, 0, MAX_SECONDS, _ -> 0);
       case "ErrorRecoveryLevel" -> number(value, 0, 2, _ -> 0);
       case "iSCSIProtocolLevel" -> number(value, 0, 31, offered -> Math.min(offered, 1));
       case "TaskReporting" -> TextValues.list(value).contains("RFC3720") ? "RFC3720" : REJECT;
@@ -144,8 +143,8 @@ final class OperationalKeys {
     return number.isEmpty() ? REJECT : Integer.toString(choose.applyAsInt(number.getAsInt()));
   }
 
-  Agreed agreed(InitiatorPort initiator, int cid, Optional<Offer> offer) {
-    return new Agreed(
+  LoginParameters agreed(InitiatorPort initiator, int cid, Optional<Offer> offer) {
+    return new LoginParameters(
         initiator,
         cid,
         offer.map(Offer::target),

@@ -2,7 +2,7 @@ package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.iscsi.Pdu.Digest;
-import io.mirrorctl.net.Gathered;
+import io.mirrorctl.net.GatheringWriteBuffer;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.Transport;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -18,22 +18,22 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: used by one thread at a time.
  */
-final class PduBatch implements Outbox.Packing<Message> {
+final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
   /**
    * The maximum space that a PDU needs in addition to its data: header, sense data or text, and
    * digests.
    */
-  private static final int SHORT_BYTES = 512;
+  private static final int MAX_OVERHEAD_BYTES = 512;
 
   private static final ByteBuffer NO_DATA = ByteBuffer.allocate(0);
   private static final byte[] ZEROES = new byte[Pdu.HEADER_BYTES];
 
-  private final Agreed agreed;
+  private final LoginParameters agreed;
   private final CommandWindow window;
   private final ConnectionLease lease;
   private final BooleanSupplier dataArrives;
   private final Consumer<IscsiTask> leaving;
-  private final Gathered out;
+  private final GatheringWriteBuffer out;
 
   /** The buffer in which {@link #out} collects headers and other short items. */
   private final ByteBuffer staging;
@@ -65,7 +65,7 @@ final class PduBatch implements Outbox.Packing<Message> {
    * @param leaving notified of each command that has ended, before its response is assembled
    */
   PduBatch(
-      Agreed agreed,
+      LoginParameters agreed,
       int status,
       CommandWindow window,
       ConnectionLease lease,
@@ -78,14 +78,14 @@ final class PduBatch implements Outbox.Packing<Message> {
     this.lease = lease;
     this.dataArrives = dataArrives;
     this.leaving = leaving;
-    this.out = new Gathered(memory);
+    this.out = new GatheringWriteBuffer(memory);
     this.staging = out.staging();
     this.segment = agreed.segmentToInitiator();
   }
 
   @Override
   public boolean hasRoom() {
-    return unfinished == null && out.hasRoom(SHORT_BYTES, 1);
+    return unfinished == null && out.hasRoom(MAX_OVERHEAD_BYTES, 1);
   }
 
   @Override
@@ -118,19 +118,19 @@ final class PduBatch implements Outbox.Packing<Message> {
   }
 
   @Override
-  public void add(Message message) {
+  public void add(IscsiMessage message) {
     switch (message) {
       case IscsiTask task -> command(task);
-      case Message.Last last -> add(last.message());
-      case Message.Ready ready -> ready(ready);
-      case Message.Part part -> data(part.task(), false);
-      case Message.Ping _ when dataArrives.getAsBoolean() -> lease.putOff();
-      case Message.Ping ping -> {
+      case IscsiMessage.Last last -> add(last.message());
+      case IscsiMessage.Ready ready -> ready(ready);
+      case IscsiMessage.Part part -> data(part.task(), false);
+      case IscsiMessage.Ping _ when dataArrives.getAsBoolean() -> lease.deferPing();
+      case IscsiMessage.Ping ping -> {
         int at = begin(Pdu.NOP_IN, Pdu.FINAL, Pdu.NO_TAG, false);
         staging.putLong(at + Pdu.LUN, ping.lun()).putInt(at + Pdu.TRANSFER_TAG, lease.sending());
         end(at, NO_DATA);
       }
-      case Message.Echo echo -> {
+      case IscsiMessage.Echo echo -> {
         int at = begin(Pdu.NOP_IN, Pdu.FINAL, echo.tag(), true);
         staging.putInt(at + Pdu.TRANSFER_TAG, Pdu.NO_TAG);
         end(at, echo.data());
@@ -140,16 +140,16 @@ final class PduBatch implements Outbox.Packing<Message> {
         staging.put(at + Pdu.ANSWER, (byte) management.response());
         end(at, NO_DATA);
       }
-      case Message.Text text -> text(text);
-      case Message.Logout logout -> {
+      case IscsiMessage.Text text -> text(text);
+      case IscsiMessage.Logout logout -> {
         int at = begin(Pdu.LOGOUT_RESPONSE, Pdu.FINAL, logout.tag(), true);
         staging.put(at + Pdu.ANSWER, (byte) logout.response());
         staging.putShort(at + Pdu.TIME2WAIT, (short) agreed.time2Wait());
         end(at, NO_DATA);
       }
-      case Message.Rejection rejection -> reject(rejection.reason(), rejection.header());
-      case Message.Damage damage -> reject(Pdu.DATA_DIGEST, damage.header());
-      case Message.Event event -> {
+      case IscsiMessage.Rejection rejection -> reject(rejection.reason(), rejection.header());
+      case IscsiMessage.Damage damage -> reject(Pdu.DATA_DIGEST, damage.header());
+      case IscsiMessage.Event event -> {
         int at = begin(Pdu.ASYNC, Pdu.FINAL, Pdu.NO_TAG, true);
         staging.put(at + Pdu.EVENT, (byte) event.code());
         staging.putShort(at + Pdu.TIME2WAIT, (short) agreed.time2Wait());
@@ -164,7 +164,7 @@ final class PduBatch implements Outbox.Packing<Message> {
     end(at, header);
   }
 
-  private void ready(Message.Ready ready) {
+  private void ready(IscsiMessage.Ready ready) {
     int at = begin(Pdu.READY, Pdu.FINAL, ready.task().tag(), false);
     staging
         .putLong(at + Pdu.LUN, ready.task().lun())
@@ -175,7 +175,7 @@ final class PduBatch implements Outbox.Packing<Message> {
     end(at, NO_DATA);
   }
 
-  private void text(Message.Text text) {
+  private void text(IscsiMessage.Text text) {
     TextRequests.TextAnswer answer = text.answer();
     int flags = (answer.isFinal() ? Pdu.FINAL : 0) | (answer.continues() ? Pdu.CONTINUE : 0);
     int at = begin(Pdu.TEXT_RESPONSE, flags, text.tag(), true);
@@ -210,7 +210,7 @@ final class PduBatch implements Outbox.Packing<Message> {
   private void segments() {
     IscsiTask task = unfinished;
     int all = task.returned();
-    while (sentBytes < all && out.hasRoom(SHORT_BYTES, 1)) {
+    while (sentBytes < all && out.hasRoom(MAX_OVERHEAD_BYTES, 1)) {
       int burst = agreed.maxBurst() - (int) ((task.moved() + sentBytes) % agreed.maxBurst());
       int length = Math.min(Math.min(segment, burst), all - sentBytes);
       segment(task, length, length == burst);

@@ -1,9 +1,9 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.iscsi.Pdu.Digest;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.net.ProtocolViolation;
+import io.mirrorctl.net.StallTimer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -19,14 +19,14 @@ final class PduReader {
   /** The type of the additional header segment that holds the rest of a long CDB. */
   private static final int LONG_CDB = 1;
 
-  private final Input input;
-  private final Patience patience;
+  private final ConnectionInput input;
+  private final StallTimer patience;
   private final ByteBuffer header = ByteBuffer.allocate(Pdu.HEADER_BYTES);
   private final Digest digest = new Digest();
 
   private boolean headerDigest;
   private boolean dataDigest;
-  private int longest = OperationalKeys.DEFAULT_SEGMENT;
+  private int maxSegmentBytes = OperationalKeys.DEFAULT_SEGMENT;
 
   /** The additional header segments of the current PDU. */
   private byte[] extra = {};
@@ -39,16 +39,16 @@ final class PduReader {
    *
    * @param patience the timeout for a PDU that has started to arrive
    */
-  PduReader(Input input, Patience patience) {
+  PduReader(ConnectionInput input, StallTimer patience) {
     this.input = input;
     this.patience = patience;
   }
 
   /** Applies the negotiated parameters to all PDUs after the login. */
-  void agreed(Agreed terms) {
+  void applyLoginParameters(LoginParameters terms) {
     headerDigest = terms.headerDigest();
     dataDigest = terms.dataDigest();
-    longest = terms.segmentToTarget();
+    maxSegmentBytes = terms.segmentToTarget();
   }
 
   /** Returns whether at least the beginning of another PDU has arrived. */
@@ -82,11 +82,11 @@ final class PduReader {
     ByteBuffer bytes = input.bytes();
     int at = bytes.position();
     int data = bytes.getInt(at + Pdu.EXTRA_WORDS) & 0xffffff;
-    int whole = Pdu.HEADER_BYTES + extraBytes(bytes.get(at + Pdu.EXTRA_WORDS)) + behind(data);
+    int whole = Pdu.HEADER_BYTES + extraBytes(bytes.get(at + Pdu.EXTRA_WORDS)) + wireBytes(data);
     if (headerDigest) {
       whole += Digest.BYTES;
     }
-    if (whole > Input.BUFFER_BYTES || !input.has(whole)) {
+    if (whole > ConnectionInput.BUFFER_BYTES || !input.has(whole)) {
       return false;
     }
     takeHeader();
@@ -101,7 +101,7 @@ final class PduReader {
    * Returns the size on the wire of a data segment of the given length, including padding and
    * digest.
    */
-  private int behind(int data) {
+  private int wireBytes(int data) {
     return data == 0 ? 0 : data + Pdu.padding(data) + (dataDigest ? Digest.BYTES : 0);
   }
 
@@ -123,9 +123,9 @@ final class PduReader {
         throw new ProtocolViolation("the header digest is wrong");
       }
     }
-    if (length > longest) {
+    if (length > maxSegmentBytes) {
       throw new ProtocolViolation(
-          "%d bytes in one message, at most %d were agreed on".formatted(length, longest));
+          "%d bytes in one message, at most %d were agreed on".formatted(length, maxSegmentBytes));
     }
   }
 
@@ -211,7 +211,7 @@ final class PduReader {
     if (length == 0) {
       return true;
     }
-    boolean late = input.buffered() < behind(length);
+    boolean late = input.buffered() < wireBytes(length);
     if (late) {
       patience.begin(length);
     }

@@ -1,7 +1,7 @@
 package io.mirrorctl.iscsi;
 
 import io.mirrorctl.scsi.Nexus;
-import io.mirrorctl.scsi.Nexus.Ending;
+import io.mirrorctl.scsi.Nexus.PendingAbort;
 import java.lang.System.Logger.Level;
 import java.util.List;
 import java.util.Optional;
@@ -9,7 +9,7 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /** A task management function that an initiator has requested, and its outcome. */
-final class TaskManagement implements Message {
+final class TaskManagement implements IscsiMessage {
   private static final System.Logger LOG = System.getLogger(TaskManagement.class.getName());
 
   static final int ABORT_TASK = 1;
@@ -32,7 +32,7 @@ final class TaskManagement implements Message {
   private final boolean referencesUnseen;
 
   /** The abort or reset in progress, or null if the function cannot be performed. */
-  private @Nullable Ending ending;
+  private @Nullable PendingAbort ending;
 
   private boolean found;
 
@@ -97,7 +97,7 @@ final class TaskManagement implements Message {
    * @param unanswered all commands of the session that have not been answered yet
    */
   void begin(Nexus nexus, boolean foundTask, TaskTable unanswered) {
-    Optional<Ending> begun = Optional.of(() -> {});
+    Optional<PendingAbort> begun = Optional.of(() -> {});
     int otherwise = NO_UNIT;
     switch (function) {
       case ABORT_TASK -> found = foundTask;

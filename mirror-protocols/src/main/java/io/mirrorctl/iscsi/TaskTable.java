@@ -12,7 +12,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class TaskTable {
   private final ConcurrentMap<Integer, IscsiTask> tasks = new ConcurrentHashMap<>();
-  private volatile boolean somebodyWaits;
+  private volatile boolean hasWaiters;
 
   /** Adds a task. Returns false if another task has the same tag. */
   boolean add(IscsiTask task) {
@@ -41,7 +41,7 @@ final class TaskTable {
 
   /** Wakes the threads in {@link #awaitOver}, because the state of a task has changed. */
   void signal() {
-    if (somebodyWaits) {
+    if (hasWaiters) {
       synchronized (this) {
         notifyAll();
       }
@@ -50,8 +50,8 @@ final class TaskTable {
 
   /** Waits until the response of a task has been sent or never will be. */
   synchronized void awaitOver(IscsiTask task) throws InterruptedException {
-    somebodyWaits = true; // The flag is never reset, because few sessions ever abort a command.
-    while (!task.isOver()) {
+    hasWaiters = true; // The flag is never reset, because few sessions ever abort a command.
+    while (!task.isReleased()) {
       wait();
     }
   }

@@ -2,8 +2,8 @@ package io.mirrorctl.iscsi;
 
 import com.google.common.base.Ascii;
 import com.google.common.net.InetAddresses;
-import io.mirrorctl.iscsi.Targets.Offer;
-import io.mirrorctl.iscsi.Targets.PortalAddress;
+import io.mirrorctl.iscsi.TargetDirectory.Offer;
+import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.iscsi.TextValues.TextOutput;
 import java.net.InetSocketAddress;
@@ -18,8 +18,8 @@ import java.util.Optional;
  * <p>Threading: used by one thread.
  */
 final class TextRequests {
-  private final Targets targets;
-  private final Agreed agreed;
+  private final TargetDirectory targets;
+  private final LoginParameters agreed;
   private final InetSocketAddress reached;
 
   private int segmentToInitiator;
@@ -42,7 +42,7 @@ final class TextRequests {
    *
    * @param reached the local address of the connection
    */
-  TextRequests(Targets targets, Agreed agreed, InetSocketAddress reached) {
+  TextRequests(TargetDirectory targets, LoginParameters agreed, InetSocketAddress reached) {
     this.targets = targets;
     this.agreed = agreed;
     this.reached = reached;
@@ -111,10 +111,10 @@ final class TextRequests {
     targets.offersFor(agreed.initiator().name()).stream()
         .filter(offer -> all || offer.target().equals(name))
         .filter(offer -> agreed.isDiscovery() || agreed.target().equals(Optional.of(name)))
-        .forEach(this::tell);
+        .forEach(this::writeTarget);
   }
 
-  private void tell(Offer offer) {
+  private void writeTarget(Offer offer) {
     output.put("TargetName", offer.target());
     for (PortalAddress portal : offer.portals()) {
       output.put("TargetAddress", "%s,%d".formatted(address(portal), portal.group()));

@@ -73,7 +73,7 @@ final class TextValues {
    */
   static final class TextInput {
     /** The maximum size of one negotiation, which is more than any real negotiation needs. */
-    static final int MOST_BYTES = 16 << 10;
+    static final int MAX_BYTES = 16 << 10;
 
     private static final Pattern KEY = Pattern.compile("[A-Za-z][A-Za-z0-9.+@_#-]{0,62}");
 
@@ -98,8 +98,8 @@ final class TextValues {
      */
     Optional<Map<String, String>> add(ByteBuffer data, boolean continues) throws Malformed {
       bytes += data.remaining();
-      if (bytes > MOST_BYTES) {
-        throw new Malformed("more than %d bytes of keys".formatted(MOST_BYTES));
+      if (bytes > MAX_BYTES) {
+        throw new Malformed("more than %d bytes of keys".formatted(MAX_BYTES));
       }
       byte[] copy = new byte[data.remaining()];
       data.get(data.position(), copy);

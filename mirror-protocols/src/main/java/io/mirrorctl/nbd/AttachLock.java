@@ -19,7 +19,7 @@ public interface AttachLock {
    * The text included in every permanent refusal of a client. Hosts recognize such a refusal by
    * this text.
    */
-  String FOR_GOOD = "detach it with --force, and attach it again";
+  String PERMANENT_REFUSAL = "detach it with --force, and attach it again";
 
   /**
    * A host that has an array attached.
@@ -28,7 +28,7 @@ public interface AttachLock {
    */
   record Client(UUID id, String name) {
 
-    boolean isOfHostOf(Client other) {
+    boolean isOnSameHostAs(Client other) {
       return id.getMostSignificantBits() == other.id.getMostSignificantBits();
     }
   }
@@ -40,10 +40,10 @@ public interface AttachLock {
    *     admitted
    */
   record Claim(Client holder, long number) {
-    private static final UUID NOBODY = new UUID(0, 0);
+    private static final UUID NO_CLIENT_ID = new UUID(0, 0);
 
     /** The claim of an array that no client is known to have held. */
-    public static final Claim NONE = new Claim(new Client(NOBODY, ""), 0);
+    public static final Claim NONE = new Claim(new Client(NO_CLIENT_ID, ""), 0);
 
     /**
      * The claim used when the last holder is recorded elsewhere, so that a reconnecting client may
@@ -51,17 +51,17 @@ public interface AttachLock {
      */
     public static final Claim ELSEWHERE = new Claim(new Client(new UUID(0, 1), "another host"), -1);
 
-    boolean isOfNobody() {
-      return holder.id().equals(NOBODY);
+    boolean hasNoHolder() {
+      return holder.id().equals(NO_CLIENT_ID);
     }
 
     /** Returns whether the holder has released the array and will not reconnect. */
-    public boolean wasGivenUp() {
+    public boolean isReleased() {
       return number < 0;
     }
 
     /** Returns whether the holder still has the array attached. */
-    public boolean stands() {
+    public boolean isHeld() {
       return number > 0;
     }
 
@@ -83,20 +83,20 @@ public interface AttachLock {
      * @param standing returns the reason why a claim still excludes other hosts, or empty if it
      *     does not
      */
-    public Optional<String> obstacle(
+    public Optional<String> refusalReason(
         Client client, boolean returns, Function<Claim, Optional<String>> standing) {
       if (holder.id().equals(client.id())) {
         return Optional.empty();
       }
       if (returns) {
         return Optional.of(
-            isOfNobody()
+            hasNoHolder()
                 ? "the cluster does not know who had it attached, because the array or ZooKeeper's data was recreated. Unwritten data will be lost, so save open files elsewhere; then "
-                    + FOR_GOOD
+                    + PERMANENT_REFUSAL
                 : "%s has had it attached since, so unwritten data is stale and will be lost. Save open files elsewhere; then %s"
-                    .formatted(holder.name(), FOR_GOOD));
+                    .formatted(holder.name(), PERMANENT_REFUSAL));
       }
-      return stands() && !holder.isOfHostOf(client) ? standing.apply(this) : Optional.empty();
+      return isHeld() && !holder.isOnSameHostAs(client) ? standing.apply(this) : Optional.empty();
     }
   }
 
@@ -112,7 +112,7 @@ public interface AttachLock {
    *     released; it may block its thread
    * @return the reason why the client cannot have the lock, or empty if the client now holds it
    */
-  Optional<String> take(
+  Optional<String> acquire(
       Client client,
       boolean returns,
       Duration patience,
@@ -153,7 +153,7 @@ public interface AttachLock {
       private volatile Claim last = before;
 
       @Override
-      public Optional<String> take(
+      public Optional<String> acquire(
           Client client,
           boolean returns,
           Duration patience,
@@ -161,7 +161,7 @@ public interface AttachLock {
           Runnable wanted) {
         // An empty claim may only mean that the last client was forgotten.
         Optional<String> obstacle =
-            last.isOfNobody() ? Optional.empty() : last.obstacle(client, returns, standing);
+            last.hasNoHolder() ? Optional.empty() : last.refusalReason(client, returns, standing);
         if (obstacle.isEmpty()) {
           Claim next = last.next(client);
           if (!keep.test(next) && !last.holder().id().equals(client.id())) {

@@ -79,7 +79,7 @@ public sealed interface DiskClient {
   }
 
   /** Returns whether both clients may write to the same disk concurrently. */
-  default boolean getsAlongWith(DiskClient other) {
+  default boolean canShareDiskWith(DiskClient other) {
     return switch (this) {
       case Unknown _, Attached _ -> false;
       case Member(NodeIdentity node) ->

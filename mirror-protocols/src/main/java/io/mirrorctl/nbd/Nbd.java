@@ -298,5 +298,5 @@ public final class Nbd {
    * A private cookie for {@link #CMD_DISC}. It indicates that the host has detached the array and
    * will not reconnect. In ASCII it reads MRDETACH.
    */
-  public static final long DETACHES = 0x4d52_4445_5441_4348L;
+  public static final long DETACH_COOKIE = 0x4d52_4445_5441_4348L;
 }

@@ -51,7 +51,7 @@ public record NbdUri(
   }
 
   /** Returns whether the text begins with an NBD scheme, and therefore is not a file name. */
-  public static boolean looksLike(String text) {
+  public static boolean hasNbdScheme(String text) {
     int colon = text.indexOf("://");
     return colon > 0 && SCHEMES.contains(text.substring(0, colon).toLowerCase(Locale.ROOT));
   }

@@ -33,12 +33,12 @@ public final class ByteBudget {
   private final AtomicLong used = new AtomicLong();
 
   /** Bytes that were granted as a floor and do not count towards the limit. */
-  private final AtomicLong beside = new AtomicLong();
+  private final AtomicLong floorBytes = new AtomicLong();
 
   /** The waiting shares, in order of arrival. Guarded by its own monitor. */
   private final ArrayDeque<Share> waiting = new ArrayDeque<>();
 
-  private volatile boolean somebodyWaits;
+  private volatile boolean hasWaiters;
 
   public ByteBudget(long limit, long share) {
     this.limit = limit;
@@ -52,7 +52,7 @@ public final class ByteBudget {
 
   /** Returns the number of bytes held by all connections together. */
   public long used() {
-    return used.get() + beside.get();
+    return used.get() + floorBytes.get();
   }
 
   /** Grants bytes, in order of arrival, to the waiting shares whose requests now fit. */
@@ -65,7 +65,7 @@ public final class ByteBudget {
           served.add(share.taken);
         }
       }
-      somebodyWaits = !waiting.isEmpty();
+      hasWaiters = !waiting.isEmpty();
     }
     served.forEach(Runnable::run);
   }
@@ -84,7 +84,7 @@ public final class ByteBudget {
 
     /** Acquires bytes if that is possible without waiting. */
     public boolean tryTake(int bytes) {
-      return fits(bytes) && (somebodyWaits ? claimFloor(bytes) : claim(bytes));
+      return fits(bytes) && (hasWaiters ? claimFloor(bytes) : claim(bytes));
     }
 
     /** Acquires bytes, waiting until enough have been released. */
@@ -94,7 +94,7 @@ public final class ByteBudget {
       try {
         done.await();
       } catch (InterruptedException e) {
-        if (!waitNoMore()) {
+        if (!cancelWait()) {
           give(bytes);
         }
         throw e;
@@ -112,13 +112,13 @@ public final class ByteBudget {
         wanted = bytes;
         taken = whenTaken;
         waiting.addLast(this);
-        somebodyWaits = true;
+        hasWaiters = true;
       }
       serve();
     }
 
     /** Cancels a pending acquisition. Returns false if the bytes have already been acquired. */
-    public boolean waitNoMore() {
+    public boolean cancelWait() {
       boolean waited;
       synchronized (waiting) {
         waited = waiting.remove(this);
@@ -130,10 +130,10 @@ public final class ByteBudget {
     /** Releases bytes. */
     public void give(int bytes) {
       long floor = Math.min(bytes, floorHeld.getAndUpdate(all -> Math.max(0, all - bytes)));
-      beside.addAndGet(-floor);
+      floorBytes.addAndGet(-floor);
       used.addAndGet(floor - bytes);
       held.addAndGet(-bytes);
-      if (somebodyWaits) {
+      if (hasWaiters) {
         serve();
       }
     }
@@ -156,7 +156,7 @@ public final class ByteBudget {
       if (bytes > FLOOR || held.get() > 0) {
         return false;
       }
-      beside.addAndGet(bytes);
+      floorBytes.addAndGet(bytes);
       floorHeld.addAndGet(bytes);
       held.addAndGet(bytes);
       return true;

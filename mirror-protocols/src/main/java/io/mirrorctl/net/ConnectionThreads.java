@@ -19,13 +19,13 @@ import org.jspecify.annotations.Nullable;
  * it is still free, so a client that sends one request at a time is served by one thread, without a
  * hand-off.
  *
- * <p>The {@link Duty} decides whether another thread is woken when the role is released. If no
- * thread is woken and the request takes a long time, {@link #callIfStuck} wakes one later.
+ * <p>The {@link Worker} decides whether another thread is woken when the role is released. If no
+ * thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes one later.
  *
  * <p>The role can also be {@linkplain Duty#lendsRole lent} to a reader outside the pool. No thread
  * of the pool reads during that time, and the pool may have no threads at all.
  *
- * <p>Threading: thread-safe. The pool terminates when {@link #dismiss} has been called and every
+ * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
  * thread has exited; the last thread runs {@link Duty#over}. The pool does not terminate before
  * {@link #lead}, which must be called even if the pool has already been dismissed.
  *
@@ -34,7 +34,7 @@ import org.jspecify.annotations.Nullable;
 public final class ConnectionThreads<T> {
 
   /** The work that the pool's threads perform. None of these methods may throw. */
-  public interface Duty<T> {
+  public interface Worker<T> {
     /**
      * Waits for the next unit of work. Returns null if there will be no more work and no thread
      * needs to keep reading.
@@ -56,7 +56,7 @@ public final class ConnectionThreads<T> {
 
     /**
      * Called when the role has been lent and the thread that held it has left the pool. A call to
-     * {@link #goOn} must follow.
+     * {@link #resumeReading} must follow.
      */
     default void lent() {}
 
@@ -69,7 +69,7 @@ public final class ConnectionThreads<T> {
 
   private static final long IDLE_NANOS = TimeUnit.SECONDS.toNanos(20);
 
-  private final Duty<T> duty;
+  private final Worker<T> duty;
   private final String name;
   private final Executor threads;
   private final int limit;
@@ -86,7 +86,7 @@ public final class ConnectionThreads<T> {
   private int turnsLastSeen;
 
   /** The number of threads that have been woken and have not yet tried to take the role. */
-  private final AtomicInteger coming = new AtomicInteger();
+  private final AtomicInteger pendingWakeups = new AtomicInteger();
 
   /** Guards the pool's membership. Held only briefly. */
   private final ReentrantLock lock = new ReentrantLock();
@@ -112,7 +112,7 @@ public final class ConnectionThreads<T> {
    * @param limit the maximum number of threads
    * @param extras the quota, shared by all pools, for threads beyond the first of each pool
    */
-  public ConnectionThreads(Duty<T> duty, String name, Executor threads, int limit, Quota extras) {
+  public ConnectionThreads(Worker<T> duty, String name, Executor threads, int limit, Quota extras) {
     this.duty = duty;
     this.name = name;
     this.threads = threads;
@@ -136,7 +136,7 @@ public final class ConnectionThreads<T> {
   }
 
   /** Takes back the lent reader role, and continues with it if there is still work. */
-  public void goOn() {
+  public void resumeReading() {
     work(!dismissed);
   }
 
@@ -144,10 +144,10 @@ public final class ConnectionThreads<T> {
    * Wakes a reader if the role is free and no thread has taken it since the previous call, which
    * means that all threads are busy with their requests. Called periodically by a single thread.
    */
-  public void callIfStuck() {
+  public void wakeReaderIfStalled() {
     int now = turns.get();
     if (roleFree.get() && now == turnsLastSeen) {
-      call();
+      wakeOrStartThread();
     }
     turnsLastSeen = now;
   }
@@ -157,7 +157,7 @@ public final class ConnectionThreads<T> {
    * threads are interrupted so that they abandon work that has not started; otherwise they finish
    * it.
    */
-  public void dismiss(boolean interrupt) {
+  public void shutdown(boolean interrupt) {
     boolean ends;
     lock.lock();
     try {
@@ -228,7 +228,7 @@ public final class ConnectionThreads<T> {
         // A thread that is about to take the role may not have seen the shutdown yet.
         roleFree.set(!dismissed);
         if (more) {
-          call();
+          wakeOrStartThread();
         }
         duty.execute(work);
       }
@@ -245,7 +245,7 @@ public final class ConnectionThreads<T> {
         return true;
       }
       duty.relieved();
-      if (!lieIdle(self)) {
+      if (!awaitWakeup(self)) {
         return false;
       }
     }
@@ -254,7 +254,7 @@ public final class ConnectionThreads<T> {
   }
 
   /** Waits to be woken. Returns false if the idle timeout expired, so that the thread may exit. */
-  private boolean lieIdle(Member self) {
+  private boolean awaitWakeup(Member self) {
     lock.lock();
     try {
       self.called = false;
@@ -264,7 +264,7 @@ public final class ConnectionThreads<T> {
         left = self.wakeUp.awaitNanos(left);
       }
       if (self.called) {
-        coming.decrementAndGet();
+        pendingWakeups.decrementAndGet();
         return true;
       }
       idle.remove(self);
@@ -273,7 +273,7 @@ public final class ConnectionThreads<T> {
       // The pool was shut down, or the device left the interrupt flag set. The caller handles both
       // cases.
       if (self.called) {
-        coming.decrementAndGet();
+        pendingWakeups.decrementAndGet();
       }
       idle.remove(self);
       return true;
@@ -283,8 +283,8 @@ public final class ConnectionThreads<T> {
   }
 
   /** Wakes or starts one more thread, unless a wakeup is already pending. */
-  private void call() {
-    if (coming.get() > 0) {
+  private void wakeOrStartThread() {
+    if (pendingWakeups.get() > 0) {
       return;
     }
     Member next;
@@ -302,7 +302,7 @@ public final class ConnectionThreads<T> {
       } else {
         return;
       }
-      coming.incrementAndGet();
+      pendingWakeups.incrementAndGet();
     } finally {
       lock.unlock();
     }
@@ -314,12 +314,12 @@ public final class ConnectionThreads<T> {
   private void start() {
     try {
       threads.execute(() -> {
-        coming.decrementAndGet();
+        pendingWakeups.decrementAndGet();
         work(false);
       });
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       // No more threads can be started, so the existing threads continue alone.
-      coming.decrementAndGet();
+      pendingWakeups.decrementAndGet();
       depart();
     }
   }

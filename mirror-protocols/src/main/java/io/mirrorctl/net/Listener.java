@@ -70,7 +70,7 @@ public final class Listener implements Closeable {
    */
   private static Listener open(Endpoint address, List<AddressRange> allowed) throws IOException {
     try {
-      Optional<ServerSocketChannel> handed = HandedSocket.at(address);
+      Optional<ServerSocketChannel> handed = InheritedSocket.at(address);
       if (handed.isPresent()) {
         return new Listener(handed.get(), address, allowed, null);
       }
@@ -264,7 +264,7 @@ public final class Listener implements Closeable {
 
   @Override
   public void close() throws IOException {
-    HandedSocket.close(socket);
+    InheritedSocket.close(socket);
     if (address instanceof Endpoint.Unix unix && fileKey != null) {
       try {
         if (Objects.equals(fileKey, fileKey(unix.path()))) {

@@ -21,7 +21,7 @@ public final class Outbox<R> {
    * An encoder that collects replies so that a single write sends them. Used by one thread at a
    * time.
    */
-  public interface Packing<R> extends Closeable {
+  public interface BatchEncoder<R> extends Closeable {
     /** Returns whether another reply of any kind still fits. */
     boolean hasRoom();
 
@@ -45,7 +45,7 @@ public final class Outbox<R> {
   }
 
   /** A listener that is notified of the progress and outcome of sending. */
-  public interface Fate<R> {
+  public interface SendListener<R> {
     /** Called when a reply has been sent or can never be sent. Its memory can be released. */
     void gone(R reply);
 
@@ -59,24 +59,24 @@ public final class Outbox<R> {
   }
 
   /** Roughly the most that a writer that must not block sends before it hands over its role. */
-  private static final long MOST_AT_ONCE = 2 << 20;
+  private static final long MAX_INLINE_BYTES = 2 << 20;
 
-  private static final int MOST_BATCHES_AT_ONCE = 4;
+  private static final int MAX_INLINE_BATCHES = 4;
 
   private final Transport transport;
-  private final Executor patient;
-  private final Fate<R> fate;
+  private final Executor blockingExecutor;
+  private final SendListener<R> listener;
 
   /** Guards the queue and the writer role. Never held during a write. */
   private final ReentrantLock lock = new ReentrantLock();
 
   private ArrayDeque<R> queue = new ArrayDeque<>();
-  private boolean writerAtWork;
+  private boolean writerActive;
   private boolean closed;
 
   // The remaining fields are used only by the writer.
   private ArrayDeque<R> taken = new ArrayDeque<>();
-  private final Packing<R> batch;
+  private final BatchEncoder<R> batch;
   private final ArrayDeque<R> inBatch = new ArrayDeque<>();
   private boolean dead;
 
@@ -85,11 +85,12 @@ public final class Outbox<R> {
    *
    * @param patient runs a writer that has to block on a separate thread
    */
-  public Outbox(Transport transport, Packing<R> batch, Executor patient, Fate<R> fate) {
+  public Outbox(
+      Transport transport, BatchEncoder<R> batch, Executor patient, SendListener<R> fate) {
     this.transport = transport;
     this.batch = batch;
-    this.patient = patient;
-    this.fate = fate;
+    this.blockingExecutor = patient;
+    this.listener = fate;
   }
 
   /** Sends a reply, or leaves it to the thread that is already sending. */
@@ -127,7 +128,7 @@ public final class Outbox<R> {
     boolean idle;
     lock.lock();
     try {
-      idle = !writerAtWork && !closed;
+      idle = !writerActive && !closed;
       closed = true;
       queue.clear();
     } finally {
@@ -141,8 +142,8 @@ public final class Outbox<R> {
   private boolean becomesWriter() {
     lock.lock();
     try {
-      boolean becomes = !writerAtWork && !queue.isEmpty();
-      writerAtWork |= becomes;
+      boolean becomes = !writerActive && !queue.isEmpty();
+      writerActive |= becomes;
       return becomes;
     } finally {
       lock.unlock();
@@ -152,9 +153,9 @@ public final class Outbox<R> {
   private void write(boolean mayWait) {
     int batches = 0;
     while (!inBatch.isEmpty() || !taken.isEmpty() || takeQueue()) {
-      boolean kept = !mayWait && batches++ == MOST_BATCHES_AT_ONCE;
+      boolean kept = !mayWait && batches++ == MAX_INLINE_BATCHES;
       if (kept || !writeBatch(mayWait)) {
-        patient.execute(() -> write(true));
+        blockingExecutor.execute(() -> write(true));
         return;
       }
     }
@@ -170,9 +171,9 @@ public final class Outbox<R> {
       ArrayDeque<R> emptied = taken;
       taken = queue;
       queue = emptied;
-      writerAtWork = !taken.isEmpty();
-      if (writerAtWork || !closed) {
-        return writerAtWork;
+      writerActive = !taken.isEmpty();
+      if (writerActive || !closed) {
+        return writerActive;
       }
     } finally {
       lock.unlock();
@@ -191,24 +192,24 @@ public final class Outbox<R> {
       if (inBatch.isEmpty()) {
         fillBatch();
         if (!dead) {
-          fate.writing(batch.bytes());
+          listener.writing(batch.bytes());
         }
       }
-      boolean handsOver = !mayWait && batch.bytes() > MOST_AT_ONCE;
+      boolean handsOver = !mayWait && batch.bytes() > MAX_INLINE_BYTES;
       done = dead || (!handsOver && batch.writeTo(transport, mayWait));
     } catch (IOException e) {
       dead = true;
-      fate.broken(e);
+      listener.broken(e);
     } catch (RuntimeException
         | Error e) { // For example, memory is exhausted. The client would otherwise wait forever.
       dead = true;
-      fate.broken(new IOException("a reply cannot be sent: " + e, e));
+      listener.broken(new IOException("a reply cannot be sent: " + e, e));
     } finally {
       if (done) {
-        fate.writing(0);
+        listener.writing(0);
         batch.clear();
         while (!inBatch.isEmpty()) {
-          fate.gone(inBatch.pollFirst());
+          listener.gone(inBatch.pollFirst());
         }
       }
     }

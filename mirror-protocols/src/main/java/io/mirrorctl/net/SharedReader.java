@@ -1,9 +1,9 @@
 package io.mirrorctl.net;
 
 import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
 import java.io.IOException;
@@ -28,28 +28,28 @@ import org.jspecify.annotations.Nullable;
  * requests that have arrived on all of them are started together in one {@link Batch}. The reader
  * never blocks for a connection; a connection that needs to block continues on its own threads.
  *
- * <p>One thread reads. If a disk blocks that thread while it submits, {@link #look} wakes another
+ * <p>One thread reads. If a disk blocks that thread while it submits, {@link #tick} wakes another
  * thread. For that reason, requests to different devices are never started together.
  *
  * <p>Threading: thread-safe.
  */
 public final class SharedReader
-    implements ConnectionThreads.Duty<Batch>, ConnectionWatch.Watched, Closeable {
+    implements ConnectionThreads.Worker<Batch>, ConnectionWatchdog.Watched, Closeable {
   private static final System.Logger LOG = System.getLogger(SharedReader.class.getName());
 
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
   /** Up to this many busy connections per processor are served faster by their own threads. */
-  private static final int FEW = 2;
+  private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
   /**
    * The duration above which a submission counts as blocked. Submitting to a disk normally takes
    * microseconds, but on a busy host the caller may also wait several milliseconds for a processor.
    */
-  private static final long HELD_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+  private static final long BLOCKED_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /** How long new requests may wait while the reader waits for completions. */
-  private static final long SOON_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
+  private static final long COMPLETION_WAIT_NANOS = TimeUnit.MICROSECONDS.toNanos(200);
 
   /**
    * The interval at which other threads deliver the completions of a thread that is blocked by a
@@ -90,17 +90,17 @@ public final class SharedReader
   }
 
   private final Selector selector;
-  private final ConnectionWatch watch;
+  private final ConnectionWatchdog watch;
   private final Ticker ticker;
   private final ConnectionThreads<Batch> pool;
-  private final int many;
+  private final int threshold;
   private final SpareBatch batches = new SpareBatch();
 
   /**
    * A batch whose completions a thread of this reader has to deliver: the next thread that reads,
    * or else the thread that left the batch here.
    */
-  private final AtomicReference<@Nullable Batch> unended = new AtomicReference<>();
+  private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
   /** The connections whose peers may have disconnected. */
   private final Queue<Registration> asked = new ConcurrentLinkedQueue<>();
@@ -126,12 +126,12 @@ public final class SharedReader
    * The ticker time at which a disk last blocked the submitting thread. The disk is likely to block
    * it again.
    */
-  private volatile long heldAt;
+  private volatile long lastBlockedNanos;
 
   private final AtomicBoolean closed = new AtomicBoolean();
 
   private final AtomicInteger guests = new AtomicInteger();
-  private final Crowd busy = new Crowd();
+  private final BusyConnectionCounter busy = new BusyConnectionCounter();
 
   /**
    * Creates a shared reader.
@@ -139,12 +139,12 @@ public final class SharedReader
    * @param connections the maximum number of connections
    * @param many the number of busy connections at which this reader takes over
    */
-  public SharedReader(Env env, ConnectionWatch watch, int connections, int many)
+  public SharedReader(Env env, ConnectionWatchdog watch, int connections, int many)
       throws IOException {
     this.watch = watch;
     this.ticker = env.ticker();
-    this.heldAt = ticker.read() - CAUTION_NANOS;
-    this.many = many;
+    this.lastBlockedNanos = ticker.read() - CAUTION_NANOS;
+    this.threshold = many;
     this.selector = Selector.open();
     // Each blocked thread holds the request of a different connection.
     this.pool =
@@ -154,8 +154,8 @@ public final class SharedReader
   }
 
   /** Returns the number of busy connections at which a shared reader is faster on this host. */
-  public static int usuallyMany() {
-    return 1 + FEW * PROCESSORS;
+  public static int defaultThreshold() {
+    return 1 + DEDICATED_CONNECTIONS_PER_CPU * PROCESSORS;
   }
 
   /** Returns the number of connections that this reader currently serves. */
@@ -182,7 +182,7 @@ public final class SharedReader
     }
 
     /** Registers a connection, which initially reads on its own thread. */
-    Registration register(Guest guest, Line line) {
+    Registration register(Guest guest, PeerSocket line) {
       return new Registration(guest, line, device);
     }
   }
@@ -190,7 +190,7 @@ public final class SharedReader
   /** The state that this reader keeps for a connection. */
   final class Registration {
     private final Guest guest;
-    private final Line line;
+    private final PeerSocket line;
     private final BlockDevice device;
     private final AtomicReference<State> state = new AtomicReference<>(State.AWAY);
 
@@ -198,12 +198,12 @@ public final class SharedReader
     private volatile @Nullable SelectionKey key;
 
     /**
-     * The interval in which the {@link Crowd} last counted this connection. Used by the reading
-     * thread.
+     * The interval in which the {@link BusyConnectionCounter} last counted this connection. Used by
+     * the reading thread.
      */
     private int counted;
 
-    private Registration(Guest guest, Line line, BlockDevice device) {
+    private Registration(Guest guest, PeerSocket line, BlockDevice device) {
       this.guest = guest;
       this.line = line;
       this.device = device;
@@ -215,7 +215,7 @@ public final class SharedReader
      */
     boolean isOneOfMany() {
       counted = busy.count(counted);
-      return busy.size() >= many && !closed.get();
+      return busy.size() >= threshold && !closed.get();
     }
 
     /**
@@ -261,7 +261,7 @@ public final class SharedReader
     }
 
     /** Makes the reading thread check the connection, whether or not data has arrived. */
-    void ask() {
+    void requestCheck() {
       asked.add(this);
       selector.wakeup();
     }
@@ -285,7 +285,7 @@ public final class SharedReader
       boolean stays = false;
       try {
         counted = busy.count(counted);
-        stays = guest.beginNext(batch) && busy.size() >= many / 2;
+        stays = guest.beginNext(batch) && busy.size() >= threshold / 2;
       } catch (RuntimeException | Error e) { // The other connections still have to be read.
         LOG.log(Level.ERROR, "failed to handle a request of " + guest, e);
       }
@@ -320,17 +320,17 @@ public final class SharedReader
    */
   @Override
   public @Nullable Batch next() {
-    Batch left = unended.getAndSet(null);
+    Batch left = incompleteBatch.getAndSet(null);
     boolean ends = left != null;
     Batch batch = ends ? left : batches.take();
     reading = null;
     try {
       while (reading == null && !closed.get()) {
         if (ready.isEmpty()) {
-          lookForRequests(!ends);
+          selectReadyConnections(!ends);
         }
         ready.removeIf(registration -> registration.read(batch));
-        ends = ends && (reading != null || batch.submitAndTellSome(SOON_NANOS));
+        ends = ends && (reading != null || batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS));
       }
     } catch (IOException | RuntimeException | Error e) {
       LOG.log(
@@ -341,12 +341,12 @@ public final class SharedReader
       return batch;
     }
     if (ends) {
-      tellAll(batch);
+      deliverAllCompletions(batch);
     }
     return null;
   }
 
-  private void lookForRequests(boolean mayWait) throws IOException {
+  private void selectReadyConnections(boolean mayWait) throws IOException {
     if (mayWait) {
       selector.select(key -> ready.add((Registration) key.attachment()));
     } else {
@@ -362,7 +362,7 @@ public final class SharedReader
   @Override
   public boolean expectMore(Batch batch) {
     watch.attention(); // The thread returns soon, unless a disk blocks it.
-    return ticker.read() - heldAt < CAUTION_NANOS;
+    return ticker.read() - lastBlockedNanos < CAUTION_NANOS;
   }
 
   @Override
@@ -370,46 +370,46 @@ public final class SharedReader
     long began = ticker.read();
     pool.apart(() -> submit(batch));
     long now = ticker.read();
-    if (now - began > HELD_NANOS) {
-      heldAt = now;
+    if (now - began > BLOCKED_NANOS) {
+      lastBlockedNanos = now;
     }
   }
 
   private void submit(Batch batch) {
-    if (!batch.submitAndTellSome(SOON_NANOS)) {
+    if (!batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS)) {
       batches.give(batch);
       return;
     }
-    Batch other = unended.getAndSet(batch);
+    Batch other = incompleteBatch.getAndSet(batch);
     if (other != null) {
-      tellAll(other);
+      deliverAllCompletions(other);
     }
   }
 
   @Override
   public void relieved() {
-    Batch left = unended.getAndSet(null);
+    Batch left = incompleteBatch.getAndSet(null);
     if (left != null) {
-      tellAll(left);
+      deliverAllCompletions(left);
     }
   }
 
   /** Delivers all completions of a batch. Called by a thread that has nothing else to do. */
-  private void tellAll(Batch batch) {
+  private void deliverAllCompletions(Batch batch) {
     boolean more = true;
     while (more) {
-      more = batch.submitAndTellSome(SOON_NANOS);
+      more = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
     }
     batches.give(batch);
   }
 
   @Override
-  public void look(long now) {
-    busy.look(now);
-    pool.callIfStuck();
+  public void check(long now) {
+    busy.tick(now);
+    pool.wakeReaderIfStalled();
     if (now - helped >= HELP_NANOS) {
       helped = now;
-      Submissions.helpHeldOfProcess();
+      AioEngine.assistBlockedThreadsOfProcess();
     }
   }
 
@@ -423,7 +423,7 @@ public final class SharedReader
     for (SelectionKey key : selector.keys()) {
       ((Registration) key.attachment()).recall();
     }
-    pool.dismiss(false);
+    pool.shutdown(false);
     selector.wakeup();
   }
 
@@ -440,16 +440,16 @@ public final class SharedReader
   /**
    * Counts the connections that are busy concurrently.
    *
-   * <p>Threading: thread-safe, except for {@link #look}.
+   * <p>Threading: thread-safe, except for {@link #tick}.
    */
-  private static final class Crowd {
+  private static final class BusyConnectionCounter {
     /**
      * Connections that have a request within the same interval of this length count as busy
      * concurrently.
      */
-    private static final long SPELL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+    private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
-    private final AtomicInteger spell = new AtomicInteger(1);
+    private final AtomicInteger interval = new AtomicInteger(1);
     private final AtomicInteger busy = new AtomicInteger();
     private volatile int size;
     private long began;
@@ -461,7 +461,7 @@ public final class SharedReader
      *     initially 0
      */
     int count(int before) {
-      int now = spell.get();
+      int now = interval.get();
       if (now != before) {
         busy.incrementAndGet();
       }
@@ -477,11 +477,11 @@ public final class SharedReader
      * Starts a new interval when one is due. Called periodically by a single thread, with the
      * ticker time in nanoseconds.
      */
-    void look(long now) {
-      if (now - began >= SPELL_NANOS) {
+    void tick(long now) {
+      if (now - began >= INTERVAL_NANOS) {
         began = now;
         size = busy.getAndSet(0);
-        spell.incrementAndGet();
+        interval.incrementAndGet();
       }
     }
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.net;
 
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.Submissions;
 import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
@@ -19,9 +19,7 @@ final class SpareBatch {
     try {
       return batch != null
           ? batch
-          : Submissions.ofProcess()
-              .map(Submissions::batchThatMayWait)
-              .orElseGet(Batch::withoutFiles);
+          : AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
     } catch (OutOfMemoryError e) { // Requests to files are executed on threads in the meantime.
       return Batch.withoutFiles();
     }

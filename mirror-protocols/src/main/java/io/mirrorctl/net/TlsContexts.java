@@ -41,7 +41,7 @@ public final class TlsContexts {
       KeyManager[] identity = identity(certificates, key);
       TrustManager[] trust =
           clientAuthority.isPresent()
-              ? ClientTrust.by(authorities(clientAuthority.get()))
+              ? ClientTrust.wrap(authorities(clientAuthority.get()))
               : new TrustManager[0];
       return of(identity, trust);
     } catch (GeneralSecurityException e) {
@@ -151,14 +151,14 @@ public final class TlsContexts {
    * certificate at all.
    */
   private static final class ClientTrust extends X509ExtendedTrustManager {
-    private final X509ExtendedTrustManager rules;
+    private final X509ExtendedTrustManager delegate;
 
     private ClientTrust(X509ExtendedTrustManager rules) {
-      this.rules = rules;
+      this.delegate = rules;
     }
 
     /** Wraps the given trust managers, which perform the actual checks. */
-    static TrustManager[] by(TrustManager[] rules) {
+    static TrustManager[] wrap(TrustManager[] rules) {
       return Arrays.stream(rules)
           .map(one -> new ClientTrust((X509ExtendedTrustManager) one))
           .toArray(TrustManager[]::new);
@@ -172,37 +172,37 @@ public final class TlsContexts {
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String authType, SSLEngine engine)
         throws CertificateException {
-      rules.checkClientTrusted(chain, authType, engine);
+      delegate.checkClientTrusted(chain, authType, engine);
     }
 
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String authType, Socket socket)
         throws CertificateException {
-      rules.checkClientTrusted(chain, authType, socket);
+      delegate.checkClientTrusted(chain, authType, socket);
     }
 
     @Override
     public void checkClientTrusted(X509Certificate[] chain, String authType)
         throws CertificateException {
-      rules.checkClientTrusted(chain, authType);
+      delegate.checkClientTrusted(chain, authType);
     }
 
     @Override
     public void checkServerTrusted(X509Certificate[] chain, String authType, SSLEngine engine)
         throws CertificateException {
-      rules.checkServerTrusted(chain, authType, engine);
+      delegate.checkServerTrusted(chain, authType, engine);
     }
 
     @Override
     public void checkServerTrusted(X509Certificate[] chain, String authType, Socket socket)
         throws CertificateException {
-      rules.checkServerTrusted(chain, authType, socket);
+      delegate.checkServerTrusted(chain, authType, socket);
     }
 
     @Override
     public void checkServerTrusted(X509Certificate[] chain, String authType)
         throws CertificateException {
-      rules.checkServerTrusted(chain, authType);
+      delegate.checkServerTrusted(chain, authType);
     }
   }
 }

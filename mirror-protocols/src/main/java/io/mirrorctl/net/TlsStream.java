@@ -1,6 +1,6 @@
 package io.mirrorctl.net;
 
-import io.mirrorctl.net.TlsRecords.Reading;
+import io.mirrorctl.net.TlsRecordChannel.Reading;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.channels.ClosedChannelException;
@@ -23,20 +23,20 @@ public final class TlsStream extends Transport {
   /** Extra buffer space for record overhead and for responses that TLS generates automatically. */
   private static final int SPARE_BYTES = 16 << 10;
 
-  private final TlsRecords records;
+  private final TlsRecordChannel records;
   private final TlsChannel tls;
 
   /** The maximum number of bytes that are encrypted before they are sent. */
-  private int mostAtOnce = TlsRecords.BUFFER_BYTES - SPARE_BYTES;
+  private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
   /** Whether the last read filled its buffer. Only then can TLS be holding the rest of a record. */
   private boolean wasFull;
 
-  private TlsStream(Line line, TlsRecords records, TlsChannel tls) {
+  private TlsStream(PeerSocket line, TlsRecordChannel records, TlsChannel tls) {
     super(line);
     this.records = records;
     this.tls = tls;
-    records.shaken();
+    records.handshakeComplete();
   }
 
   /**
@@ -46,19 +46,19 @@ public final class TlsStream extends Transport {
    * @throws SSLException if the handshake fails; the peer has been sent the reason, as far as TLS
    *     can express it
    */
-  public static TlsStream accept(Line line, SSLContext context, SSLEngine engine)
+  public static TlsStream accept(PeerSocket line, SSLContext context, SSLEngine engine)
       throws IOException {
-    var records = new TlsRecords(line);
+    var records = new TlsRecordChannel(line);
     ServerTlsChannel.Builder builder =
         ServerTlsChannel.newBuilder(records, context).withEngineFactory(_ -> engine);
-    return shakeHands(line, engine, records, onHeap(builder).build());
+    return handshake(line, engine, records, onHeap(builder).build());
   }
 
   /** Performs the handshake as the client; see {@link #accept}. */
-  public static TlsStream connect(Line line, SSLEngine engine) throws IOException {
-    var records = new TlsRecords(line);
+  public static TlsStream connect(PeerSocket line, SSLEngine engine) throws IOException {
+    var records = new TlsRecordChannel(line);
     ClientTlsChannel.Builder builder = ClientTlsChannel.newBuilder(records, engine);
-    return shakeHands(line, engine, records, onHeap(builder).build());
+    return handshake(line, engine, records, onHeap(builder).build());
   }
 
   /**
@@ -72,8 +72,9 @@ public final class TlsStream extends Transport {
         .withReleaseBuffers(false);
   }
 
-  private static TlsStream shakeHands(
-      Line line, SSLEngine engine, TlsRecords records, TlsChannel channel) throws IOException {
+  private static TlsStream handshake(
+      PeerSocket line, SSLEngine engine, TlsRecordChannel records, TlsChannel channel)
+      throws IOException {
     try {
       channel.handshake();
     } catch (SSLException e) {
@@ -83,7 +84,7 @@ public final class TlsStream extends Transport {
     return new TlsStream(line, records, channel);
   }
 
-  private static void sendAlert(Line line, SSLEngine engine) {
+  private static void sendAlert(PeerSocket line, SSLEngine engine) {
     try {
       ByteBuffer alert = ByteBuffer.allocate(engine.getSession().getPacketBufferSize());
       engine.wrap(ByteBuffer.allocate(0), alert);
@@ -100,9 +101,9 @@ public final class TlsStream extends Transport {
    * Enlarges the buffers so that one {@link #writeNow} can send, and one read can receive, the
    * given number of bytes. Must be called immediately after the handshake.
    */
-  public void widen(int bytes) {
-    records.widen(bytes + SPARE_BYTES);
-    mostAtOnce = bytes;
+  public void enlargeBuffers(int bytes) {
+    records.enlargeBuffers(bytes + SPARE_BYTES);
+    maxBatchBytes = bytes;
   }
 
   @Override
@@ -149,7 +150,7 @@ public final class TlsStream extends Transport {
     for (int i = 0; i < count; i++) {
       bytes += from[i].remaining();
     }
-    if (bytes > mostAtOnce || !records.flushNow()) {
+    if (bytes > maxBatchBytes || !records.flushNow()) {
       return false;
     }
     int _ = encrypt(from, 0, count);
@@ -177,10 +178,10 @@ public final class TlsStream extends Transport {
   private int encrypt(ByteBuffer[] from, int first, int count) throws IOException {
     int end = first;
     int bytes = 0;
-    while (end < count && bytes < mostAtOnce) {
+    while (end < count && bytes < maxBatchBytes) {
       bytes += from[end++].remaining();
     }
-    int excess = Math.max(0, bytes - mostAtOnce);
+    int excess = Math.max(0, bytes - maxBatchBytes);
     ByteBuffer last = from[end - 1];
     int limit = last.limit();
     last.limit(limit - excess);

@@ -11,22 +11,22 @@ import org.jspecify.annotations.Nullable;
  * time. That call never blocks, and makes a read or write in progress throw an exception.
  */
 public class Transport {
-  private final @Nullable Line line;
+  private final @Nullable PeerSocket line;
 
   /** Creates a transport for simulations, which override the read and write methods. */
   protected Transport() {
     this(null);
   }
 
-  Transport(@Nullable Line line) {
+  Transport(@Nullable PeerSocket line) {
     this.line = line;
   }
 
-  public static Transport plain(Line line) {
+  public static Transport plain(PeerSocket line) {
     return new Transport(line);
   }
 
-  public Line line() {
+  public PeerSocket line() {
     return line;
   }
 

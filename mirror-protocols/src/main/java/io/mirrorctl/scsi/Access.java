@@ -44,7 +44,7 @@ enum Access {
    * Returns the most restrictive access state in which a port group accepts the command, unless the
    * command's table entry overrides it.
    */
-  AccessState takenIn() {
+  AccessState lastAllowedState() {
     return switch (this) {
       case IDENTITY -> AccessState.TRANSITIONING;
       case READ_SETTINGS, WRITE_SETTINGS, REGISTRATION -> AccessState.STANDBY;

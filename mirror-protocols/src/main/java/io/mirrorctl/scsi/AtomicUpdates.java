@@ -9,11 +9,11 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.BlockLimits;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -31,7 +31,7 @@ final class AtomicUpdates {
                   "89 18 ffffffffffffffff 000000 ff 1f 00",
                   WRITE,
                   AtomicUpdates::compareAndWrite)
-              .at(Span.SIXTEEN_BYTE)
+              .at(CdbLayout.SIXTEEN_BYTE)
               .taking(exactly(AtomicUpdates::comparedAndWritten))
               .once(),
           Opcode.of(
@@ -39,15 +39,15 @@ final class AtomicUpdates {
                   "8b 18 ffffffffffffffff ffffffff 1f 00",
                   WRITE,
                   AtomicUpdates::orWrite)
-              .at(Span.SIXTEEN)
+              .at(CdbLayout.SIXTEEN)
               .taking(AtomicUpdates::written),
           Opcode.of(
                   "WRITE ATOMIC(16)",
                   "9c 18 ffffffffffffffff 0000 ffff 1f 00",
                   WRITE,
                   AtomicUpdates::writeAtomically)
-              .where(UnitShape::atomic)
-              .at(Span.SIXTEEN_SHORT)
+              .where(UnitProperties::atomic)
+              .at(CdbLayout.SIXTEEN_SHORT)
               .taking(AtomicUpdates::writtenAtomically));
 
   private static final int FUA = 0x08;
@@ -86,7 +86,7 @@ final class AtomicUpdates {
         throw new CheckCondition(Sense.MISCOMPARE.withInformation(difference[0]));
       }
       return ScsiResult.GOOD;
-    } catch (ClientLease.OverException e) {
+    } catch (ClientLease.ExpiredException e) {
       throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
       if (difference[0]
@@ -133,7 +133,7 @@ final class AtomicUpdates {
   }
 
   private static long writtenAtomically(ScsiTask task) throws CheckCondition {
-    if (task.blocks() > BlockLimits.ATOMIC) {
+    if (task.blocks() > BlockLimits.MAX_ATOMIC_BLOCKS) {
       throw task.wrongLength();
     }
     return task.bytes();
@@ -147,7 +147,7 @@ final class AtomicUpdates {
       } catch (DeviceException e) {
         if (e.failure()
             == IoFailure.NOT_SUPPORTED) { // Atomic writes have been disabled on the array.
-          throw new CheckCondition(Opcodes.INVALID_OPCODE);
+          throw new CheckCondition(OpcodeTable.INVALID_OPCODE);
         }
         throw e;
       }

@@ -8,9 +8,9 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
-import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -24,27 +24,27 @@ final class Blocks {
 
   static final List<Opcode> COMMANDS =
       List.of(
-          reading("READ(6)", "08" + CDB_6, Span.SIX),
-          reading("READ(10)", "28" + CDB_10, Span.TEN),
-          reading("READ(12)", "a8" + CDB_12, Span.TWELVE),
-          reading("READ(16)", "88" + CDB_16, Span.SIXTEEN),
-          writing("WRITE(6)", "0a" + CDB_6, Span.SIX),
-          writing("WRITE(10)", "2a" + CDB_10, Span.TEN),
-          writing("WRITE(12)", "aa" + CDB_12, Span.TWELVE),
-          writing("WRITE(16)", "8a" + CDB_16, Span.SIXTEEN));
+          reading("READ(6)", "08" + CDB_6, CdbLayout.SIX),
+          reading("READ(10)", "28" + CDB_10, CdbLayout.TEN),
+          reading("READ(12)", "a8" + CDB_12, CdbLayout.TWELVE),
+          reading("READ(16)", "88" + CDB_16, CdbLayout.SIXTEEN),
+          writing("WRITE(6)", "0a" + CDB_6, CdbLayout.SIX),
+          writing("WRITE(10)", "2a" + CDB_10, CdbLayout.TEN),
+          writing("WRITE(12)", "aa" + CDB_12, CdbLayout.TWELVE),
+          writing("WRITE(16)", "8a" + CDB_16, CdbLayout.SIXTEEN));
 
   private static final int FUA = 0x08;
 
   private Blocks() {}
 
-  private static Opcode reading(String name, String usage, Span span) {
+  private static Opcode reading(String name, String usage, CdbLayout span) {
     return Opcode.of(name, usage, READ, Blocks::read)
         .at(span)
         .giving(BLOCKS)
         .starting(Blocks::startRead);
   }
 
-  private static Opcode writing(String name, String usage, Span span) {
+  private static Opcode writing(String name, String usage, CdbLayout span) {
     return Opcode.of(name, usage, WRITE, Blocks::write)
         .at(span)
         .taking(BLOCKS)
@@ -53,7 +53,7 @@ final class Blocks {
 
   /** Whether a WRITE has FUA. */
   static boolean isDurable(ScsiTask task) {
-    return task.opcode().span() != Span.SIX && task.cdb().has(1, FUA);
+    return task.opcode().span() != CdbLayout.SIX && task.cdb().has(1, FUA);
   }
 
   private static ScsiResult read(ScsiTask task) throws Refusal, IOException {
@@ -63,7 +63,7 @@ final class Blocks {
     ByteBuffer data = AlignedBuffers.shared().acquire((int) task.bytes());
     boolean done = false;
     try {
-      new Medium(task).read(data);
+      new MediumIo(task).read(data);
       done = true;
       return ScsiResult.ofPooled(data);
     } finally {
@@ -74,8 +74,8 @@ final class Blocks {
   }
 
   private static ScsiResult write(ScsiTask task) throws Refusal, IOException {
-    Medium.checkWholeBlocks(task);
-    new Medium(task)
+    MediumIo.checkWholeBlocks(task);
+    new MediumIo(task)
         .write(task.data(), isDurable(task) ? WriteOption.ONLY_DURABLE : WriteOption.NONE);
     return ScsiResult.GOOD;
   }

@@ -3,8 +3,8 @@ package io.mirrorctl.scsi;
 import static io.mirrorctl.scsi.Access.FLUSH;
 import static io.mirrorctl.scsi.Access.READ;
 
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.ScsiResult;
-import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.util.List;
 
@@ -13,17 +13,17 @@ final class Caching {
   static final List<Opcode> COMMANDS =
       List.of(
           Opcode.of("SYNCHRONIZE CACHE(10)", "35 06 ffffffff 1f ffff 00", FLUSH, Caching::flush)
-              .at(Span.TEN),
+              .at(CdbLayout.TEN),
           Opcode.of(
                   "SYNCHRONIZE CACHE(16)",
                   "91 06 ffffffffffffffff ffffffff 1f 00",
                   FLUSH,
                   Caching::flush)
-              .at(Span.SIXTEEN),
+              .at(CdbLayout.SIXTEEN),
           Opcode.of("PRE-FETCH(10)", "34 02 ffffffff 1f ffff 00", READ, Caching::fetch)
-              .at(Span.TEN),
+              .at(CdbLayout.TEN),
           Opcode.of("PRE-FETCH(16)", "90 02 ffffffffffffffff ffffffff 1f 00", READ, Caching::fetch)
-              .at(Span.SIXTEEN));
+              .at(CdbLayout.SIXTEEN));
 
   private Caching() {}
 

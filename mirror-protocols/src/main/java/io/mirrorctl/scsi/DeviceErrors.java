@@ -1,7 +1,7 @@
 package io.mirrorctl.scsi;
 
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.ElsewhereException;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
@@ -22,7 +22,7 @@ final class DeviceErrors {
   private DeviceErrors() {}
 
   static Refusal refusal(IOException e, ScsiTask task) {
-    if (e instanceof ElsewhereException && task.unit().hasHeads()) {
+    if (e instanceof RetryElsewhereException && task.unit().hasHeads()) {
       return task.unit().notReady(); // Initiators need not wait for this head.
     }
     return switch (DeviceException.kindOf(e)) {
@@ -41,7 +41,7 @@ final class DeviceErrors {
    * Returns the refusal for a device that currently has no blocks. Any request to the device
    * reveals the reason.
    */
-  static Refusal away(ScsiTask task) {
+  static Refusal unavailable(ScsiTask task) {
     try {
       task.unit().device().extents(0, task.unit().blockSize());
       return new Refusal(ScsiStatus.BUSY); // The device has become available in the meantime.

@@ -54,7 +54,7 @@ final class ExtendedCopy {
   /**
    * The maximum length of a parameter list. Longer lists are rejected regardless of their content.
    */
-  private static final int LONGEST_LIST = 64 << 10;
+  private static final int MAX_LIST_BYTES = 64 << 10;
 
   private static final int PIECE_BYTES = 1 << 20;
 
@@ -68,13 +68,13 @@ final class ExtendedCopy {
    * COPY ABORTED, because a retry from the beginning could read blocks that the copy has already
    * overwritten.
    */
-  private static final Sense GIVEN_UP = new Sense(0xa, 0x0000);
+  private static final Sense NOT_RETRYABLE = new Sense(0xa, 0x0000);
 
   private ExtendedCopy() {}
 
   private static long listLength(ScsiTask task) throws CheckCondition {
     long length = task.cdb().u32(LENGTH_AT);
-    if (length > LONGEST_LIST) {
+    if (length > MAX_LIST_BYTES) {
       throw new CheckCondition(Sense.LENGTH_ERROR);
     }
     return length;
@@ -111,10 +111,10 @@ final class ExtendedCopy {
     } catch (CheckCondition e) {
       throw e;
     } catch (Refusal
-        | ClientLease.OverException
+        | ClientLease.ExpiredException
         | OutOfMemoryError e) { // These failures would cause the command to be retried.
       if (result.hasBegun()) {
-        throw new CheckCondition(GIVEN_UP);
+        throw new CheckCondition(NOT_RETRYABLE);
       }
       throw e;
     } finally {
@@ -175,7 +175,7 @@ final class ExtendedCopy {
     ByteBuffer buffer = AlignedBuffers.shared().acquire(longest);
     try {
       for (long done = 0; done < run.length(); done += buffer.limit()) {
-        task.checkGoesOn();
+        task.checkNotAborted();
         int length = (int) Math.min(longest, run.length() - done);
         long at = run.isBackwards() ? run.length() - done - length : done;
         buffer.clear().limit(length);
@@ -213,11 +213,11 @@ final class ExtendedCopy {
     ByteBuffer data = ByteBuffer.allocate(44 + types.length);
     data.putInt(0, data.limit() - Integer.BYTES);
     data.put(4, (byte) 1); // SNLID: a list needs no identifier.
-    data.putShort(8, (short) CopyList.MOST_UNITS).putShort(10, (short) CopyList.MOST_SEGMENTS);
-    data.putInt(12, CopyList.MOST_BYTES);
+    data.putShort(8, (short) CopyList.MAX_UNITS).putShort(10, (short) CopyList.MAX_SEGMENTS);
+    data.putInt(12, CopyList.MAX_BYTES);
     data.putInt(16, 0xffff * task.unit().blockSize()); // Maximum segment length
     // Maximum number of concurrent copies
-    data.putShort(34, (short) CopyResults.MOST).put(36, (byte) CopyResults.MOST);
+    data.putShort(34, (short) CopyResults.MAX_RESULTS).put(36, (byte) CopyResults.MAX_RESULTS);
     data.put(37, (byte) Integer.numberOfTrailingZeros(task.unit().blockSize()));
     data.put(43, (byte) types.length).put(44, types);
     return ScsiResult.of(data, task.cdb().u32(LENGTH_AT));
@@ -232,7 +232,7 @@ final class ExtendedCopy {
     /** COPY ABORTED, because a unit has refused or failed its part. */
     private static final Sense TARGET_FAILED = new Sense(0xa, 0x0d01);
 
-    private static final UnitAttentions NOT_TOLD = new UnitAttentions();
+    private static final UnitAttentions NO_ATTENTIONS = new UnitAttentions();
 
     private final NexusSession who;
     private final LogicalUnit from;
@@ -267,7 +267,7 @@ final class ExtendedCopy {
           judge(record, unit, unit == to ? Access.WRITE : Access.READ);
         }
         piece.run();
-      } catch (ClientLease.OverException e) {
+      } catch (ClientLease.ExpiredException e) {
         throw e;
       } catch (IOException e) {
         throw new CheckCondition(TARGET_FAILED);
@@ -284,7 +284,7 @@ final class ExtendedCopy {
         throw new CheckCondition(NOT_REACHABLE);
       }
       try {
-        Admission.check(record, access, unit.shape().readOnly(), who, NOT_TOLD);
+        CommandAdmission.check(record, access, unit.shape().readOnly(), who, NO_ATTENTIONS);
       } catch (Refusal e) {
         throw new CheckCondition(TARGET_FAILED);
       }

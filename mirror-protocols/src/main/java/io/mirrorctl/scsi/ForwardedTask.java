@@ -27,7 +27,7 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
 
   /** Forwards the command to the master without blocking; see {@link MasterPath#start}. */
   final boolean start(MasterPath master, Batch batch) {
-    return !task.opcode().isOnce() && isCountedOn() && master.start(batch, this);
+    return !task.opcode().isOnce() && isStillAwaited() && master.start(batch, this);
   }
 
   /**
@@ -35,7 +35,7 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
    * confirm again that it is still waiting for the command.
    */
   final @Nullable ScsiResult execute(MasterPath master) throws Refusal, IOException {
-    if (!isCountedOn()) {
+    if (!isStillAwaited()) {
       return null;
     }
     try {
@@ -52,8 +52,8 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
    * Returns whether the initiator is still waiting for the command. This check does not start the
    * command; only the master performs the final check before a modification.
    */
-  private boolean isCountedOn() {
-    return !modifies() || (!isAborted() && task.mayGo() && countsFor() > 0);
+  private boolean isStillAwaited() {
+    return !modifies() || (!isAborted() && task.mayForward() && countsFor() > 0);
   }
 
   @Override
@@ -107,8 +107,8 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
   }
 
   @Override
-  public void heard(long blocks) {
-    task.unit().heardBlocks(blocks);
+  public void onCapacityReported(long blocks) {
+    task.unit().onMasterCapacity(blocks);
   }
 
   @Override

@@ -5,7 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.scsi.TargetPortGroups.MasterWish;
+import io.mirrorctl.scsi.TargetPortGroupCommands.MasterChoice;
 import io.mirrorctl.scsi.UnitNexus.UnflushedLosses;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
@@ -39,11 +39,11 @@ public final class LogicalUnit {
           LunRecord.Cause.START, LunRecord.Cause.RESET, LunRecord.Cause.PREEMPT_AND_ABORT);
 
   private final BlockDevice device;
-  private final UnitShape shape;
+  private final UnitProperties shape;
   private final LunState state;
   private final PortGroups groups;
-  private final ShownGroups shownGroups;
-  private final MasterWish masterWish;
+  private final PortGroupStateTracker shownGroups;
+  private final MasterChoice masterWish;
   private final Sanitizer sanitizer;
 
   /**
@@ -65,7 +65,7 @@ public final class LogicalUnit {
   private volatile long lastAbort;
 
   /** Creates a unit that is served by a single head. */
-  public LogicalUnit(BlockDevice device, UnitShape shape, LunState state, Env env) {
+  public LogicalUnit(BlockDevice device, UnitProperties shape, LunState state, Env env) {
     this(device, shape, state, PortGroups.ONE_HEAD, env);
   }
 
@@ -78,7 +78,7 @@ public final class LogicalUnit {
    * @param groups the port groups of the heads that serve the unit
    */
   public LogicalUnit(
-      BlockDevice device, UnitShape shape, LunState state, PortGroups groups, Env env) {
+      BlockDevice device, UnitProperties shape, LunState state, PortGroups groups, Env env) {
     checkArgument(
         shape.blockSize() % device.blockSizes().minimum() == 0,
         "%s cannot have blocks of %s bytes",
@@ -90,13 +90,13 @@ public final class LogicalUnit {
     this.state = state;
     this.groups = groups;
     this.blocks = new AtomicLong(device.sizeBytes() / shape.blockSize());
-    this.shownGroups = new ShownGroups(groups, this, state.record(), env);
-    this.masterWish = new MasterWish(env);
+    this.shownGroups = new PortGroupStateTracker(groups, this, state.record(), env);
+    this.masterWish = new MasterChoice(env);
     this.sanitizer = new Sanitizer(this, env);
     this.longWrites = new LongWrites(env);
     this.lastAbort = state.record().version();
     state.listen(this::tell);
-    sanitizer.goOn();
+    sanitizer.resume();
   }
 
   /**
@@ -115,7 +115,7 @@ public final class LogicalUnit {
    * Queues a unit attention for each nexus, except the nexus between the ports of the given
    * session.
    */
-  void tellAllBut(Optional<NexusSession> but, int attention) {
+  void notifyAllExcept(Optional<NexusSession> but, int attention) {
     for (UnitNexus one : nexuses) {
       Registrant who = one.nexus().session().registrant();
       if (but.isEmpty() || !but.get().registrant().equals(who)) {
@@ -128,12 +128,12 @@ public final class LogicalUnit {
     if (ABORTING.contains(now.change().cause())) {
       lastAbort = now.version();
     }
-    masterWish.heard(now.change());
+    masterWish.onChange(now.change());
     // First report the differences that are unrelated to this change.
-    shownGroups.look(old, Optional.empty());
-    shownGroups.look(now, now.change().by());
+    shownGroups.reportChanges(old, Optional.empty());
+    shownGroups.reportChanges(now, now.change().by());
     if (now.sanitizing().isPresent()) {
-      sanitizer.goOn(); // This head may have become the master.
+      sanitizer.resume(); // This head may have become the master.
     }
     for (UnitNexus one : nexuses) {
       NexusSession session = one.nexus().session();
@@ -170,7 +170,7 @@ public final class LogicalUnit {
     return version < now.version() ? version < lastAbort : version > now.version();
   }
 
-  public UnitShape shape() {
+  public UnitProperties shape() {
     return shape;
   }
 
@@ -200,7 +200,7 @@ public final class LogicalUnit {
   Refusal notReady() {
     if (groups.proxy()
         != null) { // Another head is about to become the master, and the retry will be forwarded to
-                   // it.
+      // it.
       return new Refusal(ScsiStatus.BUSY);
     }
     return new CheckCondition(hasHeads() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);
@@ -214,11 +214,11 @@ public final class LogicalUnit {
         .toList();
   }
 
-  ShownGroups shownGroups() {
+  PortGroupStateTracker shownGroups() {
     return shownGroups;
   }
 
-  MasterWish masterWish() {
+  MasterChoice masterWish() {
     return masterWish;
   }
 
@@ -240,7 +240,7 @@ public final class LogicalUnit {
    */
   long blocks() {
     long now = device.sizeBytes() / shape.blockSize();
-    knowBlocks(now);
+    updateCapacity(now);
     return now;
   }
 
@@ -248,13 +248,13 @@ public final class LogicalUnit {
    * Records the number of blocks that the master reports, which applies while this head cannot
    * reach the device.
    */
-  void heardBlocks(long now) {
+  void onMasterCapacity(long now) {
     if (blocks() == 0) {
-      knowBlocks(now);
+      updateCapacity(now);
     }
   }
 
-  private void knowBlocks(long now) {
+  private void updateCapacity(long now) {
     long before = blocks.get();
     if (now != before && now > 0 && blocks.compareAndSet(before, now) && before > 0) {
       tell(UnitAttentions.CAPACITY_CHANGED, null);
@@ -272,7 +272,7 @@ public final class LogicalUnit {
 
   void joined(UnitNexus nexus) {
     // Earlier changes must not be reported to the new nexus.
-    shownGroups.look(state.record(), Optional.empty());
+    shownGroups.reportChanges(state.record(), Optional.empty());
     if (device.sizeBytes() == 0 && groups.proxy() == null) {
       withoutSize.add(nexus);
     }
@@ -290,7 +290,7 @@ public final class LogicalUnit {
    * @param by the nexus that requested the reset; it receives no responses to its own aborted
    *     commands
    */
-  Nexus.Ending reset(TargetNexus by) {
+  Nexus.PendingAbort reset(TargetNexus by) {
     var ending = new ArrayList<TaskSet>();
     for (UnitNexus one : nexuses) {
       boolean own = one.nexus().equals(by);

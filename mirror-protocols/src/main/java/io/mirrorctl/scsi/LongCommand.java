@@ -23,7 +23,7 @@ final class LongCommand implements ScsiCommand {
   static final int PIECE_BYTES = 4 << 20;
 
   private final ScsiTask whole;
-  private final LongWrites.Place place;
+  private final LongWrites.Range place;
   private final TaskRunner piece;
 
   /** The number of blocks that remain, including those of this piece. */
@@ -35,10 +35,10 @@ final class LongCommand implements ScsiCommand {
    * @param whole a command that was refused only because it {@linkplain ScsiTask#isLong is long}
    */
   LongCommand(ScsiTask whole) {
-    this(whole, new LongWrites.Place(whole.first(), whole.blocks(), whole.tasks()), whole.blocks());
+    this(whole, new LongWrites.Range(whole.first(), whole.blocks(), whole.tasks()), whole.blocks());
   }
 
-  private LongCommand(ScsiTask whole, LongWrites.Place place, long left) {
+  private LongCommand(ScsiTask whole, LongWrites.Range place, long left) {
     this.whole = whole;
     this.place = place;
     this.left = left;
@@ -95,7 +95,7 @@ final class LongCommand implements ScsiCommand {
     ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
     if (probe
         != null) { // Check the whole range first. Otherwise one part would be executed and the rest
-                   // refused.
+      // refused.
       ScsiResult range = new TaskRunner(probe).execute(null, caller);
       if (range == null || range.status() != ScsiStatus.GOOD) {
         return range;

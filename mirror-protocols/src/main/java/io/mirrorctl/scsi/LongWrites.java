@@ -25,14 +25,14 @@ import java.util.function.BooleanSupplier;
  */
 final class LongWrites {
   /** The interval at which a waiting command checks whether it was aborted. */
-  private static final long LOOK = TimeUnit.MILLISECONDS.toNanos(200);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
   private final Env env;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
 
   /** The ranges of the long writes in progress. Modified only under the lock. */
-  private volatile ImmutableList<Place> places = ImmutableList.of();
+  private volatile ImmutableList<Range> places = ImmutableList.of();
 
   /**
    * Other writes that have been forwarded to the master of the unit. This head does not know when
@@ -48,7 +48,7 @@ final class LongWrites {
   }
 
   /** The block range of one long write. */
-  static final class Place {
+  static final class Range {
     private final long first;
     private final long end;
     private final TaskSet tasks;
@@ -58,7 +58,7 @@ final class LongWrites {
      *
      * @param tasks the task set with which the write is aborted
      */
-    Place(long first, long blocks, TaskSet tasks) {
+    Range(long first, long blocks, TaskSet tasks) {
       this.first = first;
       this.end = first + blocks;
       this.tasks = tasks;
@@ -68,14 +68,14 @@ final class LongWrites {
       return !tasks.isAborted() && task.overlaps(first, end);
     }
 
-    private boolean overlaps(Place other) {
+    private boolean overlaps(Range other) {
       return !tasks.isAborted() && first < other.end && other.first < end;
     }
   }
 
   /** Returns whether no other write currently blocks the command. */
   boolean isFree(ScsiTask task) {
-    for (Place place : places) {
+    for (Range place : places) {
       if (place != task.place() && place.overlaps(task)) {
         return false;
       }
@@ -85,18 +85,18 @@ final class LongWrites {
 
   /**
    * Registers a write that is about to be forwarded to the master. It holds its turn until {@link
-   * #cameBack}.
+   * #endForward}.
    *
    * @return false if another write blocks it
    */
-  boolean mayGo(ScsiTask task) {
+  boolean tryBeginForward(ScsiTask task) {
     // Register before checking, because a long write also registers first and then checks this set.
     atMaster.add(task);
     return isFree(task);
   }
 
   /** Records that the master is no longer executing the write. */
-  void cameBack(ScsiTask task) {
+  void endForward(ScsiTask task) {
     atMaster.remove(task);
     if (!places.isEmpty()) {
       signal();
@@ -105,7 +105,7 @@ final class LongWrites {
 
   /**
    * Waits until no other write blocks the command, or the command is aborted. No new long write
-   * starts in the command's range until {@link #hadTurn}, which the caller must call afterwards.
+   * starts in the command's range until {@link #endTurn}, which the caller must call afterwards.
    *
    * @return false if the command may not wait any longer
    */
@@ -115,7 +115,7 @@ final class LongWrites {
   }
 
   /** Records that a command that had to wait has ended or has stopped waiting. */
-  void hadTurn(ScsiTask task) {
+  void endTurn(ScsiTask task) {
     queued.remove(task);
     signal();
   }
@@ -126,14 +126,14 @@ final class LongWrites {
    *
    * @param piece the first piece of the write
    */
-  boolean enter(Place place, ScsiTask piece, ScsiCommand.Caller by) {
+  boolean enter(Range place, ScsiTask piece, ScsiCommand.Caller by) {
     return await(() -> piece.state().isOver() || (isEntered(place) && !isAwaited(place)), by);
   }
 
   /**
    * Claims the range if possible, and returns whether it is claimed. The caller must hold the lock.
    */
-  private boolean isEntered(Place place) {
+  private boolean isEntered(Range place) {
     if (places.contains(place)) {
       return true;
     }
@@ -141,12 +141,12 @@ final class LongWrites {
         places.stream().noneMatch(one -> one.overlaps(place))
             && queued.stream().noneMatch(place::overlaps);
     if (enters) {
-      places = ImmutableList.<Place>builder().addAll(places).add(place).build();
+      places = ImmutableList.<Range>builder().addAll(places).add(place).build();
     }
     return enters;
   }
 
-  private boolean isAwaited(Place place) {
+  private boolean isAwaited(Range place) {
     return atMaster.stream().anyMatch(place::overlaps);
   }
 
@@ -158,7 +158,7 @@ final class LongWrites {
         if (left <= 0) {
           return false;
         }
-        env.await(lock, ended, Math.min(left, LOOK));
+        env.await(lock, ended, Math.min(left, POLL_INTERVAL_NANOS));
       }
       return true;
     } catch (InterruptedException e) { // Only the end of a connection interrupts the thread.
@@ -170,7 +170,7 @@ final class LongWrites {
   }
 
   /** Releases the range of a write that has ended or will not continue. */
-  void leave(Place place) {
+  void leave(Range place) {
     lock.lock();
     try {
       places = places.stream().filter(one -> one != place).collect(ImmutableList.toImmutableList());

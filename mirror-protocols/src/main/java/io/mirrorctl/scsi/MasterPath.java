@@ -17,14 +17,15 @@ import org.jspecify.annotations.Nullable;
 public interface MasterPath {
 
   /**
-   * A command that this head has admitted. The master checks it again through its {@link Guest}.
+   * A command that this head has admitted. The master checks it again through its {@link
+   * RemoteSession}.
    */
   interface ForwardedCommand {
 
     /** Returns the session that sent the command. */
     NexusSession session();
 
-    /** Returns the {@link UnitShape#identity} of the command's unit. */
+    /** Returns the {@link UnitProperties#identity} of the command's unit. */
     UUID unit();
 
     /** Returns the command's CDB. */
@@ -79,7 +80,7 @@ public interface MasterPath {
      * Records the number of blocks that the master has reported for the unit, which is 0 if the
      * master does not know it.
      */
-    void heard(long blocks);
+    void onCapacityReported(long blocks);
 
     /**
      * Reports the result of a command that was started without blocking. The result is as for

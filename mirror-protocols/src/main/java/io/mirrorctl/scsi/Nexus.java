@@ -28,7 +28,7 @@ public interface Nexus extends Closeable {
 
   /** A set of commands that are being aborted. */
   @FunctionalInterface
-  interface Ending {
+  interface PendingAbort {
     /**
      * Waits until none of the commands is active.
      *
@@ -45,7 +45,7 @@ public interface Nexus extends Closeable {
    *
    * @return the commands being aborted, or empty if there is no such unit
    */
-  Optional<Ending> abortTasks(long lun);
+  Optional<PendingAbort> abortTasks(long lun);
 
   /**
    * Resets a unit (LOGICAL UNIT RESET). This aborts the commands of all nexuses, like {@link
@@ -53,10 +53,10 @@ public interface Nexus extends Closeable {
    *
    * @return the commands being aborted, or empty if there is no such unit
    */
-  Optional<Ending> reset(long lun);
+  Optional<PendingAbort> reset(long lun);
 
   /** Resets all units that this nexus sees (TARGET RESET). */
-  Ending resetAll();
+  PendingAbort resetAll();
 
   /**
    * Releases, on all heads, the holds that last only as long as the initiator's connection. Call

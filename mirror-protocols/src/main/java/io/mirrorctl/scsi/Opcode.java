@@ -3,11 +3,11 @@ package io.mirrorctl.scsi;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.util.HexFormat;
 import java.util.function.Predicate;
@@ -18,7 +18,7 @@ import org.jspecify.annotations.Nullable;
  * command before it runs. An entry does not change once the table has been built.
  */
 final class Opcode {
-  private static final int LONGEST = 16;
+  private static final int MAX_CDB_BYTES = 16;
   private static final int ACTION = 0x1f;
 
   private final String name;
@@ -38,7 +38,7 @@ final class Opcode {
   private final Handler handler;
   private Predicate<LogicalUnit> units = unit -> true;
   private AccessState worst;
-  private Span span = Span.NONE;
+  private CdbLayout span = CdbLayout.NONE;
   private Amount takes = Amount.NONE;
   private Amount gives = Amount.NONE;
   private boolean once;
@@ -89,14 +89,14 @@ final class Opcode {
     this.usage = new Cdb(usage);
     this.length = usage.length;
     this.action = action;
-    byte[] unused = new byte[LONGEST];
+    byte[] unused = new byte[MAX_CDB_BYTES];
     for (int i = 1; i < length; i++) {
       unused[i] = (byte) ~(i == 1 && action >= 0 ? usage[i] | ACTION : usage[i]);
     }
     this.unusedHead = new Cdb(unused).u64(0);
     this.unusedTail = new Cdb(unused).u64(8);
     this.access = access;
-    this.worst = access.takenIn();
+    this.worst = access.lastAllowedState();
     this.handler = handler;
   }
 
@@ -114,19 +114,19 @@ final class Opcode {
   }
 
   /** Restricts the command to units whose shape matches the predicate. */
-  Opcode where(Predicate<UnitShape> some) {
+  Opcode where(Predicate<UnitProperties> some) {
     units = unit -> some.test(unit.shape());
     return this;
   }
 
   /** Restricts the command to units with several heads. */
-  Opcode amongHeads() {
+  Opcode multiHeadOnly() {
     units = LogicalUnit::hasHeads;
     return this;
   }
 
   /** Declares that port groups accept the command in this access state and in all better states. */
-  Opcode takenIn(AccessState state) {
+  Opcode acceptedIn(AccessState state) {
     worst = state;
     return this;
   }
@@ -135,7 +135,7 @@ final class Opcode {
    * Declares that the command addresses the blocks specified in its CDB, which must be within the
    * unit.
    */
-  Opcode at(Span blocks) {
+  Opcode at(CdbLayout blocks) {
     span = blocks;
     return this;
   }
@@ -215,16 +215,16 @@ final class Opcode {
   }
 
   /** Returns whether port groups in the given state accept the command. */
-  boolean isTakenIn(AccessState state) {
+  boolean isAcceptedIn(AccessState state) {
     return state.compareTo(worst) <= 0;
   }
 
   /** Returns whether the given unit supports the command. */
-  boolean exists(LogicalUnit unit) {
+  boolean isSupportedBy(LogicalUnit unit) {
     return units.test(unit);
   }
 
-  Span span() {
+  CdbLayout span() {
     return span;
   }
 

@@ -11,7 +11,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.BlockLimits;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.state.LunRecord;
-import io.mirrorctl.scsi.state.Sanitizing;
+import io.mirrorctl.scsi.state.SanitizeState;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.System.Logger.Level;
@@ -41,21 +41,21 @@ final class Sanitizer {
   private static final System.Logger LOG = System.getLogger(Sanitizer.class.getName());
 
   /** The failures of a device that this node is not using now, or has not used continuously. */
-  private static final Set<IoFailure> AWAY =
+  private static final Set<IoFailure> UNAVAILABLE_FAILURES =
       Sets.immutableEnumSet(
           IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
 
   /** The interval at which progress is stored in the record. */
-  private static final long STEP = TimeUnit.SECONDS.toNanos(2);
+  private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /** The minimum duration of an overwrite, so that initiators can observe it in progress. */
-  private static final long SHORTEST_OVERWRITE = TimeUnit.SECONDS.toNanos(8);
+  private static final long MIN_OVERWRITE_NANOS = TimeUnit.SECONDS.toNanos(8);
 
   private static final int WRITTEN_BYTES = 1 << 20;
   private static final int ERASED_BYTES = 32 << 20;
 
   /** The interval at which a command that waits for the wipe checks whether it has been aborted. */
-  private static final long LOOK = TimeUnit.MILLISECONDS.toNanos(100);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   private final LogicalUnit unit;
   private final Env env;
@@ -72,10 +72,10 @@ final class Sanitizer {
    * Starts or resumes the wipe that the record specifies, if this head is the master and the wipe
    * is not already running.
    */
-  void goOn() {
+  void resume() {
     lock.lock();
     try {
-      if (!running && isOurs()) {
+      if (!running && shouldRunHere()) {
         running = true;
         env.ioWhenPossible(this::run);
       }
@@ -84,12 +84,12 @@ final class Sanitizer {
     }
   }
 
-  private Optional<Sanitizing> underWay() {
+  private Optional<SanitizeState> inProgress() {
     return unit.state().record().sanitizing().filter(one -> !one.failed());
   }
 
-  private boolean isOurs() {
-    return underWay().isPresent() && unit.groups().isMaster(unit.state().record());
+  private boolean shouldRunHere() {
+    return inProgress().isPresent() && unit.groups().isMaster(unit.state().record());
   }
 
   /** One piece of the wipe, which returns the number of blocks that it has processed. */
@@ -102,7 +102,7 @@ final class Sanitizer {
    * Runs a piece inside the unit's gate, so that no other head can take over meanwhile. Does
    * nothing and returns 0 if another head has taken over.
    */
-  private long inside(Sanitizing now, Piece piece)
+  private long runInsideGate(SanitizeState now, Piece piece)
       throws IOException, InterruptedException, Refusal {
     LunRecord record = unit.state().enter();
     try {
@@ -118,10 +118,10 @@ final class Sanitizer {
   void await(ScsiTask task) throws Refusal {
     lock.lock();
     try {
-      while (underWay().isPresent()) {
-        task.checkGoesOn();
-        goOn();
-        env.await(lock, ended, LOOK);
+      while (inProgress().isPresent()) {
+        task.checkNotAborted();
+        resume();
+        env.await(lock, ended, POLL_INTERVAL_NANOS);
       }
     } catch (InterruptedException e) {
       throw Refusal.interrupted();
@@ -133,12 +133,12 @@ final class Sanitizer {
   private void run() {
     boolean goesOn = true;
     while (goesOn) {
-      Optional<Sanitizing> now = underWay();
+      Optional<SanitizeState> now = inProgress();
       goesOn = now.isPresent() && step(now.get());
       lock.lock();
       try {
         // A new wipe is stored in the record before this worker is asked to run it.
-        goesOn &= isOurs();
+        goesOn &= shouldRunHere();
         running = goesOn;
         ended.signalAll();
       } finally {
@@ -148,23 +148,23 @@ final class Sanitizer {
   }
 
   /** Performs one step of the wipe and returns whether the wipe can continue. */
-  private boolean step(Sanitizing now) {
+  private boolean step(SanitizeState now) {
     try {
       long done = wipe(now);
       unit.device().flush();
-      return keep(now, done < now.total() ? Optional.of(now.at(done)) : Optional.empty());
+      return recordProgress(now, done < now.total() ? Optional.of(now.at(done)) : Optional.empty());
     } catch (InterruptedIOException | InterruptedException | Refusal e) {
       return false;
     } catch (IOException e) {
-      if (AWAY.contains(DeviceException.kindOf(e))) {
+      if (UNAVAILABLE_FAILURES.contains(DeviceException.kindOf(e))) {
         return false; // The next command resumes the wipe.
       }
       LOG.log(Level.ERROR, "{0}: SANITIZE has failed: {1}", unit, e.getMessage());
-      return keep(now, Optional.of(now.asFailed()));
+      return recordProgress(now, Optional.of(now.asFailed()));
     }
   }
 
-  private boolean keep(Sanitizing before, Optional<Sanitizing> next) {
+  private boolean recordProgress(SanitizeState before, Optional<SanitizeState> next) {
     try {
       LunRecord _ =
           unit.state()
@@ -185,26 +185,27 @@ final class Sanitizer {
    * Wipes the blocks of one step, all within one pass. Returns the total number of blocks processed
    * so far.
    */
-  private long wipe(Sanitizing now) throws IOException, InterruptedException, Refusal {
+  private long wipe(SanitizeState now) throws IOException, InterruptedException, Refusal {
     long begun = env.ticker().read();
     if (now.done() == 0 && unit.device().features().contains(DeviceFeature.ATOMIC_WRITES)) {
       wipeLastAtomicWrite();
     }
-    boolean overwrite = now.action() == Sanitizing.OVERWRITE;
+    boolean overwrite = now.action() == SanitizeState.OVERWRITE;
     ByteBuffer pattern = overwrite ? pattern(now) : ByteBuffer.allocate(0);
     try {
       long done = now.done();
       long end = (done / now.blocks() + 1) * now.blocks();
-      while (done < end && env.ticker().read() - begun < STEP) {
+      while (done < end && env.ticker().read() - begun < STEP_NANOS) {
         long left = end - done;
         long first = now.blocks() - left;
-        long more = inside(now, () -> overwrite ? write(first, left, pattern) : erase(first, left));
+        long more =
+            runInsideGate(now, () -> overwrite ? write(first, left, pattern) : erase(first, left));
         if (more == 0) {
           return done;
         }
         done += more;
         if (overwrite) {
-          pause(begun + (long) ((double) (done - now.done()) / now.total() * SHORTEST_OVERWRITE));
+          pause(begun + (long) ((double) (done - now.done()) / now.total() * MIN_OVERWRITE_NANOS));
         }
       }
       return done;
@@ -220,7 +221,7 @@ final class Sanitizer {
    * until the next atomic write.
    */
   private void wipeLastAtomicWrite() throws IOException {
-    int most = BlockLimits.ATOMIC * UnitShape.LARGEST_BLOCK;
+    int most = BlockLimits.MAX_ATOMIC_BLOCKS * UnitProperties.LARGEST_BLOCK;
     int bytes = (int) Math.min(most, unit.device().sizeBytes());
     ByteBuffer zeroes = AlignedBuffers.shared().acquire(bytes);
     try {
@@ -231,7 +232,7 @@ final class Sanitizer {
   }
 
   /** Returns a buffer of many blocks, each of which begins with the pattern. */
-  private ByteBuffer pattern(Sanitizing now) {
+  private ByteBuffer pattern(SanitizeState now) {
     byte[] pattern = HexFormat.of().parseHex(now.pattern());
     boolean inverted = now.invert() && now.done() / now.blocks() % 2 == 1;
     int bytes = Math.min(WRITTEN_BYTES, unit.device().blockSizes().maximum());

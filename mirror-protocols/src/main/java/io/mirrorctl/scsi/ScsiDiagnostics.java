@@ -20,26 +20,29 @@ final class ScsiDiagnostics {
       List.of(
           Opcode.of("SEND DIAGNOSTIC", "1d 17 00 0000 00", WRITE_SETTINGS, task -> ScsiResult.GOOD),
           Opcode.of(
-              "READ DEFECT DATA(10)", "37 00 1f 00000000 ffff 00", READ, ScsiDiagnostics::ten),
+              "READ DEFECT DATA(10)",
+              "37 00 1f 00000000 ffff 00",
+              READ,
+              ScsiDiagnostics::readDefectData10),
           Opcode.of("LOG SENSE", "4d 00 ff ff 00 ffff ffff 00", NONE, ScsiDiagnostics::log)
-              .takenIn(AccessState.STANDBY),
+              .acceptedIn(AccessState.STANDBY),
           Opcode.of(
               "READ DEFECT DATA(12)",
               "b7 1f ffffffff ffffffff 00 00",
               READ,
-              ScsiDiagnostics::twelve));
+              ScsiDiagnostics::readDefectData12));
 
   private static final int ALL_SUBPAGES = 0xff;
   private static final int HAS_SUBPAGE = 0x40;
 
   private ScsiDiagnostics() {}
 
-  private static ScsiResult ten(ScsiTask task) {
+  private static ScsiResult readDefectData10(ScsiTask task) {
     ByteBuffer empty = ByteBuffer.allocate(4).put(1, (byte) task.cdb().u8(2));
     return ScsiResult.of(empty, task.cdb().u16(7));
   }
 
-  private static ScsiResult twelve(ScsiTask task) {
+  private static ScsiResult readDefectData12(ScsiTask task) {
     ByteBuffer empty = ByteBuffer.allocate(8).put(1, (byte) task.cdb().u8(1));
     return ScsiResult.of(empty, task.cdb().u32(6));
   }

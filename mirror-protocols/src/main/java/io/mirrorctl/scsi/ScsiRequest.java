@@ -4,10 +4,10 @@ import static java.util.Objects.requireNonNull;
 
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.protocol.Span;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.protocol.UnmapList;
 import java.nio.ByteBuffer;
@@ -41,10 +41,10 @@ sealed class ScsiRequest permits ScsiTask {
     this.nexus = nexus;
     this.unit = unit;
     this.cdb = cdb;
-    Opcode row = Opcodes.UNKNOWN;
+    Opcode row = OpcodeTable.UNKNOWN;
     Refusal wrong = null;
     try {
-      row = Opcodes.of(cdb, unit == null ? null : unit.unit());
+      row = OpcodeTable.of(cdb, unit == null ? null : unit.unit());
       row.check(cdb);
     } catch (Refusal e) {
       wrong = e;
@@ -144,7 +144,7 @@ sealed class ScsiRequest permits ScsiTask {
     unitBlocks = unit().blocks();
     boolean inside = first >= 0 && first <= unitBlocks && blocks <= unitBlocks - first;
     if (unitBlocks > 0
-        && opcode.span() != Span.NONE
+        && opcode.span() != CdbLayout.NONE
         && !inside) { // A unit without blocks is not ready.
       throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
     }
@@ -167,7 +167,7 @@ sealed class ScsiRequest permits ScsiTask {
 
   @Override
   public String toString() {
-    return opcode.span() == Span.NONE
+    return opcode.span() == CdbLayout.NONE
         ? opcode.name()
         : "%s of %d blocks at %d".formatted(opcode.name(), blocks, first);
   }

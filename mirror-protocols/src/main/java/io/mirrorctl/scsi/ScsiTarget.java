@@ -57,17 +57,17 @@ public final class ScsiTarget {
     checkArgument(lun >= 0 && lun <= Lun.HIGHEST, "LUN %s", lun);
     var next = new TreeMap<>(units);
     next.put(lun, unit);
-    show(next);
+    publish(next);
   }
 
   /** Removes a unit. Commands that have already started continue. */
   public synchronized void unmap(int lun) {
     var next = new TreeMap<>(units);
     next.remove(lun);
-    show(next);
+    publish(next);
   }
 
-  private void show(SortedMap<Integer, LogicalUnit> next) {
+  private void publish(SortedMap<Integer, LogicalUnit> next) {
     units = Collections.unmodifiableSortedMap(next);
     next.values().forEach(unit -> unit.tell(UnitAttentions.LUNS_CHANGED, this));
   }
@@ -96,8 +96,8 @@ public final class ScsiTarget {
    * @param isKnown whether the session has sent commands here before, through a guest that no
    *     longer exists
    */
-  public Guest welcome(NexusSession session, boolean isKnown) {
-    return new Guest(
+  public RemoteSession acceptGuest(NexusSession session, boolean isKnown) {
+    return new RemoteSession(
         new TargetNexus(
             this, session, isKnown ? TargetNexus.Kind.KNOWN_GUEST : TargetNexus.Kind.GUEST));
   }

@@ -8,15 +8,15 @@ import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.scsi.ScsiCommand.Caller;
 import io.mirrorctl.scsi.protocol.BlockLimits;
 import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.protocol.Span;
 import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordSizeLimit;
 import io.mirrorctl.scsi.state.LunState;
-import io.mirrorctl.scsi.state.RecordRoom;
 import java.nio.ByteBuffer;
 import java.util.Optional;
 import org.jspecify.annotations.Nullable;
@@ -49,7 +49,7 @@ final class ScsiTask extends ScsiRequest {
   /**
    * The position of the long write of which this task is a piece; null if it is not such a piece.
    */
-  private final LongWrites.@Nullable Place place;
+  private final LongWrites.@Nullable Range place;
 
   private final TaskState state;
 
@@ -65,7 +65,7 @@ final class ScsiTask extends ScsiRequest {
   /**
    * Whether {@link LongWrites} has recorded that this task may have been forwarded to the master.
    */
-  private boolean isAway;
+  private boolean forwarded;
 
   /** The version of the record under which this head last admitted the task. */
   private long version;
@@ -97,7 +97,7 @@ final class ScsiTask extends ScsiRequest {
       Cdb cdb,
       TaskSet tasks,
       UnitAttentions attentions,
-      LongWrites.@Nullable Place place) {
+      LongWrites.@Nullable Range place) {
     super(nexus, unit, cdb);
     this.tasks = tasks;
     this.state = new TaskState(tasks);
@@ -109,7 +109,7 @@ final class ScsiTask extends ScsiRequest {
     boolean tooMuch = false;
     if (refusal == null) {
       try {
-        if (opcode().span() != Span.NONE) {
+        if (opcode().span() != CdbLayout.NONE) {
           checkRange();
         }
         wanted = opcode().takes().of(this);
@@ -119,7 +119,7 @@ final class ScsiTask extends ScsiRequest {
           throw wrongLength();
         }
         if (wanted > 0) {
-          judgeAhead();
+          checkAdmissionEarly();
         }
       } catch (Refusal e) {
         refusal = e;
@@ -141,9 +141,9 @@ final class ScsiTask extends ScsiRequest {
    * Returns a separate command for a subset of this command's blocks. The same aborts apply to all
    * pieces, and only the first piece reports pending unit attentions.
    */
-  ScsiTask piece(long from, long count, LongWrites.Place at) {
+  ScsiTask piece(long from, long count, LongWrites.Range at) {
     UnitAttentions toTell = from == first() ? attentions : NO_ATTENTIONS;
-    return new ScsiTask(nexus(), unitNexus(), cdb().about(from, count), tasks, toTell, at);
+    return new ScsiTask(nexus(), unitNexus(), cdb().withRange(from, count), tasks, toTell, at);
   }
 
   /**
@@ -155,13 +155,13 @@ final class ScsiTask extends ScsiRequest {
     if (unitBlocks() > 0) {
       return null;
     }
-    Cdb read = new Cdb(new byte[] {READ_16}).about(first() + blocks(), 0);
+    Cdb read = new Cdb(new byte[] {READ_16}).withRange(first() + blocks(), 0);
     return new ScsiTask(nexus(), unitNexus(), read, tasks, NO_ATTENTIONS, null);
   }
 
   /**
-   * Sets the record version of the forwarding head; see {@link Guest#take}. Must be called before
-   * the task starts.
+   * Sets the record version of the forwarding head; see {@link RemoteSession#take}. Must be called
+   * before the task starts.
    */
   void sentAt(long versionThere) {
     sentAt = versionThere;
@@ -246,7 +246,7 @@ final class ScsiTask extends ScsiRequest {
    */
   void enterAgain() throws Refusal {
     leave();
-    checkGoesOn();
+    checkNotAborted();
     enter(NO_ATTENTIONS);
     if (goesToMaster(unit().state().record())) {
       throw new Refusal(ScsiStatus.BUSY); // The new master executes the command from the beginning.
@@ -264,19 +264,19 @@ final class ScsiTask extends ScsiRequest {
   private void judge(LunRecord record, UnitAttentions attentions) throws Refusal {
     version = record.version();
     if (record.sanitizing().isPresent()) {
-      unit().sanitizer().goOn(); // The sanitizer stops while its device is unavailable.
+      unit().sanitizer().resume(); // The sanitizer stops while its device is unavailable.
     }
-    ShownGroups groups = unit().shownGroups();
+    PortGroupStateTracker groups = unit().shownGroups();
     if (inside) {
-      groups.look(record, Optional.empty());
+      groups.reportChanges(record, Optional.empty());
     }
     groups.check(record, opcode(), port(), attentions);
-    Admission.check(
+    CommandAdmission.check(
         record, opcode().access(), unit().shape().readOnly(), nexus().session(), attentions);
     if (opcode().access().needsMedium() && !goesToMaster(record)) {
       checkRange(); // Check again, because the device may have been unavailable earlier.
       if (unitBlocks() == 0) {
-        throw DeviceErrors.away(this);
+        throw DeviceErrors.unavailable(this);
       }
     }
   }
@@ -285,7 +285,7 @@ final class ScsiTask extends ScsiRequest {
    * Checks the command early, so that no data is fetched for a refused command. While the record is
    * changing, this head's copy may be stale; in that case the command is checked when it starts.
    */
-  private void judgeAhead() throws Refusal {
+  private void checkAdmissionEarly() throws Refusal {
     LunRecord record = unit().state().tryEnter();
     if (record != null) {
       try {
@@ -334,7 +334,7 @@ final class ScsiTask extends ScsiRequest {
                   throw new TooLate();
                 }
                 LunRecord next = to.of(record);
-                RecordRoom.check(record, next, cause, unit().state().mostBytes());
+                LunRecordSizeLimit.check(record, next, cause, unit().state().maxBytes());
                 return next;
               });
     } catch (InterruptedException e) {
@@ -366,13 +366,13 @@ final class ScsiTask extends ScsiRequest {
   /**
    * Returns whether the other writes of this head allow the command to be forwarded to the master.
    */
-  boolean mayGo() {
-    isAway = place == null && opcode().access() == Access.WRITE;
-    return !isAway || unit().longWrites().mayGo(this);
+  boolean mayForward() {
+    forwarded = place == null && opcode().access() == Access.WRITE;
+    return !forwarded || unit().longWrites().tryBeginForward(this);
   }
 
   /** Returns the position of the long write that this task belongs to; see {@link #piece}. */
-  LongWrites.@Nullable Place place() {
+  LongWrites.@Nullable Range place() {
     return place;
   }
 
@@ -412,7 +412,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /** Throws a refusal if the command has been aborted. */
-  void checkGoesOn() throws Refusal {
+  void checkNotAborted() throws Refusal {
     if (state.isAborted()) {
       throw new Refusal(ScsiStatus.UNANSWERED);
     }
@@ -423,7 +423,7 @@ final class ScsiTask extends ScsiRequest {
    * meanwhile.
    */
   boolean pause() {
-    comeBack();
+    leaveUnit();
     return state.pause();
   }
 
@@ -437,7 +437,7 @@ final class ScsiTask extends ScsiRequest {
 
   /** Ends the task and returns the result for the initiator. */
   ScsiResult end(ScsiResult result) {
-    comeBack();
+    leaveUnit();
     if (state.end()) {
       return result;
     }
@@ -445,11 +445,11 @@ final class ScsiTask extends ScsiRequest {
     return aborted();
   }
 
-  private void comeBack() {
+  private void leaveUnit() {
     leave();
-    if (isAway) {
-      isAway = false;
-      unit().longWrites().cameBack(this);
+    if (forwarded) {
+      forwarded = false;
+      unit().longWrites().endForward(this);
     }
   }
 

@@ -18,12 +18,12 @@ final class SupportedOpcodes {
                   "a3/0c 87 ff ffff ffffffff 00 00",
                   Access.NONE,
                   SupportedOpcodes::run)
-              .takenIn(AccessState.TRANSITIONING));
+              .acceptedIn(AccessState.TRANSITIONING));
 
   private static final int TIMEOUTS = 0x80;
   private static final int TIMEOUTS_BYTES = 12;
   private static final int NOT_SUPPORTED = 1;
-  private static final int AS_STANDARD_SAYS = 3;
+  private static final int SUPPORTED_PER_STANDARD = 3;
 
   private SupportedOpcodes() {}
 
@@ -37,14 +37,16 @@ final class SupportedOpcodes {
         switch (cdb.u8(2) & 7) {
           case 0 -> all(unit, timeouts);
           case 1 -> {
-            check(!Opcodes.hasActions(opcode, unit), 3);
-            yield one(Opcodes.find(opcode, 0, unit), timeouts);
+            check(!OpcodeTable.hasActions(opcode, unit), 3);
+            yield one(OpcodeTable.find(opcode, 0, unit), timeouts);
           }
           case 2 -> {
-            check(Opcodes.find(opcode, 0, unit) == null || Opcodes.hasActions(opcode, unit), 3);
-            yield one(Opcodes.find(opcode, action, unit), timeouts);
+            check(
+                OpcodeTable.find(opcode, 0, unit) == null || OpcodeTable.hasActions(opcode, unit),
+                3);
+            yield one(OpcodeTable.find(opcode, action, unit), timeouts);
           }
-          case 3 -> one(Opcodes.find(opcode, action, unit), timeouts);
+          case 3 -> one(OpcodeTable.find(opcode, action, unit), timeouts);
           default -> throw new CheckCondition(Sense.inCdb(2, 2));
         };
     return ScsiResult.of(data.flip(), cdb.u32(6));
@@ -57,7 +59,7 @@ final class SupportedOpcodes {
   }
 
   private static ByteBuffer all(LogicalUnit unit, boolean timeouts) {
-    List<Opcode> rows = Opcodes.ALL.stream().filter(row -> row.exists(unit)).toList();
+    List<Opcode> rows = OpcodeTable.ALL.stream().filter(row -> row.isSupportedBy(unit)).toList();
     int bytes = rows.size() * (8 + (timeouts ? TIMEOUTS_BYTES : 0));
     ByteBuffer data = ByteBuffer.allocate(4 + bytes).putInt(bytes);
     for (Opcode row : rows) {
@@ -75,7 +77,7 @@ final class SupportedOpcodes {
     if (row == null) {
       return data.put((byte) NOT_SUPPORTED).putShort((short) 0);
     }
-    data.put((byte) (AS_STANDARD_SAYS | (timeouts ? TIMEOUTS : 0)));
+    data.put((byte) (SUPPORTED_PER_STANDARD | (timeouts ? TIMEOUTS : 0)));
     data.putShort((short) row.length());
     for (int i = 0; i < row.length(); i++) {
       data.put((byte) row.usage().u8(i));

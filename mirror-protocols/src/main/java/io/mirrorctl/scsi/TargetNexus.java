@@ -32,7 +32,7 @@ final class TargetNexus implements Nexus {
   /** Identifies the head that owns the session. */
   enum Kind {
     OWN,
-    /** A session of another head; see {@link Guest}. */
+    /** A session of another head; see {@link RemoteSession}. */
     GUEST,
     /** A session of another head that has written through a guest that no longer exists. */
     KNOWN_GUEST
@@ -81,7 +81,7 @@ final class TargetNexus implements Nexus {
     return unit == null ? null : used(unit);
   }
 
-  /** See {@link Guest#take}. */
+  /** See {@link RemoteSession#take}. */
   ScsiCommand take(UUID identity, byte[] cdb, long version) {
     var task = new ScsiTask(this, unit(identity).map(this::used).orElse(null), new Cdb(cdb));
     task.sentAt(version);
@@ -103,21 +103,22 @@ final class TargetNexus implements Nexus {
   }
 
   @Override
-  public Optional<Ending> abortTasks(long lun) {
+  public Optional<PendingAbort> abortTasks(long lun) {
     return Optional.ofNullable(unit(lun))
         .map(unit -> unit.abortTasks(ScsiResult.UNANSWERED)::awaitIdle);
   }
 
   @Override
-  public Optional<Ending> reset(long lun) {
+  public Optional<PendingAbort> reset(long lun) {
     return Optional.ofNullable(unit(lun)).map(unit -> unit.unit().reset(this));
   }
 
   @Override
-  public Ending resetAll() {
-    List<Ending> all = target.units().values().stream().map(unit -> unit.reset(this)).toList();
+  public PendingAbort resetAll() {
+    List<PendingAbort> all =
+        target.units().values().stream().map(unit -> unit.reset(this)).toList();
     return () -> {
-      for (Ending one : all) {
+      for (PendingAbort one : all) {
         one.await();
       }
     };

@@ -29,7 +29,7 @@ final class TaskRunner implements ScsiCommand {
    * The maximum size of a command that is started without a thread. Larger commands are rare, and a
    * thread for each costs little in comparison.
    */
-  private static final long LONGEST_STARTED = 128 << 10;
+  private static final long MAX_ASYNC_BYTES = 128 << 10;
 
   private final ScsiTask task;
   private final Opcode opcode;
@@ -106,7 +106,7 @@ final class TaskRunner implements ScsiCommand {
   @Override
   public boolean start(Batch batch, @Nullable ByteBuffer given, Caller by) {
     if (!canStart()
-        || task.bytes() > LONGEST_STARTED
+        || task.bytes() > MAX_ASYNC_BYTES
         || takes() != (given == null ? 0 : given.remaining())
         || !task.begin(given, by)) {
       return false;
@@ -178,7 +178,7 @@ final class TaskRunner implements ScsiCommand {
     try {
       return others.awaitTurn(task, by) ? executeInTurn(given, by) : null;
     } finally {
-      others.hadTurn(task);
+      others.endTurn(task);
     }
   }
 
@@ -209,7 +209,7 @@ final class TaskRunner implements ScsiCommand {
       return opcode.access().changes()
           ? new ClientLease(task::mayChange).run(this::enterAndHandle)
           : enterAndHandle();
-    } catch (ClientLease.OverException e) {
+    } catch (ClientLease.ExpiredException e) {
       return null;
     } catch (IOException e) {
       LOG.log(Level.DEBUG, () -> "%s: %s".formatted(task.describe(), e));

@@ -20,14 +20,14 @@ final class TaskSet {
    * How long an abort waits for the device. This is longer than a mirror takes to fail an
    * unresponsive disk.
    */
-  private static final long PATIENCE = TimeUnit.SECONDS.toNanos(60);
+  private static final long ABORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(60);
 
   private final AtomicInteger running = new AtomicInteger();
   private volatile ScsiResult end = ScsiResult.GOOD;
 
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition progress = lock.newCondition();
-  private volatile boolean somebodyWaits;
+  private volatile boolean hasWaiters;
 
   /**
    * Returns whether the set has been aborted. Commands that have not started will not start, and
@@ -74,7 +74,7 @@ final class TaskSet {
 
   /** Wakes the threads in {@link #await}, because their condition may have changed. */
   void signal() {
-    if (somebodyWaits) {
+    if (hasWaiters) {
       lock.lock();
       try {
         progress.signalAll();
@@ -89,8 +89,8 @@ final class TaskSet {
     lock.lock();
     try {
       // The flag is never reset, because few sets ever have an aborted command.
-      somebodyWaits = true;
-      long left = PATIENCE;
+      hasWaiters = true;
+      long left = ABORT_TIMEOUT_NANOS;
       while (!condition.getAsBoolean()) {
         if (left <= 0) {
           throw new TimeoutException("the device has not completed a command");

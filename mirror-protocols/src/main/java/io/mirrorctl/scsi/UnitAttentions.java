@@ -104,20 +104,20 @@ final class UnitAttentions {
   }
 
   /** Fails the command with the pending reset condition, if there is one. */
-  void tellReset() throws CheckCondition {
+  void reportReset() throws CheckCondition {
     if (any) {
-      tell(true);
+      report(true);
     }
   }
 
   /** Fails the command with the next pending condition, if there is one. */
-  void tellNext() throws CheckCondition {
+  void reportNext() throws CheckCondition {
     if (any) {
-      tell(false);
+      report(false);
     }
   }
 
-  private synchronized void tell(boolean resetOnly) throws CheckCondition {
+  private synchronized void report(boolean resetOnly) throws CheckCondition {
     Integer code = pending.peek();
     if (code == null || (resetOnly && code >> 8 != RESETS)) {
       return;

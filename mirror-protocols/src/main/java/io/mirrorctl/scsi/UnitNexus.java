@@ -48,7 +48,7 @@ final class UnitNexus {
     attentions.add(UnitAttentions.NEW_SESSION);
     known =
         unit.losses()
-            .heardBy(nexus.session().registrant(), nexus.kind() == TargetNexus.Kind.KNOWN_GUEST);
+            .reportedTo(nexus.session().registrant(), nexus.kind() == TargetNexus.Kind.KNOWN_GUEST);
     lost = new LostWrites(unit.device(), known);
     unit.joined(this);
   }
@@ -88,7 +88,7 @@ final class UnitNexus {
 
   /** Makes the earlier writes of this nexus durable; see {@link LostWrites#flush}. */
   void flush() throws IOException {
-    known = lost.heard();
+    known = lost.reportedLosses();
     lost.flush();
   }
 
@@ -142,7 +142,7 @@ final class UnitNexus {
      * forgotten and counts as new when it returns. The limit is many times the number of concurrent
      * initiators, so an initiator that merely reconnects is not forgotten.
      */
-    static final int MOST_GONE = 1024;
+    static final int MAX_REMEMBERED = 1024;
 
     private final BlockDevice device;
 
@@ -163,7 +163,7 @@ final class UnitNexus {
      */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
-      if (gone.size() > MOST_GONE) {
+      if (gone.size() > MAX_REMEMBERED) {
         gone.pollFirstEntry();
       }
     }
@@ -174,7 +174,7 @@ final class UnitNexus {
      * @param hasWritten whether the initiator may have written to the unit here, even though it is
      *     not known here
      */
-    long heardBy(Registrant who, boolean hasWritten) {
+    long reportedTo(Registrant who, boolean hasWritten) {
       long ifUnknown = hasWritten ? first : device.losses();
       synchronized (this) {
         return gone.getOrDefault(who, ifUnknown);

@@ -5,11 +5,11 @@ import static io.mirrorctl.scsi.Access.WRITE;
 import static io.mirrorctl.scsi.Opcode.Amount.BLOCKS;
 
 import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -22,25 +22,25 @@ final class Verification {
 
   static final List<Opcode> COMMANDS =
       List.of(
-          verifying("VERIFY(10)", "2f" + CDB_10, Span.TEN),
-          verifying("VERIFY(12)", "af" + CDB_12, Span.TWELVE),
-          verifying("VERIFY(16)", "8f" + CDB_16, Span.SIXTEEN),
-          writing("WRITE AND VERIFY(10)", "2e" + CDB_10, Span.TEN),
-          writing("WRITE AND VERIFY(12)", "ae" + CDB_12, Span.TWELVE),
-          writing("WRITE AND VERIFY(16)", "8e" + CDB_16, Span.SIXTEEN));
+          verifying("VERIFY(10)", "2f" + CDB_10, CdbLayout.TEN),
+          verifying("VERIFY(12)", "af" + CDB_12, CdbLayout.TWELVE),
+          verifying("VERIFY(16)", "8f" + CDB_16, CdbLayout.SIXTEEN),
+          writing("WRITE AND VERIFY(10)", "2e" + CDB_10, CdbLayout.TEN),
+          writing("WRITE AND VERIFY(12)", "ae" + CDB_12, CdbLayout.TWELVE),
+          writing("WRITE AND VERIFY(16)", "8e" + CDB_16, CdbLayout.SIXTEEN));
 
   /** The lower bit of BYTCHK, which means that the initiator sends the expected data. */
   private static final int COMPARE = 0x02;
 
   private Verification() {}
 
-  private static Opcode verifying(String name, String usage, Span span) {
+  private static Opcode verifying(String name, String usage, CdbLayout span) {
     return Opcode.of(name, usage, READ, Verification::verify)
         .at(span)
         .taking(task -> compares(task) ? BLOCKS.of(task) : 0);
   }
 
-  private static Opcode writing(String name, String usage, Span span) {
+  private static Opcode writing(String name, String usage, CdbLayout span) {
     return Opcode.of(name, usage, WRITE, Verification::writeAndVerify).at(span).taking(BLOCKS);
   }
 
@@ -49,15 +49,15 @@ final class Verification {
   }
 
   private static ScsiResult verify(ScsiTask task) throws Refusal, IOException {
-    Medium.checkWholeBlocks(task);
-    look(task, compares(task) ? task.data().limit() : task.bytes());
+    MediumIo.checkWholeBlocks(task);
+    readAndCompare(task, compares(task) ? task.data().limit() : task.bytes());
     return ScsiResult.GOOD;
   }
 
   private static ScsiResult writeAndVerify(ScsiTask task) throws Refusal, IOException {
-    Medium.checkWholeBlocks(task);
-    new Medium(task).write(task.data(), WriteOption.ONLY_DURABLE);
-    look(task, task.data().limit());
+    MediumIo.checkWholeBlocks(task);
+    new MediumIo(task).write(task.data(), WriteOption.ONLY_DURABLE);
+    readAndCompare(task, task.data().limit());
     return ScsiResult.GOOD;
   }
 
@@ -65,10 +65,10 @@ final class Verification {
    * Reads the given number of bytes of the range, and compares them with the initiator's data if
    * the command requests that.
    */
-  private static void look(ScsiTask task, long bytes) throws Refusal, IOException {
+  private static void readAndCompare(ScsiTask task, long bytes) throws Refusal, IOException {
     ByteBuffer data = compares(task) ? task.data().duplicate() : null;
-    new Medium(task)
-        .look(
+    new MediumIo(task)
+        .scan(
             bytes,
             (at, part) -> {
               if (data != null && !part.equals(data.slice(at, part.remaining()))) {

@@ -38,7 +38,7 @@ final class VisitingTask extends ForwardedTask {
 
   /** Ignores the reported size, because this head knows the size itself. */
   @Override
-  public void heard(long blocks) {}
+  public void onCapacityReported(long blocks) {}
 
   /**
    * Ends the command. The initiator flushes through this head, which therefore has to record the

@@ -34,7 +34,7 @@ final class VitalPages {
           .build();
 
   /** The maximum size of a page, excluding the ports of other heads. */
-  private static final int MOST_BYTES = 2048;
+  private static final int MAX_BYTES = 2048;
 
   private static final int PORT_BYTES = 256;
 
@@ -69,7 +69,7 @@ final class VitalPages {
     }
     int ports = task.unit().ports(task.port().target()).size();
     ByteBuffer page =
-        ByteBuffer.allocate(MOST_BYTES + ports * PORT_BYTES).put((byte) 0).put((byte) code);
+        ByteBuffer.allocate(MAX_BYTES + ports * PORT_BYTES).put((byte) 0).put((byte) code);
     content.accept(page.putShort((short) 0), task);
     return page.putShort(2, (short) (page.position() - 4)).flip();
   }
@@ -149,12 +149,12 @@ final class VitalPages {
     // Supported commands and their service actions
     page.putInt(0x00010008).putLong(0x07_830100_84020003L);
     page.putInt(0x0004001c).putInt(0);
-    page.putShort((short) CopyList.MOST_UNITS).putShort((short) CopyList.MOST_SEGMENTS);
-    skip(page.putInt(CopyList.MOST_BYTES), 16);
+    page.putShort((short) CopyList.MAX_UNITS).putShort((short) CopyList.MAX_SEGMENTS);
+    skip(page.putInt(CopyList.MAX_BYTES), 16);
     page.putInt(0x00080004).put((byte) 2);
     page.put((byte) CopyList.BLOCK_TO_BLOCK).put((byte) CopyList.IDENTIFICATION).put((byte) 0);
     page.putInt(0x000c0004).putInt(0); // No unit has a fixed descriptor ID.
-    page.putInt(0x80010020).putInt(CopyResults.MOST).putInt(CopyResults.MOST);
+    page.putInt(0x80010020).putInt(CopyResults.MAX_RESULTS).putInt(CopyResults.MAX_RESULTS);
     int blockSize = task.unit().blockSize();
     page.putInt(0xffff * blockSize).put((byte) Integer.numberOfTrailingZeros(blockSize));
     skip(page, 19);
@@ -162,19 +162,19 @@ final class VitalPages {
 
   private static void limits(ByteBuffer page, ScsiTask task) {
     int at = page.position() - 4;
-    UnitShape shape = task.unit().shape();
+    UnitProperties shape = task.unit().shape();
     int granularity = shape.physicalBlockSize() / shape.blockSize();
-    page.put(at + 5, (byte) BlockLimits.COMPARED);
+    page.put(at + 5, (byte) BlockLimits.MAX_COMPARE_BLOCKS);
     page.putShort(at + 6, (short) granularity);
     page.putInt(at + 8, BlockLimits.TRANSFER_BYTES / shape.blockSize());
     if (shape.thin()) {
-      page.putInt(at + 20, BlockLimits.UNMAPPED);
+      page.putInt(at + 20, BlockLimits.MAX_UNMAP_BLOCKS);
       page.putInt(at + 24, BlockLimits.UNMAP_DESCRIPTORS);
       page.putInt(at + 28, granularity);
       page.putInt(at + 32, 0x80000000); // Aligned to block 0
     }
-    page.putLong(at + 36, BlockLimits.WRITTEN_SAME);
-    page.putInt(at + 44, shape.atomic() ? BlockLimits.ATOMIC : 0);
+    page.putLong(at + 36, BlockLimits.MAX_WRITE_SAME_BLOCKS);
+    page.putInt(at + 44, shape.atomic() ? BlockLimits.MAX_ATOMIC_BLOCKS : 0);
     skip(page, LONG_PAGE);
   }
 

@@ -7,11 +7,11 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.scsi.protocol.BlockLimits;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.Sense;
-import io.mirrorctl.scsi.protocol.Span;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.EnumSet;
@@ -26,11 +26,11 @@ final class WriteSame {
   static final List<Opcode> COMMANDS =
       List.of(
           Opcode.of("WRITE SAME(10)", "41 08 ffffffff 1f ffff 00", WRITE, WriteSame::run)
-              .at(Span.TEN)
+              .at(CdbLayout.TEN)
               .taking(exactly(WriteSame::block)),
           Opcode.of(
                   "WRITE SAME(16)", "93 09 ffffffffffffffff ffffffff 1f 00", WRITE, WriteSame::run)
-              .at(Span.SIXTEEN)
+              .at(CdbLayout.SIXTEEN)
               .taking(exactly(WriteSame::block)));
 
   private static final int UNMAP = 0x08;
@@ -50,7 +50,7 @@ final class WriteSame {
    */
   private static long bytes(ScsiTask task) throws CheckCondition {
     long blocks = task.blocks() > 0 ? task.blocks() : task.blocksToEnd();
-    if (blocks > BlockLimits.WRITTEN_SAME) {
+    if (blocks > BlockLimits.MAX_WRITE_SAME_BLOCKS) {
       throw task.wrongLength();
     }
     return blocks * task.unit().blockSize();
@@ -73,7 +73,7 @@ final class WriteSame {
     if (!given || isZeroes(block)) {
       Set<WriteOption> options =
           task.cdb().has(1, UNMAP) ? WriteOption.NONE : EnumSet.of(WriteOption.KEEP_ALLOCATED);
-      Medium.inPieces(
+      MediumIo.inPieces(
           task,
           bytes(task),
           ZEROED_PIECE_BYTES,
@@ -96,7 +96,7 @@ final class WriteSame {
       while (filled.hasRemaining()) {
         filled.put(block.rewind());
       }
-      Medium.inPieces(
+      MediumIo.inPieces(
           task,
           all,
           piece,

@@ -5,9 +5,9 @@
  * <ul>
  *   <li>A transport enters through {@link ScsiTarget}, which holds each {@link LogicalUnit} and
  *       opens a {@link Nexus} for each session.
- *   <li>A command becomes a {@code ScsiTask}. {@code Admission} decides whether it may run, and
- *       {@code TaskRunner} runs it or forwards it to the master node.
- *   <li>{@code Opcodes} is the command table. It lists the classes that implement the commands.
+ *   <li>A command becomes a {@code ScsiTask}. {@code CommandAdmission} decides whether it may run,
+ *       and {@code TaskRunner} runs it or forwards it to the master node.
+ *   <li>{@code OpcodeTable} is the command table. It lists the classes that implement the commands.
  * </ul>
  *
  * <p>Not API: may change in any release.

@@ -26,7 +26,7 @@ class HeadsOverZooKeeperTest {
 
   @Tag("slow")
   @Test
-  void whoDiesInTheMidstOfAChangeLeavesTheOldRecordAndOthersGoOn(@TempDir Path directory)
+  void aHeadThatDiesDuringAChangeLeavesTheOldRecordAndOthersContinue(@TempDir Path directory)
       throws Exception {
     try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
         var a = new RealHead(server, 1);

@@ -22,7 +22,7 @@ public final class RealHead implements AutoCloseable {
    * not exist.
    */
   public LunState open(UUID array) throws IOException {
-    var _ = new KeptRecord(gates, array).restore(LunRecord.first(1));
+    var _ = new ClusterLunStore(gates, array).restore(LunRecord.first(1));
     return SharedGate.open(gates, array, 1);
   }
 

@@ -10,8 +10,8 @@ import com.google.common.collect.ObjectArrays;
 import com.google.common.io.BaseEncoding;
 import io.mirrorctl.iscsi.Authentication.ChapAlgorithm;
 import io.mirrorctl.iscsi.Login.LoginStatus;
-import io.mirrorctl.iscsi.Targets.Chap;
-import io.mirrorctl.iscsi.Targets.Credentials;
+import io.mirrorctl.iscsi.TargetDirectory.Chap;
+import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import java.util.Base64;
 import java.util.List;
 import java.util.Map;
@@ -99,7 +99,7 @@ class AuthenticationTest {
   }
 
   @Test
-  void theTargetProvesWhoItIsIfAsked() {
+  void theTargetAuthenticatesItselfOnRequest() {
     Map<String, String> challenge = challenge("7");
     dialog.say(
         SECURITY_TO_OPERATIONAL,
@@ -211,7 +211,7 @@ class AuthenticationTest {
         "CHAP_I=1 CHAP_C=0x",
         "CHAP_I=1 CHAP_C=zz"
       })
-  void whoAsksWronglyFails(String question) {
+  void anInvalidRequestFails(String question) {
     proveAndAsk(question.split(" ", -1));
 
     assertFailed("an invalid CHAP challenge");
@@ -239,7 +239,7 @@ class AuthenticationTest {
   }
 
   @Test
-  void whoBeginsAndDoesNotEndStaysInTheStage() {
+  void anUnfinishedAuthenticationStaysInTheSecurityStage() {
     challenge("5");
     dialog.say(SECURITY_TO_OPERATIONAL);
 
@@ -248,7 +248,7 @@ class AuthenticationTest {
   }
 
   @Test
-  void whoKnowsNoCommonAlgorithmOrMethodFails() {
+  void aLoginWithoutACommonAlgorithmOrMethodFails() {
     dialog.say(SECURITY, names("AuthMethod=CHAP")).say(SECURITY, "CHAP_A=3");
     assertFailed("no algorithm");
 
@@ -266,7 +266,7 @@ class AuthenticationTest {
   }
 
   @Test
-  void discoveryAuthenticatesWhoWantsThat() {
+  void discoveryAuthenticatesAnInitiatorThatRequestsIt() {
     String[] first = {
       "InitiatorName=" + TestTargets.HOST, "SessionType=Discovery", "AuthMethod=CHAP"
     };

@@ -46,7 +46,7 @@ class IscsiNameTest {
   }
 
   @Test
-  void theCaseOfLettersMeansNothing() {
+  void namesAreCaseInsensitive() {
     assertThat(IscsiName.of("EUI.02004567A425678D")).isEqualTo("eui.02004567a425678d");
     assertThat(IscsiName.of("iqn.2001-04.com.Example:Disks"))
         .isEqualTo("iqn.2001-04.com.example:disks");
@@ -67,7 +67,7 @@ class IscsiNameTest {
         "eui.02004567a425678",
         "naa.62004567ba64678d01234567"
       })
-  void whatIsNoNameIsRefusedWithAnExample(String text) {
+  void anInvalidNameIsRefusedWithAnExample(String text) {
     assertThatThrownBy(() -> IscsiName.ofInitiator(text))
         .isInstanceOf(IllegalArgumentException.class);
     assertThatThrownBy(() -> IscsiName.of(text))

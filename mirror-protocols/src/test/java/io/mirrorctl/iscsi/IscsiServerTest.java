@@ -9,7 +9,7 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.iscsi.RawInitiator.Received;
@@ -18,10 +18,10 @@ import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.state.ForgetfulStore;
+import io.mirrorctl.scsi.state.LunRecordCopy;
 import io.mirrorctl.scsi.state.LunState;
 import io.mirrorctl.scsi.state.NexusSession;
-import io.mirrorctl.scsi.state.OpenGate;
-import io.mirrorctl.scsi.state.RecordCopy;
+import io.mirrorctl.scsi.state.SingleHeadGate;
 import java.io.IOException;
 import java.net.NetworkInterface;
 import java.nio.ByteBuffer;
@@ -97,7 +97,7 @@ class IscsiServerTest {
     HostNeeds.require(
         NetworkInterface.getByInetAddress(InetAddresses.forString("::1")) != null, "IPv6");
     IscsiConfig six = IscsiConfig.on(new Endpoint.Tcp("::1", 0));
-    try (TestPortal other = TestPortal.of(disk, _ -> six, SteadyTime.env());
+    try (TestPortal other = TestPortal.of(disk, _ -> six, StallTolerantClock.env());
         RawInitiator initiator = RawInitiator.connect("::1", other.address())) {
       assertThat(initiator.tryLogin(1).u16(36)).isZero();
       Sent question = new Sent(0x44).u32(16, 77).u32(20, -1).data("SendTargets=\0".getBytes(UTF_8));
@@ -136,7 +136,7 @@ class IscsiServerTest {
 
   /** Such an initiator assumes a different block size than the logical unit would write. */
   @Test
-  void whoBringsMoreThanOneBlockToWriteTheSameIsRefused() throws Exception {
+  void aWriteSameWithMoreThanOneBlockOfDataIsRefused() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
       String writeSame = "93 00 0000000000000000 00000008 00 00";
       for (int blocks = 1; blocks <= 2; blocks++) {
@@ -153,7 +153,7 @@ class IscsiServerTest {
   /** One of two messages has a wrong sequence number or offset. */
   @ParameterizedTest
   @CsvSource({"0, 0, 0, 512", "27, 0, 1, 512", "-1, 0, 0, 512", "1, 512, 0, 0", "0, 0, 1, 0"})
-  void aWriteWhoseDataHasAGapFailsAndTheConnectionGoesOn(
+  void aWriteWhoseDataHasAGapFailsAndTheConnectionStaysOpen(
       int firstNumber, int firstOffset, int secondNumber, int secondOffset) throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
       initiator.send(initiator.write(0, 2, new byte[0]));
@@ -193,7 +193,7 @@ class IscsiServerTest {
   }
 
   @Test
-  void takesDataThatComesUnasked() throws Exception {
+  void acceptsUnsolicitedData() throws Exception {
     byte[] data = random(64 * 512);
     try (RawInitiator initiator =
         RawInitiator.login(
@@ -239,7 +239,7 @@ class IscsiServerTest {
 
   /** Otherwise the replies to an initiator that reads nothing would fill the memory. */
   @Test
-  void damagedDataOfAWriteIsToldOnce() throws Exception {
+  void damagedDataOfAWriteIsReportedOnce() throws Exception {
     String[] keys = {"DataDigest=CRC32C", "InitialR2T=No"};
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1, keys)) {
       Sent write = initiator.write(0, 1, new byte[0]).u8(1, 0x20);
@@ -254,7 +254,7 @@ class IscsiServerTest {
   }
 
   @Test
-  void answersWhatItDoesNotDo() throws Exception {
+  void respondsToUnsupportedRequests() throws Exception {
     try (RawInitiator initiator = RawInitiator.login(portal.address(), 1)) {
       initiator.send(new Sent(0x50).u32(16, 5));
       Received rejection = initiator.answer();
@@ -305,7 +305,8 @@ class IscsiServerTest {
     int commands = 90;
     int blocks = 512;
     try (TestPortal small =
-            TestPortal.of(disk, config -> config.withLimits(4, 4, 1 << 20), SteadyTime.env());
+            TestPortal.of(
+                disk, config -> config.withLimits(4, 4, 1 << 20), StallTolerantClock.env());
         RawInitiator initiator = RawInitiator.login(small.address(), 1, "ImmediateData=Yes")) {
       Map<Integer, Integer> places = new HashMap<>();
       for (int i = 0; i < commands; i++) {
@@ -330,7 +331,7 @@ class IscsiServerTest {
   }
 
   @Test
-  void whatAnInitiatorHeldIsFreeWhenItHearsThatItIsOut() throws Exception {
+  void anInitiatorsHoldsAreReleasedBeforeItsLogoutIsAnswered() throws Exception {
     String reserve = "16 00 000000 00";
     try (RawInitiator other = RawInitiator.login(portal.address(), 1)) {
       for (int isid = 2; isid < 50; isid++) {
@@ -365,8 +366,8 @@ class IscsiServerTest {
    */
   private static LunState endingAs(Env env, Function<Runnable, CompletableFuture<Void>> end)
       throws IOException {
-    var copy = new RecordCopy(new ForgetfulStore(), 1, env);
-    var gate = new OpenGate(copy);
+    var copy = new LunRecordCopy(new ForgetfulStore(), 1, env);
+    var gate = new SingleHeadGate(copy);
     gate.begin(_ -> {});
     return new LunState(copy, gate) {
       @Override
@@ -377,8 +378,8 @@ class IscsiServerTest {
   }
 
   @Test
-  void itIsFreeByThenAlsoWhereTheEndOfASessionWaitsForNothing() throws Exception {
-    Env env = SteadyTime.env();
+  void holdsAreReleasedByThenEvenIfTheEndOfASessionDoesNotWait() throws Exception {
+    Env env = StallTolerantClock.env();
     var target = new ScsiTarget(TestPortal.TARGET);
     var state = slowToEnd(env);
     target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.SHAPE, state, env));
@@ -394,8 +395,8 @@ class IscsiServerTest {
   }
 
   @Test
-  void whatAnInitiatorHeldIsFreeWhenItComesBackAlsoWhereThatTakesTime() throws Exception {
-    Env env = SteadyTime.env();
+  void anInitiatorsHoldsAreReleasedWhenItReconnectsEvenIfThatTakesTime() throws Exception {
+    Env env = StallTolerantClock.env();
     var target = new ScsiTarget(TestPortal.TARGET);
     var state = slowToEnd(env);
     target.map(0, new LogicalUnit(new SimDisk("disk", 1 << 20), TestPortal.SHAPE, state, env));
@@ -410,8 +411,8 @@ class IscsiServerTest {
 
   /** Otherwise the initiator would be refused permanently, and the server would never stop. */
   @Test
-  void anInitiatorComesBackAlsoIfWhatItHeldCannotBeFreed() throws Exception {
-    Env env = SteadyTime.env();
+  void anInitiatorCanReconnectEvenIfItsHoldsCannotBeReleased() throws Exception {
+    Env env = StallTolerantClock.env();
     Runnable failure =
         () -> {
           throw new OutOfMemoryError("planted");
@@ -439,7 +440,7 @@ class IscsiServerTest {
   }
 
   @Test
-  void whatAnInitiatorHeldIsFreeWhenItComesBackByAnotherConnection() throws Exception {
+  void anInitiatorsHoldsAreReleasedWhenItLogsInOnAnotherConnection() throws Exception {
     String reserve = "16 00 000000 00";
     for (int isid = 1; isid < 100; isid++) {
       try (RawInitiator initiator = RawInitiator.login(portal.address(), isid)) {

@@ -20,11 +20,11 @@ final class LoginDialog {
   private final Login login;
   private LoginAnswer last = LoginAnswer.refused(LoginStatus.SUCCESS, "");
 
-  LoginDialog(Targets targets) {
+  LoginDialog(TargetDirectory targets) {
     this(targets, 1);
   }
 
-  LoginDialog(Targets targets, long seed) {
+  LoginDialog(TargetDirectory targets, long seed) {
     login = new Login(targets, Env.seeded(seed));
   }
 
@@ -79,7 +79,7 @@ final class LoginDialog {
     return keys;
   }
 
-  Agreed agreed() {
+  LoginParameters agreed() {
     assertThat(last.status()).as(last.reason()).isEqualTo(LoginStatus.SUCCESS);
     return last.agreed().orElseThrow();
   }

@@ -11,8 +11,8 @@ import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.iscsi.Authentication.ChapAlgorithm;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginRequest;
-import io.mirrorctl.iscsi.Targets.Chap;
-import io.mirrorctl.iscsi.Targets.Credentials;
+import io.mirrorctl.iscsi.TargetDirectory.Chap;
+import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import io.mirrorctl.iscsi.TextRequests.TextAnswer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -32,7 +32,7 @@ class LoginFuzzTest {
   private static final String SECRET = "secret-of-host";
 
   /** One target requires authentication, and the other does not. */
-  private static final Targets TARGETS =
+  private static final TargetDirectory TARGETS =
       new TestTargets()
           .to(
               HOST,
@@ -87,7 +87,7 @@ class LoginFuzzTest {
     }
   }
 
-  private static void check(Agreed agreed, byte[] input) {
+  private static void check(LoginParameters agreed, byte[] input) {
     assertThat(agreed.firstBurst()).isBetween(512, agreed.maxBurst());
     assertThat(agreed.segmentToInitiator()).isBetween(512, 0xffffff);
     if (agreed.isDiscovery()) {
@@ -119,7 +119,8 @@ class LoginFuzzTest {
 
   /** Each request consists of its flags and text. The tag is the one that the target assigned. */
   static void textRequests(byte[] input) {
-    Agreed agreed = new OperationalKeys().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
+    LoginParameters agreed =
+        new OperationalKeys().agreed(new InitiatorPort(HOST, 1), 1, Optional.empty());
     var reached = new InetSocketAddress(InetAddresses.forString("10.0.0.7"), 3260);
     var session = new TextRequests(TARGETS, agreed, reached);
     int tag = Pdu.NO_TAG;

@@ -8,8 +8,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.iscsi.Login.LoginAnswer;
 import io.mirrorctl.iscsi.Login.LoginRequest;
 import io.mirrorctl.iscsi.Login.LoginStatus;
-import io.mirrorctl.iscsi.Targets.Chap;
-import io.mirrorctl.iscsi.Targets.Credentials;
+import io.mirrorctl.iscsi.TargetDirectory.Chap;
+import io.mirrorctl.iscsi.TargetDirectory.Credentials;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -40,14 +40,14 @@ class LoginTest {
 
   @Test
   void aLoginOfOneRequestAgreesOnTheDefaults() {
-    Agreed agreed = dialog.say(OPERATIONAL_TO_FULL, names()).agreed();
+    LoginParameters agreed = dialog.say(OPERATIONAL_TO_FULL, names()).agreed();
 
     assertThat(dialog.last().flags()).isEqualTo(OPERATIONAL_TO_FULL);
     assertThat(dialog.keys())
         .isEqualTo(Map.of("TargetPortalGroupTag", "7", "MaxRecvDataSegmentLength", "262144"));
     assertThat(agreed)
         .isEqualTo(
-            new Agreed(
+            new LoginParameters(
                 new InitiatorPort(HOST, LoginDialog.ISID),
                 LoginDialog.CID,
                 Optional.of(DISKS),
@@ -87,7 +87,7 @@ class LoginTest {
 
   @Test
   void theOperationalStageMayBeLeftOut() {
-    Agreed agreed = dialog.say(0x83, names("AuthMethod=None")).agreed();
+    LoginParameters agreed = dialog.say(0x83, names("AuthMethod=None")).agreed();
 
     assertThat(dialog.last().flags()).isEqualTo(0x83);
     assertThat(agreed.segmentToTarget()).isEqualTo(8192);
@@ -131,7 +131,7 @@ class LoginTest {
   }
 
   @Test
-  void anAnswerThatIsTooLongForOneResponseGoesOnInTheNext() {
+  void anAnswerThatIsTooLongForOneResponseContinuesInTheNext() {
     String[] strange = new String[1500];
     Arrays.setAll(strange, i -> "X%d=".formatted(i));
     dialog.say(OPERATIONAL_TO_FULL, names(strange));
@@ -168,7 +168,7 @@ class LoginTest {
           =iqn.1993-08.org.debian:01:host                                 | 0200 | without a key
           InitiatorName=a,InitiatorName=a                                 | 0200 | InitiatorName twice
           """)
-  void whoSaysWrongThingsIsToldSo(String text, String status, String reason) {
+  void invalidKeysAreRejectedWithAReason(String text, String status, String reason) {
     dialog.say(OPERATIONAL_TO_FULL, text.split(",", -1));
 
     assertRefused(status, reason);
@@ -223,7 +223,7 @@ class LoginTest {
   }
 
   @Test
-  void nobodyBecomesAnotherInTheMiddle() {
+  void namesCannotChangeDuringALogin() {
     dialog.say(OPERATIONAL, names()).say(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:root");
 
     assertRefused("0200", "InitiatorName twice");
@@ -260,21 +260,21 @@ class LoginTest {
   }
 
   @Test
-  void textThatIsNoneIsRefused() {
+  void malformedTextIsRefused() {
     dialog.sayText(OPERATIONAL, "InitiatorName=iqn.2001-04.com.example:a\nb\0");
     assertRefused("0200", "control characters");
   }
 
   /** The name is written to the log and to terminals. */
   @Test
-  void aNameThatIsNoneIsToldShortAndPlain() {
+  void anInvalidNameIsReportedTruncatedAndEscaped() {
     dialog.sayText(OPERATIONAL, "InitiatorName=iqn.x\u202e\u2028y" + "z".repeat(4000) + "\0");
     assertRefused("0200", "not a valid iSCSI name");
     assertThat(dialog.initiator()).startsWith("iqn.x??yz").hasSize(223);
   }
 
   @Test
-  void nobodySkipsTheStageInWhichItHasToProveWhoItIs() {
+  void aRequiredSecurityStageCannotBeSkipped() {
     var secret = new Chap(new Credentials("host", "secret-of-host"), Optional.empty());
     var guarded = TestTargets.offering(Optional.of(secret));
 

@@ -191,7 +191,7 @@ class LongTransfersTest {
 
   /** The data of the long write has to be read while the later writes wait. */
   @Test
-  void writesBehindItInTheSameSessionWaitToo() throws Exception {
+  void laterWritesInTheSameSessionWaitToo() throws Exception {
     try (RawInitiator one = RawInitiator.login(portal.address(), 1, "MaxBurstLength=" + BURST)) {
       sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);
       for (int i = 0; i < 8; i++) {
@@ -208,7 +208,7 @@ class LongTransfersTest {
 
   @ParameterizedTest
   @ValueSource(ints = {TaskManagement.ABORT_TASK, TaskManagement.LOGICAL_UNIT_RESET})
-  void anAbortEndsItBetweenPieces(int function) throws Exception {
+  void anAbortEndsALongWriteBetweenPieces(int function) throws Exception {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       Sent write = longWrite(one, 0, 20 * BLOCKS);
@@ -233,7 +233,7 @@ class LongTransfersTest {
   }
 
   @Test
-  void theEndOfItsConnectionEndsItBetweenPieces() throws Exception {
+  void aDisconnectEndsALongWriteBetweenPieces() throws Exception {
     try (RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       try (RawInitiator one = login(1)) {
         sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 2);
@@ -328,7 +328,7 @@ class LongTransfersTest {
   }
 
   @Test
-  void lostDataOfALaterPieceEndsIt() throws Exception {
+  void lostDataOfALaterPieceEndsALongWrite() throws Exception {
     try (RawInitiator one = login(1);
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       sendPieces(one, longWrite(one, 0, 20 * BLOCKS), 1, 1);

@@ -82,7 +82,7 @@ class OldWritesTest {
    * restored.
    */
   @Test
-  void dataThatLayInTheNetworkIsNotWritten() throws Exception {
+  void dataThatWasDelayedInTheNetworkIsNotWritten() throws Exception {
     try (RawInitiator cut = RawInitiator.login(portal.address(), 1, "ImmediateData=No");
         RawInitiator other = RawInitiator.login(portal.address(), 2)) {
       cut.send(cut.write(0, 1, new byte[0]));
@@ -163,7 +163,7 @@ class OldWritesTest {
 
   /** Firmware that boots over iSCSI does not answer pings. */
   @Test
-  void dataThatWereAskedForProveAsMuchAsAnAnsweredPing() throws Exception {
+  void solicitedDataProvesAsMuchAsAnAnsweredPing() throws Exception {
     try (RawInitiator firmware = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
       for (int value = 1; value <= 3; value++) {
         clock.forward(Duration.ofSeconds(6));
@@ -177,7 +177,7 @@ class OldWritesTest {
   }
 
   @Test
-  void aWriteThatWaitsForAProofGoesOnWithThatOfTheNext() throws Exception {
+  void aWriteThatWaitsForAProofContinuesWithTheProofOfTheNext() throws Exception {
     try (RawInitiator firmware = RawInitiator.login(portal.address(), 1, "ImmediateData=No")) {
       firmware.send(firmware.write(0, 1, new byte[0]));
       Received first = receiveNoPing(firmware);
@@ -194,7 +194,7 @@ class OldWritesTest {
 
   /** libiscsi 1.19 would drop its connection. */
   @Test
-  void aPingWaitsForDataThatIsOnItsWayButNoLongerThanALease() throws Exception {
+  void aPingWaitsForDataInFlightButNoLongerThanALease() throws Exception {
     try (RawInitiator host = RawInitiator.login(portal.address(), 1)) {
       clock.forward(Duration.ofSeconds(6));
       host.send(host.write(0, 1, new byte[0]));
@@ -235,7 +235,7 @@ class OldWritesTest {
 
   /** The connection is pinged on behalf of the command, whose age matters only until it starts. */
   @Test
-  void aLongCommandGoesOnForAsLongAsItTakes() throws Exception {
+  void aLongCommandContinuesForAsLongAsItTakes() throws Exception {
     var large = new SimDisk("large", 16 << 20);
     large.hook(operation -> {
       if (operation.kind() == SimOperation.Kind.WRITE) {
@@ -258,7 +258,7 @@ class OldWritesTest {
       try {
         ClientLease.check();
         return;
-      } catch (ClientLease.OverException e) {
+      } catch (ClientLease.ExpiredException e) {
         if (looks == 0) {
           throw e;
         }
@@ -269,7 +269,7 @@ class OldWritesTest {
 
   /** While a write waits for the answer to a ping, the initiator may no longer fill its buffer. */
   @Test
-  void nothingComesBehindTheEndOfUnaskedData() throws Exception {
+  void noDataIsAcceptedAfterTheEndOfUnsolicitedData() throws Exception {
     try (RawInitiator hasty = RawInitiator.login(portal.address(), 1, "InitialR2T=No")) {
       Sent write = hasty.write(0, 1, new byte[0]).u8(1, 0x20);
       hasty.send(write);
@@ -284,7 +284,7 @@ class OldWritesTest {
   }
 
   @Test
-  void nobodyIsDroppedForBeingIdle() throws Exception {
+  void anIdleInitiatorIsNotDisconnected() throws Exception {
     try (RawInitiator idle = RawInitiator.login(portal.address(), 1)) {
       assertThat(idle.ask(idle.read(0, 1)).bytes()).containsOnly(0);
       clock.forward(Duration.ofSeconds(2));

@@ -67,7 +67,7 @@ class OperationalKeysTest {
   }
 
   @Test
-  void whatWasAnsweredHolds() {
+  void negotiatedValuesTakeEffect() {
     dialog.say(
         OPERATIONAL_TO_FULL,
         names(
@@ -80,7 +80,7 @@ class OperationalKeysTest {
             "ImmediateData=No",
             "DefaultTime2Wait=0"));
 
-    Agreed agreed = dialog.agreed();
+    LoginParameters agreed = dialog.agreed();
     assertThat(dialog.keys()).containsEntry("FirstBurstLength", "4096");
     assertThat(agreed.maxBurst()).isEqualTo(4096);
     assertThat(agreed.firstBurst()).isEqualTo(4096);
@@ -101,19 +101,19 @@ class OperationalKeysTest {
   }
 
   @Test
-  void whatWasRejectedChangesNothing() {
+  void aRejectedKeyChangesNothing() {
     dialog.say(
         OPERATIONAL_TO_FULL,
         names("HeaderDigest=X-md5", "MaxBurstLength=1", "InitialR2T=no", "MaxOutstandingR2T=none"));
 
-    Agreed agreed = dialog.agreed();
+    LoginParameters agreed = dialog.agreed();
     assertThat(agreed.headerDigest()).isFalse();
     assertThat(agreed.maxBurst()).isEqualTo(262_144);
     assertThat(agreed.initialR2t()).isTrue();
   }
 
   @Test
-  void answersToWhatNobodyAskedAreIgnored() {
+  void unsolicitedAnswersAreIgnored() {
     dialog.say(OPERATIONAL_TO_FULL, names("MaxConnections=Irrelevant", "X-a=NotUnderstood"));
 
     assertThat(dialog.agreed()).isNotNull();

@@ -6,7 +6,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.HostNeeds;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.ha.CommandProxy;
@@ -46,7 +46,7 @@ class ProxiedOldWritesTest {
 
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
   private final Queued queued = new Queued(disk);
-  private final LunState state = TestPortal.newState(SteadyTime.env());
+  private final LunState state = TestPortal.newState(StallTolerantClock.env());
   private TestHead master;
   private TestHead slave;
   private TestPortal portal;
@@ -63,8 +63,8 @@ class ProxiedOldWritesTest {
     certificates.sign("n2", "ec", "DNS:n2");
     var atMaster = new ScsiTarget(TestPortal.TARGET, 1);
     var atSlave = new ScsiTarget(TestPortal.TARGET, 2);
-    var toSlave = new CommandProxy(_ -> Optional.of(atMaster), SteadyTime.env());
-    var toMaster = new CommandProxy(_ -> Optional.of(atSlave), SteadyTime.env());
+    var toSlave = new CommandProxy(_ -> Optional.of(atMaster), StallTolerantClock.env());
+    var toMaster = new CommandProxy(_ -> Optional.of(atSlave), StallTolerantClock.env());
     atMaster.map(0, unit(queued, 1, toSlave));
     atSlave.map(0, unit(new SimDisk("nothing", 1 << 20), 2, toMaster));
     master = new TestHead(1, certificates, toSlave);
@@ -83,7 +83,7 @@ class ProxiedOldWritesTest {
             return proxy;
           }
         };
-    return new LogicalUnit(device, TestPortal.SHAPE, state, heads, SteadyTime.env());
+    return new LogicalUnit(device, TestPortal.SHAPE, state, heads, StallTolerantClock.env());
   }
 
   @AfterEach
@@ -106,8 +106,8 @@ class ProxiedOldWritesTest {
       queued.waiting.await();
       clock.forward(Duration.ofSeconds(26));
       CompletableFuture<Received> end = CompletableFuture.supplyAsync(() -> answer(patient));
-      long before = master.heard(COUNTS);
-      await().until(() -> master.heard(COUNTS) >= before + 2);
+      long before = master.receivedCount(COUNTS);
+      await().until(() -> master.receivedCount(COUNTS) >= before + 2);
       queued.turn.countDown();
       assertThat(end.join().u8(3)).isEqualTo(8);
     }

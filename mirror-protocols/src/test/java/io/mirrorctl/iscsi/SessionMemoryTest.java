@@ -127,7 +127,7 @@ class SessionMemoryTest {
   /** There is also room for their unsolicited data. */
   @Tag("slow")
   @Test
-  void noWriteIsRefusedAsOthersHaveTheMemory() throws Exception {
+  void noWriteIsRefusedBecauseOthersHoldTheMemory() throws Exception {
     byte[] data = new byte[32 * MEBIBYTE];
     new Random(1).nextBytes(data);
     int sessions = 3;

@@ -2,7 +2,7 @@ package io.mirrorctl.iscsi;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import java.time.Duration;
 import java.time.InstantSource;
 import java.util.concurrent.atomic.AtomicLong;
@@ -16,7 +16,7 @@ public final class ShiftedClock {
   }
 
   public Env env() {
-    Env system = SteadyTime.env();
+    Env system = StallTolerantClock.env();
     Ticker ticker =
         new Ticker() {
           @Override

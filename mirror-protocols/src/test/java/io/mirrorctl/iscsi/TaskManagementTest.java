@@ -66,7 +66,7 @@ class TaskManagementTest {
 
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
-  void whatIsAtTheDeviceHasEndedWhenTheAnswerComes(int function) throws Exception {
+  void aTaskAtTheDeviceHasEndedWhenTheResponseArrives(int function) throws Exception {
     holdWrites();
     Sent write = initiator.write(0, 1, new byte[512]);
     initiator.send(write);
@@ -85,7 +85,7 @@ class TaskManagementTest {
   /** When the abort is answered, the initiator knows whether or not it came too late. */
   @ParameterizedTest
   @CsvSource({"1", "2", "4", "5", "6"})
-  void nothingIsHeardOfATaskBehindTheAnswerToItsAbort(int function) throws Exception {
+  void nothingIsSentForATaskAfterTheResponseToItsAbort(int function) throws Exception {
     for (int i = 0; i < 1000; i++) {
       Sent read = initiator.read(0, 1);
       Sent abort = initiator.manage(function, read.tag());
@@ -139,7 +139,7 @@ class TaskManagementTest {
   }
 
   @Test
-  void saysWhatItDoesNotKnow() throws Exception {
+  void unsupportedFunctionsAreReported() throws Exception {
     Sent elsewhere = initiator.manage(5, 0).u64(8, 7L << 48);
     assertThat(initiator.ask(elsewhere).u8(2)).describedAs("no such unit").isEqualTo(2);
     assertThat(manage(8, 0)).describedAs("not supported").isEqualTo(5);

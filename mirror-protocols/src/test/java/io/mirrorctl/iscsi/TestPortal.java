@@ -2,12 +2,12 @@ package io.mirrorctl.iscsi;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.state.ForgetfulStore;
 import io.mirrorctl.scsi.state.LunState;
@@ -26,8 +26,8 @@ import java.util.function.UnaryOperator;
 final class TestPortal implements Closeable {
   static final String TARGET = "iqn.2026-01.test:disks";
 
-  static final UnitShape SHAPE =
-      new UnitShape(new UUID(1, 2), "data", 512, 4096, true, false, false);
+  static final UnitProperties SHAPE =
+      new UnitProperties(new UUID(1, 2), "data", 512, 4096, true, false, false);
 
   final IscsiServer server;
 
@@ -43,7 +43,7 @@ final class TestPortal implements Closeable {
   }
 
   static TestPortal of(BlockDevice device) {
-    return of(device, config -> config, SteadyTime.env());
+    return of(device, config -> config, StallTolerantClock.env());
   }
 
   static TestPortal of(BlockDevice device, UnaryOperator<IscsiConfig> changes, Env env) {
@@ -74,7 +74,7 @@ final class TestPortal implements Closeable {
     }
   }
 
-  private final class OneTarget implements Targets {
+  private final class OneTarget implements TargetDirectory {
     private final ScsiTarget target;
 
     OneTarget(ScsiTarget target) {

@@ -11,7 +11,7 @@ import java.util.Optional;
  * Stub targets that are offered according to the initiator's name. No initiator gets further than
  * the login.
  */
-final class TestTargets implements Targets {
+final class TestTargets implements TargetDirectory {
   static final String HOST = "iqn.1993-08.org.debian:01:host";
   static final String DISKS = "iqn.2026-01.com.example:disks";
 
@@ -38,7 +38,7 @@ final class TestTargets implements Targets {
   static final String AWAY = "iqn.2026-01.com.example:away";
 
   @Override
-  public boolean isAway(String target, String initiator) {
+  public boolean isTemporarilyUnavailable(String target, String initiator) {
     return target.equals(AWAY) && initiator.equals(HOST);
   }
 

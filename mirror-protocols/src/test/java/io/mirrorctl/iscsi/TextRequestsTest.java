@@ -8,8 +8,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.google.common.net.InetAddresses;
-import io.mirrorctl.iscsi.Targets.Offer;
-import io.mirrorctl.iscsi.Targets.PortalAddress;
+import io.mirrorctl.iscsi.TargetDirectory.Offer;
+import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
 import io.mirrorctl.iscsi.TextRequests.TextAnswer;
 import io.mirrorctl.iscsi.TextValues.TextInput;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
@@ -39,7 +39,7 @@ class TextRequestsTest {
               TestTargets.offer("iqn.2026-01.com.example:secret", Optional.empty()));
 
   private TextRequests session(Optional<String> target, String reached) {
-    Agreed agreed =
+    LoginParameters agreed =
         new OperationalKeys()
             .agreed(
                 new InitiatorPort(HOST, 1),
@@ -63,7 +63,7 @@ class TextRequestsTest {
   }
 
   @Test
-  void discoveryTellsWhatTheInitiatorMaySee() throws TextInput.Malformed {
+  void discoveryListsTheTargetsThatTheInitiatorMaySee() throws TextInput.Malformed {
     TextRequests discovery = session(Optional.empty(), "10.0.0.7");
 
     assertThat(ask(discovery, "SendTargets=All\0"))
@@ -88,7 +88,7 @@ class TextRequestsTest {
   }
 
   @Test
-  void otherSessionsHearOfTheirOwnTargetOnly() throws TextInput.Malformed {
+  void otherSessionsSeeOnlyTheirOwnTarget() throws TextInput.Malformed {
     TextRequests session = session(Optional.of(DISKS), "10.0.0.7");
 
     assertThat(ask(session, "SendTargets=\0"))

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.RawClient.OptionReply;
 import io.mirrorctl.nbd.server.NbdExports;
 import io.mirrorctl.nbd.server.NbdServer;
@@ -64,7 +64,7 @@ public final class FencedServer implements Closeable {
   }
 
   public FencedServer start() throws IOException {
-    return start(SteadyTime.env());
+    return start(StallTolerantClock.env());
   }
 
   public FencedServer start(Env env) throws IOException {

@@ -28,7 +28,7 @@ class NbdUriTest {
   }
 
   @Test
-  void addressesOfIpv6StandInBrackets() {
+  void ipv6AddressesAreEnclosedInBrackets() {
     assertThat(NbdUri.parse("nbd://[::1]/x")).isEqualTo(tcp("::1", 10_809, "x"));
     assertThat(NbdUri.parse("nbd://[fe80::1]:9/x")).isEqualTo(tcp("fe80::1", 9, "x"));
     assertThat(NbdUri.parse("nbd://[fe80::1%25eth0]:9/x")).isEqualTo(tcp("fe80::1%eth0", 9, "x"));
@@ -120,10 +120,10 @@ class NbdUriTest {
 
   @Test
   void aFileIsNotMistakenForAServer() {
-    assertThat(NbdUri.looksLike("nbd://h/x")).isTrue();
-    assertThat(NbdUri.looksLike("NBDS+unix:///x?socket=s")).isTrue();
-    assertThat(NbdUri.looksLike("/dev/nbd0")).isFalse();
-    assertThat(NbdUri.looksLike("nbd")).isFalse();
-    assertThat(NbdUri.looksLike("file://x")).isFalse();
+    assertThat(NbdUri.hasNbdScheme("nbd://h/x")).isTrue();
+    assertThat(NbdUri.hasNbdScheme("NBDS+unix:///x?socket=s")).isTrue();
+    assertThat(NbdUri.hasNbdScheme("/dev/nbd0")).isFalse();
+    assertThat(NbdUri.hasNbdScheme("nbd")).isFalse();
+    assertThat(NbdUri.hasNbdScheme("file://x")).isFalse();
   }
 }

@@ -158,14 +158,14 @@ public final class RawClient implements Closeable {
   }
 
   /** Performs the TLS handshake, after the server has agreed to TLS. */
-  public void shakeHands(SSLContext context) throws IOException {
+  public void startTls(SSLContext context) throws IOException {
     tls = ClientTlsChannel.newBuilder(socket, context).build();
     tls.handshake();
     stream = tls;
   }
 
   /** Starts a renegotiation with the next bytes, as TLS 1.2 allows. */
-  public void shakeHandsAgain() throws IOException {
+  public void renegotiateTls() throws IOException {
     tls.getSslEngine().beginHandshake();
   }
 

@@ -171,8 +171,8 @@ class ByteBudgetTest {
     third.takeLater(4 * MEBIBYTE, () -> told.add("third"));
     second.takeLater(MEBIBYTE, () -> told.add("second"));
     assertThat(told).isEmpty();
-    assertThat(third.waitNoMore()).isTrue();
+    assertThat(third.cancelWait()).isTrue();
     assertThat(told).containsExactly("second");
-    assertThat(second.waitNoMore()).describedAs("it has what it wanted").isFalse();
+    assertThat(second.cancelWait()).describedAs("it has what it wanted").isFalse();
   }
 }

@@ -32,7 +32,7 @@ class ConnectionThreadsTest {
   }
 
   /** Work comes from a queue; an entry of it runs. */
-  private static class Work implements ConnectionThreads.Duty<Runnable> {
+  private static class Work implements ConnectionThreads.Worker<Runnable> {
     /** Empty for the end. */
     final LinkedBlockingQueue<Optional<Runnable>> coming = new LinkedBlockingQueue<>();
 
@@ -77,7 +77,7 @@ class ConnectionThreadsTest {
   }
 
   private static void end(ConnectionThreads<Runnable> pool, Work work) {
-    pool.dismiss(false);
+    pool.shutdown(false);
     work.coming.add(Optional.empty());
     await().until(() -> work.overs.get() == 1);
   }
@@ -112,7 +112,7 @@ class ConnectionThreadsTest {
     await()
         .pollInterval(5, TimeUnit.MILLISECONDS)
         .until(() -> {
-          pool.callIfStuck();
+          pool.wakeReaderIfStalled();
           return passed.getCount() == 0;
         });
     gate.countDown();
@@ -156,8 +156,8 @@ class ConnectionThreadsTest {
       });
     }
     await().until(() -> running.get() == 5);
-    pool.callIfStuck();
-    pool.callIfStuck();
+    pool.wakeReaderIfStalled();
+    pool.wakeReaderIfStalled();
     assertThat(extras.used()).isEqualTo(4);
     assertThat(work.coming).hasSize(15);
     gate.countDown();
@@ -217,7 +217,7 @@ class ConnectionThreadsTest {
     });
     started.await();
     await().until(() -> work.readers.get() == 1);
-    pool.dismiss(true);
+    pool.shutdown(true);
     work.coming.add(Optional.empty());
     await().until(() -> work.overs.get() == 1);
     assertThat(interrupted).isTrue();
@@ -249,7 +249,7 @@ class ConnectionThreadsTest {
         .pollInterval(1, TimeUnit.MILLISECONDS)
         .atMost(GiveUp.AFTER)
         .until(() -> {
-          pool.callIfStuck();
+          pool.wakeReaderIfStalled();
           return done.get() == pieces;
         });
     assertThat(work.mostReaders.get()).isEqualTo(1);
@@ -264,7 +264,7 @@ class ConnectionThreadsTest {
     var work = new Work();
     work.coming.add(Optional.empty());
     var pool = new ConnectionThreads<>(work, "pool", threads, 5, new Quota(10));
-    pool.dismiss(true);
+    pool.shutdown(true);
     assertThat(work.overs).hasValue(0);
     pool.lead();
     assertThat(work.overs).hasValue(1);
@@ -293,10 +293,10 @@ class ConnectionThreadsTest {
     lends.set(false);
     var done = new CountDownLatch(1);
     work.add(done::countDown);
-    pool.callIfStuck();
-    pool.callIfStuck();
+    pool.wakeReaderIfStalled();
+    pool.wakeReaderIfStalled();
     assertThat(work.readers).hasValue(0);
-    threads.execute(pool::goOn);
+    threads.execute(pool::resumeReading);
     done.await();
     end(pool, work);
     assertThat(extras.used()).isZero();
@@ -319,9 +319,9 @@ class ConnectionThreadsTest {
         };
     ConnectionThreads<Runnable> pool = start(work, threads, 10, new Quota(10));
     lent.await();
-    pool.dismiss(true);
+    pool.shutdown(true);
     assertThat(work.overs).hasValue(0);
-    pool.goOn();
+    pool.resumeReading();
     assertThat(work.overs).hasValue(1);
   }
 }

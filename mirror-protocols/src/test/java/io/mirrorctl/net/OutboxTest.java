@@ -33,7 +33,7 @@ class OutboxTest {
   private final BlockingQueue<Runnable> handedOver = new LinkedBlockingQueue<>();
   private volatile Runnable whenOneIsGone = () -> {};
   private SocketChannel peer;
-  private Line line;
+  private PeerSocket line;
   private Packed batch;
   private Outbox<ByteBuffer> outbox;
 
@@ -43,7 +43,7 @@ class OutboxTest {
     try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       listener.bind(address);
       peer = SocketChannel.open(address);
-      line = new Line(listener.accept(), Ticker.systemTicker());
+      line = new PeerSocket(listener.accept(), Ticker.systemTicker());
     }
     batch = new Packed();
     outbox =
@@ -51,7 +51,7 @@ class OutboxTest {
             Transport.plain(line),
             batch,
             handedOver::add,
-            new Outbox.Fate<>() {
+            new Outbox.SendListener<>() {
               @Override
               public void gone(ByteBuffer reply) {
                 gone.add(reply);
@@ -76,8 +76,8 @@ class OutboxTest {
   }
 
   /** Replies that are bytes, sent as they are. */
-  private static final class Packed implements Outbox.Packing<ByteBuffer> {
-    private final Gathered out = new Gathered(AlignedBuffers.shared());
+  private static final class Packed implements Outbox.BatchEncoder<ByteBuffer> {
+    private final GatheringWriteBuffer out = new GatheringWriteBuffer(AlignedBuffers.shared());
 
     @Override
     public boolean hasRoom() {

@@ -2,7 +2,7 @@ package io.mirrorctl.net;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.net.Line.Polling;
+import io.mirrorctl.net.PeerSocket.Polling;
 import org.junit.jupiter.api.Test;
 
 class PollingTest {

@@ -52,12 +52,12 @@ class TlsTransportTest {
 
   private void connect(String version) throws Exception {
     UnixDomainSocketAddress address = UnixDomainSocketAddress.of(directory.resolve("socket"));
-    Line near;
-    Line far;
+    PeerSocket near;
+    PeerSocket far;
     try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       listener.bind(address);
-      far = new Line(SocketChannel.open(address), Ticker.systemTicker());
-      near = new Line(listener.accept(), Ticker.systemTicker());
+      far = new PeerSocket(SocketChannel.open(address), Ticker.systemTicker());
+      near = new PeerSocket(listener.accept(), Ticker.systemTicker());
     }
     Files.delete(address.getPath());
     SSLContext trusting = SSLContext.getInstance(version);
@@ -162,8 +162,8 @@ class TlsTransportTest {
     assertThat(server.writeNow(parts, 1)).isFalse();
     assertThat(parts[0].position()).isZero();
 
-    server.widen(100_000);
-    client.widen(100_000);
+    server.enlargeBuffers(100_000);
+    client.enlargeBuffers(100_000);
 
     assertThat(server.writeNow(parts, 1)).isTrue();
     ByteBuffer into = ByteBuffer.allocate(100_000);
@@ -177,7 +177,7 @@ class TlsTransportTest {
     server.write(bytes(20, 13));
     assertThat(readFully(client, 10)).isEqualTo(bytes(10, 12));
 
-    client.widen(100_000);
+    client.enlargeBuffers(100_000);
 
     assertThat(readFully(client, 20)).isEqualTo(bytes(20, 13));
   }

@@ -6,9 +6,9 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.CdbLayout;
 import io.mirrorctl.scsi.protocol.ScsiResult;
 import io.mirrorctl.scsi.protocol.ScsiStatus;
-import io.mirrorctl.scsi.protocol.Span;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -26,7 +26,7 @@ class AnyCommandTest {
   private static final PortGroups HEADS = new TwoHeads(AccessState.NON_OPTIMIZED);
 
   static List<Opcode> commands() {
-    return Opcodes.ALL;
+    return OpcodeTable.ALL;
   }
 
   @ParameterizedTest
@@ -131,7 +131,7 @@ class AnyCommandTest {
   private static void checkChanges(
       ScsiTask task, byte[] content, @Nullable ByteBuffer data, ScsiResult result) {
     boolean changed = task.opcode().access().writes() && result.status() == ScsiStatus.GOOD;
-    if (changed && task.opcode().span() == Span.NONE) {
+    if (changed && task.opcode().span() == CdbLayout.NONE) {
       return; // its parameters say where
     }
     int from = changed ? (int) task.first() * BLOCK : 0;

@@ -87,21 +87,21 @@ class CachingTest {
     var port = new TargetPort(target.name(), 1);
     var session =
         new NexusSession(new Registrant(new InitiatorPort("iqn.2026-01.test:far", 9), port), 2, 1);
-    Guest guest = target.welcome(session, false);
+    RemoteSession guest = target.acceptGuest(session, false);
     assertThat(flush(guest)).isEqualTo("GOOD");
     disk.lose(IoFailure.VOLATILE_LOSS);
     assertThat(one.outcome(FLUSH)).isEqualTo("4/4400");
     guest.close();
 
-    guest = target.welcome(session, true);
+    guest = target.acceptGuest(session, true);
     assertThat(flush(guest)).isEqualTo("4/4400");
     assertThat(flush(guest)).isEqualTo("GOOD");
     guest.close();
 
-    assertThat(flush(target.welcome(session, true))).isEqualTo("GOOD");
+    assertThat(flush(target.acceptGuest(session, true))).isEqualTo("GOOD");
   }
 
-  private static String flush(Guest by) {
+  private static String flush(RemoteSession by) {
     byte[] cdb = HexFormat.of().parseHex(FLUSH.replace(" ", ""));
     ScsiCommand flush = by.take(Initiator.shape(512).identity(), cdb, 0);
     return Initiator.outcome(requireNonNull(flush.execute(null, Initiator.PATIENT)));

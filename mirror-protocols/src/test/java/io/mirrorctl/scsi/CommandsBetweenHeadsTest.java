@@ -2,7 +2,7 @@ package io.mirrorctl.scsi;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.SharedRanges;
@@ -34,7 +34,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Single schedules of commands that head A sends to head B, in simulated time. B is the master, and
  * has the range of block 5.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class CommandsBetweenHeadsTest {
   private static final int BLOCK = MemoryDisk.BLOCK;
   private static final String WRITE = "2a 00 00000005 00 0001 00";
@@ -378,7 +378,7 @@ class CommandsBetweenHeadsTest {
   }
 
   private static ScsiCommand writeOfGuest(Head at, Initiator of) {
-    Guest guest = at.target.welcome(((TargetNexus) of.nexus()).session(), false);
+    RemoteSession guest = at.target.acceptGuest(((TargetNexus) of.nexus()).session(), false);
     byte[] cdb = HexFormat.of().parseHex(WRITE.replace(" ", ""));
     return guest.take(Initiator.shape(BLOCK).identity(), cdb, 0);
   }

@@ -43,8 +43,9 @@ class ExtendedCopyTest {
       new LogicalUnit(
           new MemoryDisk(BYTES), shape(3, 512), Initiator.newState(HIDDEN), Env.system());
 
-  private static UnitShape shape(int number, int blockSize) {
-    return new UnitShape(new UUID(0, number), "unit" + number, blockSize, 4096, true, false, false);
+  private static UnitProperties shape(int number, int blockSize) {
+    return new UnitProperties(
+        new UUID(0, number), "unit" + number, blockSize, 4096, true, false, false);
   }
 
   @BeforeEach

@@ -70,7 +70,7 @@ final class Initiator {
   }
 
   /** The same with a unit of another shape. */
-  static ScsiTarget targetOf(MemoryDisk disk, UnitShape shape) {
+  static ScsiTarget targetOf(MemoryDisk disk, UnitProperties shape) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(0, new LogicalUnit(disk, shape, newState(), Env.system()));
     return target;
@@ -100,13 +100,13 @@ final class Initiator {
     }
   }
 
-  static UnitShape shape(int blockSize) {
-    return new UnitShape(new UUID(1, 2), "data", blockSize, 4096, true, false, false);
+  static UnitProperties shape(int blockSize) {
+    return new UnitProperties(new UUID(1, 2), "data", blockSize, 4096, true, false, false);
   }
 
   /** All blocks of such a unit have storage. */
-  static UnitShape thick(int blockSize) {
-    return new UnitShape(new UUID(1, 2), "data", blockSize, 4096, false, false, false);
+  static UnitProperties thick(int blockSize) {
+    return new UnitProperties(new UUID(1, 2), "data", blockSize, 4096, false, false, false);
   }
 
   Nexus nexus() {

@@ -18,11 +18,11 @@ class InquiryTest {
   private final ScsiTarget target = new ScsiTarget("iqn.2026-01.test:disks");
   private final Initiator initiator = initiator(shape(true, false));
 
-  private static UnitShape shape(boolean thin, boolean removable) {
-    return new UnitShape(new UUID(1, 2), "data", 512, 4096, thin, removable, false);
+  private static UnitProperties shape(boolean thin, boolean removable) {
+    return new UnitProperties(new UUID(1, 2), "data", 512, 4096, thin, removable, false);
   }
 
-  private Initiator initiator(UnitShape shape) {
+  private Initiator initiator(UnitProperties shape) {
     target.map(
         0, new LogicalUnit(new MemoryDisk(1 << 20), shape, Initiator.newState(UNIT), Env.system()));
     return new Initiator(target, 1);

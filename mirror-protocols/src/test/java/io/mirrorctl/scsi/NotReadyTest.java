@@ -4,9 +4,9 @@ import static java.util.Objects.requireNonNull;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.ElsewhereException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -51,7 +51,7 @@ class NotReadyTest {
         new ForwardingDevice(disk) {
           @Override
           public void read(long offset, ByteBuffer into) throws IOException {
-            throw new ElsewhereException(IoFailure.BUSY, new IOException("disks are away"));
+            throw new RetryElsewhereException(IoFailure.BUSY, new IOException("disks are away"));
           }
         };
     String read = "28 00 00000000 00 0001 00";

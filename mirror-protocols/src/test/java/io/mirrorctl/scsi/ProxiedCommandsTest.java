@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.link.TestHead;
@@ -80,8 +80,8 @@ class ProxiedCommandsTest {
     nothing.away = IoFailure.GONE;
     master = new ScsiTarget("iqn.2026-01.test:disks", 1);
     slave = new ScsiTarget("iqn.2026-01.test:disks", 2);
-    toSlave = new CommandProxy(_ -> Optional.of(master), SteadyTime.env());
-    var toMaster = new CommandProxy(_ -> Optional.of(slave), SteadyTime.env());
+    toSlave = new CommandProxy(_ -> Optional.of(master), StallTolerantClock.env());
+    var toMaster = new CommandProxy(_ -> Optional.of(slave), StallTolerantClock.env());
     master.map(0, unit(disk, 1, toSlave));
     slave.map(0, unit(nothing, 2, toMaster));
     first = new TestHead(1, certificates, toSlave);
@@ -103,7 +103,7 @@ class ProxiedCommandsTest {
             return proxy;
           }
         };
-    return new LogicalUnit(disk, Initiator.shape(BLOCK), state, heads, SteadyTime.env());
+    return new LogicalUnit(disk, Initiator.shape(BLOCK), state, heads, StallTolerantClock.env());
   }
 
   @AfterEach
@@ -230,7 +230,7 @@ class ProxiedCommandsTest {
 
     @Override
     public synchronized long countsFor() {
-      long now = SteadyTime.env().ticker().read(); // the time of the link
+      long now = StallTolerantClock.env().ticker().read(); // the time of the link
       if (asked == null) {
         asked = now;
       }
@@ -393,7 +393,7 @@ class ProxiedCommandsTest {
         ScsiCommand read = behind.take(READ_ONE);
         reads.add(begin(() -> read.execute(null, Initiator.PATIENT)));
       }
-      await().until(() -> first.heard(2) >= places);
+      await().until(() -> first.receivedCount(2) >= places);
       old = begin(WRITE_ONE, filled(BLOCK, 1), caller);
       await().untilTrue(asked);
       waited.set(true);
@@ -495,9 +495,9 @@ class ProxiedCommandsTest {
     CompletableFuture<Boolean> abort;
     synchronized (disk) {
       read = begin(() -> command.execute(null, Initiator.PATIENT));
-      await().until(() -> first.hasHeard(2));
+      await().until(() -> first.hasReceived(2));
       abort = begin(command::abort);
-      await().until(() -> first.hasHeard(4));
+      await().until(() -> first.hasReceived(4));
     }
 
     assertThat(abort.join()).isTrue();

@@ -12,7 +12,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.scsi.protocol.CheckCondition;
 import io.mirrorctl.scsi.protocol.Refusal;
 import io.mirrorctl.scsi.protocol.TargetPort;
@@ -45,20 +45,20 @@ class RegistrationRequestTest {
 
   @Test
   void randomCommandsEndAsByTheTablesOfTheStandard() {
-    Draw.times(TRIES, draw -> compare(draw, new ArrayList<>()));
+    RandomValues.times(TRIES, draw -> compare(draw, new ArrayList<>()));
   }
 
   @Test
   void everyOutcomeIsDrawn() {
     List<String> seen = new ArrayList<>();
-    Draw.times(100, draw -> compare(draw, seen));
+    RandomValues.times(100, draw -> compare(draw, seen));
     assertThat(seen)
         .contains("GOOD", "RESERVATION_CONFLICT", "5/2400", "5/2600", "5/2604")
         .contains("6/2a03", "6/2a04", "6/2a05")
         .contains("type 1", "type 3", "type 5", "type 6", "type 7", "type 8");
   }
 
-  private static void compare(Draw draw, List<String> seen) {
+  private static void compare(RandomValues draw, List<String> seen) {
     var model = new ReservationModel();
     LunRecord record = FRESH;
     var attentions = NEXUSES.stream().map(nexus -> new UnitAttentions()).toList();
@@ -120,10 +120,10 @@ class RegistrationRequestTest {
       assertThat(reservations.keys().get(nexus.registrant()))
           .as(story::toString)
           .isEqualTo(model.keys.get(one));
-      assertThat(Admission.conflicts(record, Access.READ, nexus))
+      assertThat(CommandAdmission.conflicts(record, Access.READ, nexus))
           .as(() -> "%s reads after%n%s".formatted(nexus, story))
           .isEqualTo(!model.mayRead(one));
-      assertThat(Admission.conflicts(record, Access.WRITE, nexus))
+      assertThat(CommandAdmission.conflicts(record, Access.WRITE, nexus))
           .as(() -> "%s writes after%n%s".formatted(nexus, story))
           .isEqualTo(!model.mayWrite(one));
     }
@@ -133,7 +133,7 @@ class RegistrationRequestTest {
     List<String> told = new ArrayList<>();
     while (true) {
       try {
-        attentions.tellNext();
+        attentions.reportNext();
         return told;
       } catch (CheckCondition e) {
         told.add(outcome(e));
@@ -151,7 +151,7 @@ class RegistrationRequestTest {
   void whoIsOneTooManyIsRefused() {
     Reservations now = Reservations.NONE;
     List<NexusSession> many =
-        IntStream.rangeClosed(0, Reservations.MOST_REGISTRATIONS)
+        IntStream.rangeClosed(0, Reservations.MAX_REGISTRATIONS)
             .mapToObj(i -> session("host" + i, i, i))
             .toList();
     String outcome = "GOOD";
@@ -171,7 +171,7 @@ class RegistrationRequestTest {
   @Test
   void theHostThatHasMostRegistrationsIsNamedWhenAnotherIsRefused() throws Refusal {
     Reservations now = register(ALICE, 1).apply(Reservations.NONE);
-    for (int isid = 1; isid < Reservations.MOST_REGISTRATIONS; isid++) {
+    for (int isid = 1; isid < Reservations.MAX_REGISTRATIONS; isid++) {
       now = register(session("forgetful", isid, isid), 1).apply(now);
     }
     Reservations full = now;

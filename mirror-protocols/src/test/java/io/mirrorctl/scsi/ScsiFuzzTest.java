@@ -44,7 +44,7 @@ class ScsiFuzzTest {
             assertThat(range.first()).isNotNegative();
             assertThat(range.count()).isPositive().isLessThanOrEqualTo(blocks - range.first());
           });
-      assertThat(list.blocks()).isLessThanOrEqualTo(BlockLimits.UNMAPPED);
+      assertThat(list.blocks()).isLessThanOrEqualTo(BlockLimits.MAX_UNMAP_BLOCKS);
     } catch (CheckCondition e) {
       assertThat(e.sense().key()).isEqualTo(0x5);
     }

@@ -95,7 +95,7 @@ class ScsiTaskTest {
     return task;
   }
 
-  private static boolean isOver(Nexus.Ending ending) throws Exception {
+  private static boolean isOver(Nexus.PendingAbort ending) throws Exception {
     ending.await();
     return true;
   }
@@ -265,7 +265,7 @@ class ScsiTaskTest {
     assertThat(other.take(READ).start(batch, null, others)).isTrue();
     batch.submit();
 
-    Nexus.Ending ending = initiator.nexus().abortTasks(0).orElseThrow();
+    Nexus.PendingAbort ending = initiator.nexus().abortTasks(0).orElseThrow();
     FutureTask<Boolean> abort = waiting(() -> isOver(ending));
     assertThat(Initiator.outcome(initiator.run(READ))).isEqualTo("GOOD"); // it came later
     disk.finish();
@@ -284,7 +284,7 @@ class ScsiTaskTest {
     assertThat(other.take(READ).start(batch, null, others)).isTrue();
     batch.submit();
 
-    Nexus.Ending ending = initiator.nexus().reset(0).orElseThrow();
+    Nexus.PendingAbort ending = initiator.nexus().reset(0).orElseThrow();
     FutureTask<Boolean> reset = waiting(() -> isOver(ending));
     disk.finish();
 
@@ -302,9 +302,9 @@ class ScsiTaskTest {
     ScsiCommand first = initiator.take(WRITE);
     ScsiCommand second = initiator.take(WRITE);
     UUID unit = Initiator.shape(512).identity();
-    Guest guest = target.welcome(((TargetNexus) resetting.nexus()).session(), false);
+    RemoteSession guest = target.acceptGuest(((TargetNexus) resetting.nexus()).session(), false);
 
-    Nexus.Ending ending = resetting.nexus().reset(0).orElseThrow();
+    Nexus.PendingAbort ending = resetting.nexus().reset(0).orElseThrow();
     ScsiCommand later = resetting.take(WRITE);
     ScsiCommand laterHere = guest.take(unit, new byte[6], 0);
     ending.await();

@@ -20,14 +20,14 @@ class UnflushedLossesTest {
   void remembersThoseWhoLeftLast() {
     disk.lose(IoFailure.OTHER); // before there was the unit
     var losses = new UnflushedLosses(disk);
-    for (int number = 0; number <= UnflushedLosses.MOST_GONE; number++) {
+    for (int number = 0; number <= UnflushedLosses.MAX_REMEMBERED; number++) {
       losses.left(host(number), 1);
     }
     disk.lose(IoFailure.OTHER);
 
-    assertThat(losses.heardBy(host(UnflushedLosses.MOST_GONE), false)).isEqualTo(1);
-    assertThat(losses.heardBy(host(1), false)).isEqualTo(1);
-    assertThat(losses.heardBy(host(0), false)).as("forgotten").isEqualTo(2);
-    assertThat(losses.heardBy(host(0), true)).as("has written, surely").isEqualTo(1);
+    assertThat(losses.reportedTo(host(UnflushedLosses.MAX_REMEMBERED), false)).isEqualTo(1);
+    assertThat(losses.reportedTo(host(1), false)).isEqualTo(1);
+    assertThat(losses.reportedTo(host(0), false)).as("forgotten").isEqualTo(2);
+    assertThat(losses.reportedTo(host(0), true)).as("has written, surely").isEqualTo(1);
   }
 }

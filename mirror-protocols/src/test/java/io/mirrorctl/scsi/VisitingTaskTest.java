@@ -149,7 +149,7 @@ class VisitingTaskTest {
 
   @Test
   void aCommandOfTheOtherHeadStaysHere() {
-    Guest guest = target.welcome(((TargetNexus) initiator.nexus()).session(), false);
+    RemoteSession guest = target.acceptGuest(((TargetNexus) initiator.nexus()).session(), false);
     ScsiCommand command = guest.take(Initiator.shape(512).identity(), cdb(), 0);
 
     assertThat(command.visit()).isEqualTo(SharedRanges.Visit.REFUSED);

@@ -15,8 +15,8 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 class WriteAtomicTest {
   private static final int BLOCK = 512;
-  private static final UnitShape ATOMIC =
-      new UnitShape(new UUID(1, 2), "data", BLOCK, 4096, true, false, false, true);
+  private static final UnitProperties ATOMIC =
+      new UnitProperties(new UUID(1, 2), "data", BLOCK, 4096, true, false, false, true);
 
   private final MemoryDisk disk = new MemoryDisk(1 << 20, Set.of(DeviceFeature.ATOMIC_WRITES));
   private final Initiator initiator = new Initiator(Initiator.targetOf(disk, ATOMIC), 1);

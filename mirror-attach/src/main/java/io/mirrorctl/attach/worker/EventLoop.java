@@ -63,7 +63,7 @@ final class EventLoop {
   /** Serves the device until {@link #stop} is called. */
   void run(int preferredNode) throws IOException {
     if (log.isRevoked()) {
-      revoke("this host has lost its claim to the array; " + AttachLock.FOR_GOOD);
+      revoke("this host has lost its claim to the array; " + AttachLock.PERMANENT_REFUSAL);
     } else {
       startSearch(preferredNode);
     }

@@ -112,7 +112,7 @@ public final class NodeSearch {
         return new Found<>(probe.node(), pipeline);
       } catch (IOException e) {
         String reason = String.valueOf(e.getMessage());
-        if (reason.contains(AttachLock.FOR_GOOD)) {
+        if (reason.contains(AttachLock.PERMANENT_REFUSAL)) {
           throw e;
         }
         obstacles.accept(reason);

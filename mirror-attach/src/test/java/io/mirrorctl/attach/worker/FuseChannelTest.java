@@ -88,7 +88,7 @@ class FuseChannelTest {
   }
 
   @Test
-  void whatIsWrittenIsOnTheDeviceAndIsRead() throws IOException {
+  void writtenDataReachesTheDeviceAndIsReadBack() throws IOException {
     byte[] content = new byte[BYTES];
     new Random(1).nextBytes(content);
     Path source = Files.write(directory.resolve("source"), content);
@@ -102,7 +102,7 @@ class FuseChannelTest {
   }
 
   @Test
-  void whatIsDiscardedOrZeroedReadsAsZeroes() throws IOException {
+  void discardedOrZeroedRangesReadAsZeroes() throws IOException {
     byte[] content = new byte[BYTES];
     new Random(1).nextBytes(content);
     copy(Files.write(directory.resolve("source"), content), file, "conv=notrunc,fsync");
@@ -134,7 +134,7 @@ class FuseChannelTest {
 
   /** Otherwise, fstrim would write zeros to all free space. */
   @Test
-  void whatDisksCannotGiveBackIsNotDiscarded() throws IOException {
+  void nothingIsDiscardedIfTheDisksCannotDeallocate() throws IOException {
     unmount();
     mount(false);
     assertThatThrownBy(() -> run("fallocate", "--punch-hole", "-l", "512", file.toString()))
@@ -142,14 +142,14 @@ class FuseChannelTest {
   }
 
   @Test
-  void anErrorIsOneForWhoeverReads() {
+  void aDeviceErrorReachesTheReader() {
     nodes.refuseBelow(1);
     assertThatThrownBy(() -> copy(file, Path.of("/dev/null")))
         .hasMessageContaining("Input/output error");
   }
 
   @Test
-  void itHasTheSizeThatTheDeviceHas() throws IOException {
+  void theFileHasTheSizeOfTheDevice() throws IOException {
     assertThat(run("stat", "-c", "%s", file.toString())).isEqualTo("" + BYTES);
 
     nodes.resize(2 * BYTES);

@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdClientTls;
@@ -52,7 +52,7 @@ class NodeSearchTest {
             true,
             Path.of("log"));
     assertThat(WorkerConfig.decode(config.encode())).isEqualTo(config);
-    return new NodeSearch(config, SteadyTime.env());
+    return new NodeSearch(config, StallTolerantClock.env());
   }
 
   private NbdPipeline connect() throws Exception {
@@ -102,7 +102,7 @@ class NodeSearchTest {
     connect().close();
     Awaitility.await()
         .atMost(GiveUp.AFTER)
-        .until(() -> server.exports.connectedHost("vol", SteadyTime.env()).isEmpty());
+        .until(() -> server.exports.connectedHost("vol", StallTolerantClock.env()).isEmpty());
     assertThat(server.exports.attachedBy("vol")).hasValue("h1");
 
     connect().detach();

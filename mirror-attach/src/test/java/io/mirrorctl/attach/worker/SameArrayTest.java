@@ -11,7 +11,7 @@ class SameArrayTest {
   private static final String ONE = "mirrorctl array vol, UUID " + MdUuid.format(new UUID(1, 2));
 
   @Test
-  void onlyTheFirstOneIsTakenWhateverItsNameIs() throws Exception {
+  void onlyTheFirstArrayIsAcceptedRegardlessOfItsName() throws Exception {
     var array = new SameArray();
     array.check("mirrorctl array vol"); // A node of an earlier release sends this description.
     array.check(ONE);

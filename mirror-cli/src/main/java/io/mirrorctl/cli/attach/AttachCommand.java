@@ -4,11 +4,11 @@ import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.attach.AttachedArray;
 import io.mirrorctl.attach.Attachment;
 import io.mirrorctl.attach.AttachmentProcess;
-import io.mirrorctl.attach.HostDisk;
+import io.mirrorctl.attach.BlockDeviceBackend;
 import io.mirrorctl.attach.HostProgram;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.command.base.Serving;
-import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
+import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.host.HostSystem;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
@@ -94,7 +94,7 @@ public final class AttachCommand extends DiskSubcommand {
       description =
           "How to create the device: nbd uses the nbd kernel module and nbd-client; fuse uses"
               + " FUSE and a loop device. Default: nbd if available, otherwise fuse.")
-  private Optional<HostDisk> via;
+  private Optional<BlockDeviceBackend> via;
 
   @Option(
       names = "--foreground",
@@ -146,7 +146,7 @@ public final class AttachCommand extends DiskSubcommand {
     if (directory.isPresent()) {
       checkMountPoint(directory.get());
     }
-    HostDisk disk = via.isPresent() ? via.get().checked() : HostDisk.best();
+    BlockDeviceBackend disk = via.isPresent() ? via.get().checked() : BlockDeviceBackend.best();
     NodeDiscovery found = nodes(array, console);
     if (directory.isPresent()) {
       Files.createDirectories(directory.get());
@@ -163,8 +163,8 @@ public final class AttachCommand extends DiskSubcommand {
     if (foreground) {
       Attachment attachment =
           Attachment.start(
-              request, begun -> Serving.onEnd(() -> end(begun, console)), Env.system());
-      Serving.serve(attachment.readyLine(), console);
+              request, begun -> ServerLifecycle.onEnd(() -> end(begun, console)), Env.system());
+      ServerLifecycle.serve(attachment.readyLine(), console);
       return ExitCode.DONE;
     }
     // With --at-boot this is a trial, which reports errors that the service would retry forever.
@@ -212,11 +212,11 @@ public final class AttachCommand extends DiskSubcommand {
 
   private static void end(Attachment attachment, Console console) {
     attachment.announceDetach();
-    var _ = Serving.extendStopTimeout(attachment.watchProgress());
+    var _ = ServerLifecycle.extendStopTimeout(attachment.watchProgress());
     if (!attachment
         .isClosed()) { // Otherwise the attachment failed, and the process exits with the status of
-                       // that failure.
-      Serving.end(attachment, console);
+      // that failure.
+      ServerLifecycle.end(attachment, console);
     }
   }
 
@@ -241,7 +241,7 @@ public final class AttachCommand extends DiskSubcommand {
 
   @Override
   protected NodeClient node() {
-    return new NodeClient(socket.orElseGet(ControlSocket::ofNode).toAbsolutePath());
+    return new NodeClient(socket.orElseGet(ControlSocket::defaultClientPath).toAbsolutePath());
   }
 
   private NodeDiscovery nodes(String array, Console console)
@@ -264,7 +264,7 @@ public final class AttachCommand extends DiskSubcommand {
    */
   private List<String> serviceOptions() {
     List<String> options = new ArrayList<>();
-    NodeFile.keysOf(spec().commandLine().getParseResult())
+    NodeConfigFile.keysOf(spec().commandLine().getParseResult())
         .forEach((key, value) -> {
           if (!NOT_FOR_THE_SERVICE.contains(key)) {
             List<?> values = value instanceof List<?> several ? several : List.of(value);

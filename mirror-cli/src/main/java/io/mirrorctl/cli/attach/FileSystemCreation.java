@@ -48,9 +48,9 @@ record FileSystemCreation(String type) {
     if (contents.isEmpty()) {
       HostSystem.local().run("mkfs." + type, device.toString());
       notes.accept("formatted as " + type);
-    } else if (HostProgram.runToAnyEnd(
+    } else if (HostProgram.runUnchecked(
             "blkid", "-p", "-s", "TYPE", "-o", "value", device.toString())
-        .equals(new HostProgram.End(0, type))) {
+        .equals(new HostProgram.ExitResult(0, type))) {
       notes.accept("keeping the existing %s file system".formatted(type));
     } else {
       throw new CommandException(

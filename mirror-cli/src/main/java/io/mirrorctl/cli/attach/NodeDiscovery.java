@@ -7,8 +7,8 @@ import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Topology;
 import io.mirrorctl.node.daemon.control.NodeClient;
@@ -41,7 +41,7 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
       try (var _ = WaitingNotes.with(console, node)) { // A starting node replies when it is ready.
         return query(node, array);
       } catch (CommandException | NodeClient.NodeEnded e) {
-        ExitCode code = Failure.of(e).code();
+        ExitCode code = CommandFailure.of(e).code();
         String reason =
             e.getMessage()
                 + (code == ExitCode.NO_NODE ? ", or the address of a node with --nbd" : "");
@@ -96,7 +96,7 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
 
   /** Returns the URI of an array at a node's address or URL. */
   static NbdUri uri(String address, String array) {
-    if (NbdUri.looksLike(address)) {
+    if (NbdUri.hasNbdScheme(address)) {
       NbdUri uri = NbdUri.parse(address);
       return new NbdUri(uri.tls(), uri.address(), array, uri.tlsHostname());
     }

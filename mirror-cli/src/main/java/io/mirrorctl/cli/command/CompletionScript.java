@@ -30,11 +30,11 @@ final class CompletionScript {
   private static final String NODE = "NODE";
 
   /** The commands whose disk arguments are not members of the array yet. */
-  private static final ImmutableSet<String> OF_NEW_DISKS =
+  private static final ImmutableSet<String> NEW_DISK_COMMANDS =
       ImmutableSet.of("add", "assemble", "confirm");
 
   /** The command whose array is not running yet. */
-  private static final String OF_NEW_ARRAYS = "assemble";
+  private static final String NEW_ARRAY_COMMAND = "assemble";
 
   private final CommandLine all;
 
@@ -56,12 +56,12 @@ final class CompletionScript {
   private static boolean isArray(CommandSpec command, ArgSpec arg) {
     return arg.isPositional()
         && ARRAYS.contains(arg.paramLabel())
-        && !command.name().equals(OF_NEW_ARRAYS);
+        && !command.name().equals(NEW_ARRAY_COMMAND);
   }
 
   private static boolean isMember(CommandSpec command, ArgSpec arg) {
     return MEMBERS.contains(arg.paramLabel())
-        && (arg.isOption() || !OF_NEW_DISKS.contains(command.name()));
+        && (arg.isOption() || !NEW_DISK_COMMANDS.contains(command.name()));
   }
 
   /**

@@ -5,8 +5,8 @@ import io.mirrorctl.cli.command.base.GroupCommand;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Format;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -115,15 +115,15 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
     sections.put(UsageMessageSpec.SECTION_KEY_COMMAND_LIST_HEADING, _ -> "");
     sections.put(UsageMessageSpec.SECTION_KEY_COMMAND_LIST, CommandGroup::list);
     commandLine.setCaseInsensitiveEnumValuesAllowed(true);
-    Misuse.nameValuesPlainly(commandLine);
-    commandLine.setParameterExceptionHandler((e, _) -> root.misused(e));
+    UsageErrors.registerConverters(commandLine);
+    commandLine.setParameterExceptionHandler((e, _) -> root.reportUsageError(e));
     commandLine.setExecutionExceptionHandler((e, failed, _) -> root.failed(e, failed));
     commandLine.setExecutionStrategy(parsed -> {
       if (root.debug) {
         // This must be set before the first logger is created.
         System.setProperty("mirrorctl.log", "debug");
       }
-      GroupCommand.handDown(parsed);
+      GroupCommand.propagateSocket(parsed);
       return new CommandLine.RunLast().execute(parsed);
     });
     return commandLine;
@@ -150,16 +150,16 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
         Console.standardOutputHasColours(System.getenv()));
   }
 
-  private int misused(ParameterException e) {
-    console(e.getCommandLine()).fail(new Failure(ExitCode.USAGE, Misuse.sentence(e)));
+  private int reportUsageError(ParameterException e) {
+    console(e.getCommandLine()).fail(new CommandFailure(ExitCode.USAGE, UsageErrors.message(e)));
     return ExitCode.USAGE.code();
   }
 
   private int failed(Exception e, CommandLine at) {
     if (e instanceof ParameterException p) {
-      return misused(p);
+      return reportUsageError(p);
     }
-    Failure failure = Failure.of(e);
+    CommandFailure failure = CommandFailure.of(e);
     console(at).fail(failure);
     if (debug) {
       e.printStackTrace(at.getErr());

@@ -8,9 +8,9 @@ import static java.util.stream.Collectors.joining;
 import io.mirrorctl.core.block.SmallFile;
 import io.mirrorctl.core.format.SetName;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
-import io.mirrorctl.node.cluster.ZooKeeperPlace;
+import io.mirrorctl.node.cluster.ZooKeeperLocation;
 import io.mirrorctl.node.daemon.inventory.VersionedJson;
 import java.io.IOException;
 import java.nio.file.Path;
@@ -44,7 +44,7 @@ record ClusterDefinition(
     checkArgument(
         name.matches("[A-Za-z0-9][A-Za-z0-9._-]*"),
         "the cluster name may contain only letters, digits and ._-, and must begin with a letter or digit");
-    Optional<String> objection = SetName.objectionToCluster(name);
+    Optional<String> objection = SetName.clusterValidationError(name);
     checkArgument(objection.isEmpty(), "%s", objection.orElse(""));
     hosts = List.copyOf(hosts);
     requireNonNull(authority);
@@ -55,7 +55,7 @@ record ClusterDefinition(
       checkArgument(seen.add(host.address()), "two hosts have the address %s", host.address());
     }
     zookeeper.ifPresent(servers -> {
-      var _ = ZooKeeperPlace.of(servers, Optional.empty()).cluster(name);
+      var _ = ZooKeeperLocation.of(servers, Optional.empty()).cluster(name);
     });
   }
 
@@ -70,7 +70,7 @@ record ClusterDefinition(
       throw new CommandException(
           ExitCode.USAGE,
           "cannot use %s as a cluster file: %s; copy /etc/mirrorctl/NAME.cluster from a host of the cluster"
-              .formatted(file, Failure.of(e).text()),
+              .formatted(file, CommandFailure.of(e).text()),
           e);
     }
   }

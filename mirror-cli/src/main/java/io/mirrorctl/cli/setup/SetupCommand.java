@@ -81,7 +81,7 @@ public final class SetupCommand extends Subcommand {
               dryRun.isGiven(),
               step -> {
                 steps.add(step);
-                if (console.isForPeople()) {
+                if (console.isHumanReadable()) {
                   console.print(
                       Report.builder()
                           .line("%-8s%s".formatted(step.action(), step.target()))
@@ -138,7 +138,7 @@ public final class SetupCommand extends Subcommand {
 
   private List<String> install(Optional<HostSettings> previous, Installer installer)
       throws IOException, InterruptedException {
-    HostSettings settings = new SetupPlanner(options, previous, network).plan(HostName.ours());
+    HostSettings settings = new SetupPlanner(options, previous, network).plan(HostName.local());
     if (previous.isPresent()) {
       List<HostSettings.Export> removed = new ArrayList<>(previous.get().disks());
       removed.removeAll(settings.disks());

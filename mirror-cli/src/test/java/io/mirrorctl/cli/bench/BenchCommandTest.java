@@ -30,7 +30,7 @@ class BenchCommandTest {
   }
 
   @Test
-  void whatCannotBeMeasuredIsRefused() {
+  void anImpossibleBenchmarkIsRefused() {
     assertThat(Cli.run("bench", "--dir", directory, "--size=1M").code()).isEqualTo(2);
     assertThat(Cli.run("bench", "--dir", directory, "--time=soon").code()).isEqualTo(2);
     assertThat(Cli.run("bench", "--dir", directory.resolve("none")).code()).isEqualTo(1);

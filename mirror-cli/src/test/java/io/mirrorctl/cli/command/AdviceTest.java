@@ -70,7 +70,7 @@ class AdviceTest {
   }
 
   @Test
-  void aDiskThatIsALittleTooSmallComesInWhenTheArrayIsMadeSmaller() throws IOException {
+  void aSlightlyTooSmallDiskCanBeAddedAfterTheArrayShrinks() throws IOException {
     List<Path> disks = rig.mirror();
     Path small = rig.file("small", NodeRig.DISK_BYTES - (1 << 20));
     done("fail", "m", disks.get(1));
@@ -141,7 +141,7 @@ class AdviceTest {
   }
 
   @Test
-  void whatWasSaidOfADiskGoesWhenItIsInSync() throws IOException {
+  void aNoticeAboutADiskDisappearsWhenItIsInSync() throws IOException {
     List<Path> disks = rig.members(BitmapKind.INTERNAL, "a", "b");
     done("assemble", "m", disks.get(0), "--run");
     done("stop", "m");
@@ -154,7 +154,7 @@ class AdviceTest {
   }
 
   @Test
-  void whoAddsASpareIsToldHowItBecomesAMember() throws IOException {
+  void addingASpareExplainsHowToMakeItAMember() throws IOException {
     rig.mirror();
     Path spare = rig.file("spare", NodeRig.DISK_BYTES);
 
@@ -213,7 +213,7 @@ class AdviceTest {
   }
 
   @Test
-  void whatWasDoneToADiskIsTold() throws IOException {
+  void theResultOfADiskOperationIsPrinted() throws IOException {
     Path b = rig.mirror().get(1);
 
     assertThat(done("fail", "m", b).out()).startsWith(b + " is no longer used; ");

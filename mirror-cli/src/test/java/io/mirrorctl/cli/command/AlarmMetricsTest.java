@@ -25,7 +25,7 @@ class AlarmMetricsTest {
 
   /** {@code InsightCommandsTest} performs the same check against a running node. */
   @Test
-  void whatANodeDoesNotTellIsMissed() throws IOException {
+  void aMetricThatANodeDoesNotExportIsReportedAsMissing() throws IOException {
     String metrics = "mirrorctl_array_state{array=\"m\",state=\"failed\"} 1.0\n";
 
     assertThat(MetricQueries.missing(metrics))

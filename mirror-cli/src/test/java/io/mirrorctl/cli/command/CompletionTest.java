@@ -73,7 +73,7 @@ class CompletionTest {
 
   @Tag("slow")
   @Test
-  void aDiskIsOneOfThatArray() throws Exception {
+  void aDiskIsCompletedFromTheMembersOfTheArray() throws Exception {
     assertThat(complete("remove", "vol0", "/")).containsExactly("/srv/a\\ b.img", "/srv/c.img");
     assertThat(complete("repair", "vol1", "--from", "/srv/c")).containsExactly("/srv/c.img");
 
@@ -81,7 +81,7 @@ class CompletionTest {
   }
 
   @Test
-  void aUrlIsCompletedBehindItsLastColonWhereBashDividesIt() throws Exception {
+  void aUrlIsCompletedAfterItsLastColonWhereBashSplitsIt() throws Exception {
     assertThat(complete("fail", "vol0", "nbd", ":", "//host", ":", "10810/"))
         .containsExactly("10810/x", "10810/y");
     assertThat(complete("replace", "vol0", "nbd", ":", "//host/x", "--with", "/srv/c"))
@@ -89,7 +89,7 @@ class CompletionTest {
   }
 
   @Test
-  void aNodeIsCompletedAndTheSocketIsHandedOn() throws Exception {
+  void aNodeIsCompletedAndTheSocketIsPassedOn() throws Exception {
     assertThat(complete("eject", "--socket", "/run/n1.sock", "n")).containsExactly("n1", "n2");
     assertThat(complete("eject", "--socket", "=", "/run/n1.sock", "n")).containsExactly("n1", "n2");
 

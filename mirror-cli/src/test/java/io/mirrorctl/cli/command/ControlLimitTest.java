@@ -24,7 +24,7 @@ class ControlLimitTest {
 
   @Tag("slow")
   @Test
-  void oneMoreIsToldWhyItIsRefusedAndServedLater() throws Exception {
+  void anExcessCommandIsRefusedWithAReasonAndServedLater() throws Exception {
     List<SocketChannel> monitors = new ArrayList<>();
     try (NodeRig rig = NodeRig.start(directory)) {
       for (int i = 0; i < MOST; i++) {

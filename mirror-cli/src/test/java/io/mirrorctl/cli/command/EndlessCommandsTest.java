@@ -46,7 +46,7 @@ class EndlessCommandsTest {
   }
 
   @Test
-  void monitorTellsWhatHappensAsItHappens() throws Exception {
+  void monitorPrintsEventsAsTheyHappen() throws Exception {
     List<Path> disks = rig.mirror();
     List<NodeEvent> heard = new CopyOnWriteArrayList<>();
     NodeClient.Progress<NodeEvent> listener = heard::add;
@@ -83,7 +83,7 @@ class EndlessCommandsTest {
   }
 
   @Test
-  void monitorRunsACommandOnceForEachEventWhateverBecomesOfIt() throws Exception {
+  void monitorRunsACommandOnceForEachEventRegardlessOfItsResult() throws Exception {
     List<Path> disks = rig.mirror();
     Path heard = directory.resolve("heard");
     Path script = directory.resolve("script");
@@ -170,7 +170,7 @@ class EndlessCommandsTest {
   }
 
   @Test
-  void aNodeThatEndsWhileItIsWatchedIsThereNoMore() throws Exception {
+  void aNodeThatExitsWhileItIsWatchedIsReportedAsDown() throws Exception {
     Path socket = directory.resolve("ending.sock");
     CompletableFuture<Cli.Run> watch;
     try (var ending = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
@@ -184,7 +184,7 @@ class EndlessCommandsTest {
   }
 
   @Test
-  void whatIsShownOnAndOnEndsWhenNobodyReadsItAnyMore() throws Exception {
+  void aStreamingCommandExitsWhenItsOutputIsNoLongerRead() throws Exception {
     List<Path> disks = rig.mirror();
     List<CompletableFuture<Cli.Run>> endless =
         Stream.of(List.of("status", "--watch"), List.of("monitor"))

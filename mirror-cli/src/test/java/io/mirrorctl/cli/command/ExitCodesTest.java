@@ -56,7 +56,7 @@ class ExitCodesTest {
   }
 
   @Test
-  void whatCanBecomePossibleIsOne() throws IOException {
+  void aRetryableFailureExitsWithStatusOne() throws IOException {
     rig.mirror();
     rig.file("empty", NodeRig.DISK_BYTES);
     rig.file("small", 2 << 20);
@@ -101,7 +101,7 @@ class ExitCodesTest {
   }
 
   @Test
-  void aTestTellsWhetherAllIsWell() throws IOException {
+  void theTestOptionReportsHealthInTheExitStatus() throws IOException {
     rig.mirror();
     rig.members(BitmapKind.INTERNAL, "c", "d");
     done("wait m");
@@ -120,7 +120,7 @@ class ExitCodesTest {
   }
 
   @Test
-  void whatIsWrongInItselfIsTwo() throws IOException {
+  void aUsageErrorExitsWithStatusTwo() throws IOException {
     rig.mirror();
     rig.file("empty", NodeRig.DISK_BYTES);
     each(
@@ -157,7 +157,7 @@ class ExitCodesTest {
   }
 
   @Test
-  void whatMightLoseDataIsFour() throws IOException {
+  void aRiskOfDataLossExitsWithStatusFour() throws IOException {
     rig.mirror();
     rig.members(BitmapKind.INTERNAL, "c", "d");
     rig.members(BitmapKind.CLUSTERED, "e", "f");

@@ -93,7 +93,7 @@ class ForeignServersTest {
   }
 
   @Test
-  void sharedArraysAreNotCreatedThereUnlessSomebodyKnowsBetter() throws Exception {
+  void sharedArraysAreNotCreatedThereUnlessOverridden() throws Exception {
     String disk = nbdkit("a", false);
     String advised = advised(create(disk, "--cluster", "c"));
     assertThat(create(disk).code()).as("one for a single node").isZero();

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.command;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -44,7 +44,7 @@ class HelpTest {
 
   @ParameterizedTest
   @MethodSource("topics")
-  void aTopicSpeaksOnlyOfOptionsAndTopicsThatThereAre(String topic) throws IOException {
+  void aTopicMentionsOnlyOptionsAndTopicsThatExist(String topic) throws IOException {
     String text = HelpTopics.text(topic).orElseThrow();
     Set<String> options = new HashSet<>(OF_OTHERS);
     for (CommandLine command : Mirrorctl.commandLine().getSubcommands().values()) {
@@ -95,7 +95,7 @@ class HelpTest {
   }
 
   @Test
-  void whatIsNeitherIsAWrongCommandLine() {
+  void anUnknownCommandOrTopicIsAUsageError() {
     Cli.Run run = Cli.run("help", "colours");
 
     assertThat(run.code()).isEqualTo(2);
@@ -111,7 +111,7 @@ class HelpTest {
   }
 
   @Test
-  void theConfigurationThatIsShownIsOne() throws IOException {
+  void theExampleConfigurationIsValid() throws IOException {
     String example =
         text("config")
             .lines()
@@ -122,8 +122,8 @@ class HelpTest {
     var file = Files.createTempFile("node", ".yaml");
     try {
       Files.writeString(file, example);
-      NodeFile read =
-          NodeFile.read(
+      NodeConfigFile read =
+          NodeConfigFile.read(
               file, Mirrorctl.commandLine().getSubcommands().get("node").getCommandSpec());
 
       assertThat(read.settings()).hasSize(4);

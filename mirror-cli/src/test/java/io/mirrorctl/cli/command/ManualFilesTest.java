@@ -93,7 +93,7 @@ class ManualFilesTest {
     "n2, unreachable, 1, off status",
     "n1, on, 0, ''"
   })
-  void theFenceCommandSaysYesOnlyOfAHostThatIsOff(
+  void theFenceCommandSucceedsOnlyForAHostThatIsOff(
       String victim, String power, int status, String calls) throws Exception {
     program("fence", Manual.block("cluster.md", "ipmitool"));
     program(
@@ -123,7 +123,7 @@ class ManualFilesTest {
   }
 
   @Test
-  void zooKeeperTakesItsFile() throws Exception {
+  void zooKeeperAcceptsItsFile() throws Exception {
     var lines = new Properties();
     lines.load(new StringReader(Manual.block("cluster.md", "dataDir=")));
     lines.setProperty("dataDir", directory.toString());
@@ -155,7 +155,7 @@ class ManualFilesTest {
   }
 
   @Test
-  void prometheusTakesItsFile() throws Exception {
+  void prometheusAcceptsItsFile() throws Exception {
     HostNeeds.requirePrograms("promtool");
     Files.writeString(directory.resolve("p.yml"), Manual.block("monitoring.md", "scrape_configs"));
     Files.copy(

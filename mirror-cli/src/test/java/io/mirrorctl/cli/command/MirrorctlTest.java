@@ -49,7 +49,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void aCommandMayStandInAFileOfArguments(@TempDir Path directory) throws IOException {
+  void aCommandMayBeGivenInAnArgumentFile(@TempDir Path directory) throws IOException {
     Path file = Files.writeString(directory.resolve("arguments"), "status --help");
 
     assertThat(Cli.run("@" + file).out())
@@ -58,7 +58,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void noCommandIsAWrongCommandLine() {
+  void aMissingCommandIsAUsageError() {
     var run = Cli.run();
 
     assertThat(run.code()).isEqualTo(2);
@@ -83,7 +83,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void aMistypedWordBehindACommandIsGuessedToo() {
+  void aMistypedWordAfterACommandIsGuessedToo() {
     assertThat(Cli.run("ha", "stauts", "--socket", "s").err())
         .isEqualTo("mirrorctl: unknown command stauts; did you mean status?\n");
     assertThat(Cli.run("target", "--mode", "proxy", "list").err())
@@ -94,7 +94,7 @@ class MirrorctlTest {
 
   @ParameterizedTest
   @CsvSource({"target, list", "ha, status"})
-  void theSocketMayStandBeforeTheLastWord(String group, String command, @TempDir Path directory) {
+  void theSocketOptionMayPrecedeTheLastWord(String group, String command, @TempDir Path directory) {
     Path socket = directory.resolve("s");
 
     Cli.Run before = Cli.run(group, "--socket", socket, command);
@@ -116,7 +116,7 @@ class MirrorctlTest {
         "grow v --size 12Q | Invalid value for option '--size': \"12Q\" is not a valid size: a number is"
             + " expected, with an optional suffix K, M, G or T, or max; see mirrorctl grow --help"
       })
-  void whatIsWrongIsSaidWithoutTheWordsOfJava(String line, String sentence) {
+  void usageErrorsAreReportedWithoutJavaTerms(String line, String sentence) {
     assertThat(Cli.run((Object[]) line.split(" ")).err())
         .isEqualTo("mirrorctl: %s\n".formatted(sentence));
   }
@@ -124,7 +124,7 @@ class MirrorctlTest {
   @Test
   void numbersAreDecimalWhateverTheyBeginWith() {
     var grow = new CommandLine(new GrowCommand());
-    Misuse.nameValuesPlainly(grow);
+    UsageErrors.registerConverters(grow);
 
     for (String number : List.of("8", "08", "010")) {
       Integer parsed = grow.parseArgs("v", "--members", number).matchedOptionValue("--members", 0);
@@ -162,7 +162,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void whatIsMissingIsSaidInOnePlainLine() {
+  void aMissingArgumentIsReportedInOnePlainLine() {
     var run = Cli.run("sync", "m");
 
     assertThat(run.code()).isEqualTo(2);
@@ -170,7 +170,7 @@ class MirrorctlTest {
   }
 
   @Test
-  void aReportThatDoesNotGetOutIsAFailure() {
+  void aReportThatCannotBeWrittenIsAFailure() {
     var run = Cli.runUnread("help");
 
     assertThat(run.code()).isEqualTo(1);

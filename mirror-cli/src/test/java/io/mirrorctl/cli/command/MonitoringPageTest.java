@@ -27,7 +27,7 @@ class MonitoringPageTest {
   private static final Pattern MESSAGE = Pattern.compile("(?m)^\\| `([^`|]+)`");
 
   @Test
-  void everyMessageIsOneOfTheProgram() throws IOException {
+  void everyMessageExistsInTheProgram() throws IOException {
     String program = program();
 
     List<String> messages =

@@ -109,7 +109,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void detailForPeopleShowsMembersAndBitmap() throws IOException {
+  void humanReadableDetailShowsMembersAndBitmap() throws IOException {
     List<Path> disks = rig.mirror();
 
     assertThat(done("detail", "m").out())
@@ -184,7 +184,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void aDiskIsAddedAsASpareAndTakesOverByItself() throws IOException {
+  void aDiskIsAddedAsASpareAndTakesOverAutomatically() throws IOException {
     List<Path> disks = rig.mirror();
     Path spare = rig.file("spare", NodeRig.DISK_BYTES);
 
@@ -209,7 +209,7 @@ class NodeCommandsTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"--bitmap=internal", "--cluster=c"})
-  void addWithWaitTellsWhatNoDiskCouldRead(String bitmap) throws IOException {
+  void addWithWaitReportsSectorsThatNoDiskCouldRead(String bitmap) throws IOException {
     SimDisk sick = new SimDisk("sick", NodeRig.DISK_BYTES);
     // Write data, so that the range is not a hole.
     sick.write(5 << 20, ByteBuffer.allocate(1 << 16), WriteOption.NONE);
@@ -372,7 +372,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void cancellingWhenNothingRunsDoesNotBreakTheNextCheckOff() throws IOException {
+  void cancellingWhenNothingRunsDoesNotAbortTheNextCheck() throws IOException {
     rig.mirror();
 
     done("sync", "m", "--cancel");
@@ -396,7 +396,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void waitingForAGapThatNothingFillsFails() throws IOException {
+  void waitingForARebuildThatCannotStartFails() throws IOException {
     List<Path> disks = rig.mirror();
     done("fail", "m", disks.get(1));
 
@@ -525,7 +525,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void statusOfANodeOfTheFirstReleaseLeavesOutWhatItDoesNotTell() throws Exception {
+  void statusOfANodeOfTheFirstReleaseOmitsWhatItDoesNotReport() throws Exception {
     Path socket = directory.resolve("older.sock");
     try (var older = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       older.bind(UnixDomainSocketAddress.of(socket));
@@ -565,7 +565,7 @@ class NodeCommandsTest {
   }
 
   @Test
-  void whatIsWrongIsSaidWithTheNameOfTheArray() throws IOException {
+  void errorsIncludeTheNameOfTheArray() throws IOException {
     List<Path> disks = rig.mirror();
     Path other = rig.file("other", NodeRig.DISK_BYTES);
 

@@ -44,7 +44,7 @@ class OnePathTest {
   }
 
   @Test
-  void theEventTheMonitorAndTheGaugeSaySoOnceBothServeATarget() throws Exception {
+  void theEventTheMonitorAndTheGaugeReportItOnceBothServeATarget() throws Exception {
     Path heard = Files.createFile(directory.resolve("heard"));
     Thread monitor;
     try (var zookeeper =

@@ -81,7 +81,7 @@ class OutageTest {
   }
 
   @Test
-  void nobodyIsFencedForItButWhoDiedMeanwhile() throws Exception {
+  void onlyANodeThatDiedDuringTheOutageIsFenced() throws Exception {
     outage(() -> {});
     soon().until(() -> nodes.stream().allMatch(OutageTest::hasArray));
     assertThat(fenced).isEmptyFile();

@@ -33,7 +33,7 @@ class PrintedCommandsTest {
 
   @Tag("slow")
   @Test
-  void whatTheProgramPrintsCanBeTyped() throws IOException {
+  void commandsThatTheProgramPrintsAreValid() throws IOException {
     List<PrintedText> texts = PrintedText.ofSources();
 
     assertThat(commands(texts)).isGreaterThan(20);
@@ -42,7 +42,7 @@ class PrintedCommandsTest {
   }
 
   @Test
-  void whatHelpAndDocumentsPrintCanBeTyped() throws IOException {
+  void commandsInHelpAndDocumentsAreValid() throws IOException {
     List<PrintedText> texts = PrintedText.ofDocuments();
 
     assertThat(commands(texts)).isGreaterThan(100);
@@ -58,7 +58,7 @@ class PrintedCommandsTest {
         "see mirrorctl help fencing.",
         "mirrorctl nodes shows who is there"
       })
-  void whatCanBeTypedIsLeftAlone(String text) {
+  void aValidCommandIsAccepted(String text) {
     assertThat(PrintedCommand.problems(new PrintedText("here", text, false))).isEmpty();
   }
 
@@ -71,7 +71,7 @@ class PrintedCommandsTest {
     "mirrorctl grow %s --bitmap-chunk 64M, nothing to grow",
     "mirrorctl help colours, unknown command or topic colours"
   })
-  void whatCannotBeTypedIsFound(String text, String problem) {
+  void anInvalidCommandIsDetected(String text, String problem) {
     assertThat(PrintedCommand.problems(new PrintedText("here", text, false)))
         .singleElement()
         .asString()

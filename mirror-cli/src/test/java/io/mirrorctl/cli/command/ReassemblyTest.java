@@ -109,7 +109,7 @@ class ReassemblyTest {
   }
 
   @Test
-  void itNeverGoesOnWithADiskThatTheOthersHaveLeftBehind() throws Exception {
+  void aNodeNeverReassemblesFromAStaleDisk() throws Exception {
     write(stays, (byte) 1);
     Path away = cutOffFromTheOnlyDiskInUse();
     stays.done("re-add", "m", b);
@@ -126,7 +126,7 @@ class ReassemblyTest {
 
   @Tag("slow")
   @Test
-  void itComesBackWithADiskThatTheOthersHaveTakenBack() throws Exception {
+  void aNodeReassemblesWithADiskThatTheOthersHaveReAdded() throws Exception {
     Path away = cutOffFromTheOnlyDiskInUse();
     stays.done("re-add", "m", b);
     stays.done("wait", "m");
@@ -141,7 +141,7 @@ class ReassemblyTest {
   }
 
   @Test
-  void itComesBackWithoutADiskThatTheOthersHaveFailed() throws Exception {
+  void aNodeReassemblesWithoutADiskThatTheOthersHaveFailed() throws Exception {
     Path away = a.resolveSibling("away");
     Files.move(a, away);
     stays.done("eject", "returns");

@@ -43,7 +43,7 @@ class ReleasedCommandsTest {
 
   @ParameterizedTest
   @MethodSource("commands")
-  void aCommandTakesWhatItTook(String line) {
+  void aCommandStillAcceptsItsReleasedArguments(String line) {
     String[] words = line.split(" ");
     Map<String, ArgSpec> now = arguments(command(words[0]));
     Map<String, String> released =

@@ -55,7 +55,7 @@ class ReleasedReportsTest {
   }
 
   @Test
-  void keysAndMetricsAreThereAndMeanTheSameKindOfThing() throws Exception {
+  void releasedKeysAndMetricsExistWithTheSameTypes() throws Exception {
     List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "a", "b");
     Path a = disks.get(0);
     Path b = disks.get(1);

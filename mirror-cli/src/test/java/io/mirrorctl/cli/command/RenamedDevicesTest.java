@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.core.block.LoopDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
@@ -13,7 +13,7 @@ import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.WantedArray;
-import io.mirrorctl.node.daemon.disks.LastDisks;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.process.Node;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -133,14 +133,14 @@ class RenamedDevicesTest {
   }
 
   private ScanConfig read(String config) throws IOException {
-    return NodeFile.read(
+    return NodeConfigFile.read(
             Files.writeString(directory.resolve("n1.yaml"), config),
             Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec())
         .scan();
   }
 
   @Test
-  void whatConfigPrintsHoldsAfterABoot() throws Exception {
+  void thePrintedConfigurationStaysValidAfterABoot() throws Exception {
     create("a", "b", "c", "d");
     boot("a", "b", "c", "d");
     create("one", all("a", "b"));
@@ -222,7 +222,7 @@ class RenamedDevicesTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aDiskThatTookAnothersPlaceIsFoundAfterABoot(boolean oldIsThere) throws Exception {
+  void aReplacementDiskIsFoundAfterABoot(boolean oldIsThere) throws Exception {
     create("a", "b", "new");
     boot("a", "b", "new");
     create("one", all("a", "b"));
@@ -244,7 +244,7 @@ class RenamedDevicesTest {
   /** The copy was made while the array was in use, and the original disk is missing. */
   @ParameterizedTest
   @ValueSource(strings = {"names", "uuid", "uuid and places"})
-  void aCopyDoesNotStandForADiskThatIsGone(String configured) throws Exception {
+  void aCopyIsNotUsedInPlaceOfAMissingDisk(String configured) throws Exception {
     create("a", "b", "c", "d");
     boot("a", "b");
     create("one", all("a", "b"));
@@ -279,10 +279,10 @@ class RenamedDevicesTest {
     WantedArray array = printed().arrays().getFirst();
     forget("one");
     String server = "nbd+unix:///?socket=" + directory.resolve("not-started");
-    new LastDisks(Optional.of(notes()))
+    new LastKnownDisks(Optional.of(notes()))
         .keep(
             "one",
-            new LastDisks.Last(
+            new LastKnownDisks.Last(
                 array.uuid().orElseThrow(), ImmutableList.of(at("a"), server), ImmutableList.of()));
 
     start(new ScanConfig(List.of(at("a"), server), List.of(array)));

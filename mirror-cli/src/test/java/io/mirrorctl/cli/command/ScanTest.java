@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
@@ -124,7 +124,7 @@ class ScanTest {
   }
 
   @Test
-  void whatIsForOthersIsLeftToThem() throws Exception {
+  void arraysThatBelongElsewhereAreNotAssembled() throws Exception {
     create("mine");
     create("shared", "--cluster", "lab");
     start();
@@ -163,7 +163,7 @@ class ScanTest {
   }
 
   @Test
-  void anArrayWhoseDisksComeLateIsTakenThen() throws Exception {
+  void anArrayIsAssembledWhenItsDisksAppearLate() throws Exception {
     UUID uuid = create("a");
     UUID here = create("b");
     Files.move(directory.resolve("a-1.img"), directory.resolve("a-1.away"));
@@ -183,7 +183,7 @@ class ScanTest {
 
   /** Returns an environment whose clock stops while the process is paused, and can be advanced. */
   private static Env with(AtomicLong nanosAhead) {
-    Env system = SteadyTime.env();
+    Env system = StallTolerantClock.env();
     Ticker ticker =
         new Ticker() {
           @Override
@@ -239,7 +239,7 @@ class ScanTest {
   }
 
   @Test
-  void aWaitingArrayThatSomebodyAssemblesIsOneLikeAnyOther() throws Exception {
+  void aWaitingArrayThatIsAssembledManuallyBehavesLikeAnyOther() throws Exception {
     UUID uuid = create("a", "--assume-clean");
     Path away = Files.move(directory.resolve("a-1.img"), directory.resolve("a-1.away"));
     start(wanted("vol", uuid));
@@ -278,7 +278,7 @@ class ScanTest {
   }
 
   @Test
-  void aScanOfANodeThatIsToldNothingSaysWhatToDo() throws Exception {
+  void aScanOnAnUnconfiguredNodeExplainsWhatToDo() throws Exception {
     start(List.of());
 
     Cli.Run scan = run("assemble", "--scan");

@@ -57,11 +57,11 @@ class UnitsTest {
             .replace("/usr/bin/mirrorctl", "/bin/true"); // The executable must exist.
     Path file = Files.writeString(directory.resolve(unit.replace("@", "@x") + ".service"), text);
 
-    assertThat(said(file)).isEmpty();
+    assertThat(problemsOf(file)).isEmpty();
   }
 
   /** Returns the problems that systemd reports for a unit. */
-  private static String said(Path unit) throws IOException, InterruptedException {
+  private static String problemsOf(Path unit) throws IOException, InterruptedException {
     HostNeeds.require(Files.isExecutable(PROGRAM), PROGRAM.toString());
     Process check =
         new ProcessBuilder(PROGRAM.toString(), "verify", "--man=no", unit.toString())
@@ -73,7 +73,7 @@ class UnitsTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"mirrorctl@", "mirrorctl-disk@"})
-  void noSettingKeepsDisksAway(String unit) throws IOException {
+  void noSettingBlocksAccessToDisks(String unit) throws IOException {
     assertThat(settings(unit + ".service").keySet())
         .contains("ProtectSystem", "Restart", "LimitNOFILE")
         .doesNotContain(
@@ -88,7 +88,7 @@ class UnitsTest {
 
   /** Otherwise a shutdown would stop the node while a file system is still being unmounted. */
   @Test
-  void attachmentsEndBeforeTheNodesAndDisksOfTheirHost() throws IOException, InterruptedException {
+  void attachmentsStopBeforeTheNodesAndDisksOfTheirHost() throws IOException, InterruptedException {
     String between = "mirrorctl.target";
     for (String unit : List.of("mirrorctl@.service", "mirrorctl-disk@.service")) {
       assertThat(settings(unit).get("Before"))
@@ -100,17 +100,19 @@ class UnitsTest {
     }
     assertThat(settings("mirrorctl-attach@.service").get("After"))
         .anyMatch(units -> units.contains(between));
-    assertThat(said(Files.copy(UNITS.resolve(between), directory.resolve(between)))).isEmpty();
+    assertThat(problemsOf(Files.copy(UNITS.resolve(between), directory.resolve(between))))
+        .isEmpty();
   }
 
   /** Otherwise a node could not leave its cluster, and the other nodes would have to fence it. */
   @Test
-  void nodesEndBeforeTheDiskServersOfTheirHost() throws IOException, InterruptedException {
+  void nodesStopBeforeTheDiskServersOfTheirHost() throws IOException, InterruptedException {
     String between = "mirrorctl-disks.target";
     assertThat(settings("mirrorctl-disk@.service").get("Before").getFirst()).contains(between);
     assertThat(settings("mirrorctl@.service").get("After").getFirst()).contains(between);
     assertThat(settings("mirrorctl@.service").get("Wants").getFirst()).contains(between);
-    assertThat(said(Files.copy(UNITS.resolve(between), directory.resolve(between)))).isEmpty();
+    assertThat(problemsOf(Files.copy(UNITS.resolve(between), directory.resolve(between))))
+        .isEmpty();
   }
 
   /** Logins begin after remote-fs.target, and an attachment may wait for its nodes for hours. */
@@ -121,7 +123,7 @@ class UnitsTest {
   }
 
   @Test
-  void whatIsMountedByAnAttachmentIsThereForTheHost() throws IOException {
+  void theMountOfAnAttachmentIsVisibleToTheHost() throws IOException {
     assertThat(settings("mirrorctl-attach@.service").keySet())
         .contains("ExecStart", "RuntimeDirectory")
         .noneMatch(key -> key.startsWith("Protect") || key.startsWith("Private"))
@@ -150,7 +152,7 @@ class UnitsTest {
 
   /** Programs block at an automount. Without one, they would write to the underlying disk. */
   @Test
-  void aMountThatIsNotThereSwallowsNoFiles() throws IOException, InterruptedException {
+  void noFilesAreWrittenBelowAMissingMount() throws IOException, InterruptedException {
     String line = Manual.block("mounting.md", "x-systemd.requires");
     assertThat(Files.readString(UNITS.resolve("mirrorctl-attach@.service")))
         .contains(line.replace("vol", "NAME").replace("/data", "DIR"));
@@ -180,7 +182,7 @@ class UnitsTest {
 
     Files.writeString(file, unit.replace("/usr/bin/mirrorctl", "/bin/true") + lines);
 
-    assertThat(said(file)).isEmpty();
+    assertThat(problemsOf(file)).isEmpty();
     assertThat(lines)
         .contains(settings("mirrorctl@.service").get("Environment").getFirst() + "-Xmx");
   }
@@ -208,7 +210,7 @@ class UnitsTest {
   }
 
   @Test
-  void theCommandsAreOnesThatThereAre() throws IOException {
+  void theUnitsRunOnlyExistingCommands() throws IOException {
     String node = settings("mirrorctl@.service").get("ExecStart").getFirst();
     String disk = settings("mirrorctl-disk@.service").get("ExecStart").getFirst();
 
@@ -261,7 +263,7 @@ class UnitsTest {
   }
 
   @Test
-  void aWrongConfigurationIsNotTriedAgain() throws IOException {
+  void anInvalidConfigurationIsNotRetried() throws IOException {
     List<String> codes = settings("mirrorctl@.service").get("RestartPreventExitStatus");
 
     assertThat(codes).containsExactly("2 4");

@@ -9,7 +9,7 @@ import org.junit.jupiter.api.Test;
 class SimulateCommandTest {
   @Tag("slow")
   @Test
-  void itTellsWhatHasBeenSimulated() {
+  void theCommandReportsWhatWasSimulated() {
     Cli.Run run = Cli.run("simulate", "--seed", 3, "--seeds", 3, "--json");
 
     assertThat(run.code()).as(run.err()).isZero();
@@ -20,7 +20,7 @@ class SimulateCommandTest {
 
   @Tag("slow")
   @Test
-  void aLifeCanBeFollowed() {
+  void aSingleRunCanBeTraced() {
     Cli.Run run = Cli.run("simulate", "--profile", "nodes", "--seed", 1, "--trace");
 
     assertThat(run.code()).as(run.err()).isZero();
@@ -29,7 +29,7 @@ class SimulateCommandTest {
   }
 
   @Test
-  void whatCannotBeSimulatedIsSaid() {
+  void invalidSimulationOptionsAreReported() {
     assertThat(Cli.run("simulate", "--seeds", 0).err()).contains("at least one run");
     assertThat(Cli.run("simulate", "--profile", "none").err())
         .contains("profiles are nodes, members");

@@ -4,8 +4,8 @@ import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.answer.PlainText;
 import java.io.IOException;
 import java.io.PrintWriter;
@@ -60,7 +60,7 @@ public record Console(
   /** Prints reports. In JSON, one report is an object and several are an array. */
   public void print(List<Report> reports) {
     out.print(
-        colours && isForPeople() ? TextRenderer.render(reports, true) : format.render(reports));
+        colours && isHumanReadable() ? TextRenderer.render(reports, true) : format.render(reports));
     out.flush();
   }
 
@@ -78,7 +78,7 @@ public record Console(
   }
 
   /** Returns whether reports are printed in human-readable form. */
-  public boolean isForPeople() {
+  public boolean isHumanReadable() {
     return format == Format.TEXT;
   }
 
@@ -100,7 +100,7 @@ public record Console(
   }
 
   /** Shows the user why the command failed. */
-  public void fail(Failure failure) {
+  public void fail(CommandFailure failure) {
     err.println(PREFIX + failure.text());
     err.flush();
   }

@@ -43,7 +43,7 @@ public final class Progress implements AutoCloseable {
   }
 
   /** Disables the initial delay, so that short operations are shown too. Returns this object. */
-  public Progress atOnce() {
+  public Progress withoutDelay() {
     quietUntil = ticker.read();
     return this;
   }

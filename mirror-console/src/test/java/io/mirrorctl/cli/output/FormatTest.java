@@ -28,7 +28,7 @@ class FormatTest {
   }
 
   @Test
-  void peopleSeeLabelsLinesAndTables() {
+  void textShowsLabelsLinesAndTables() {
     assertThat(Format.TEXT.render(List.of(REPORT)))
         .isEqualTo(
             """
@@ -93,7 +93,7 @@ class FormatTest {
   }
 
   @Test
-  void coloursStandAroundALineAndNothingInItMakesOne() {
+  void coloursEncloseALineAndItsContentCannotSetAColour() {
     Report report = Report.builder().line("m \033[32m : degraded", Tone.WARNING).line("n").build();
 
     assertThat(TextRenderer.render(List.of(report), true))

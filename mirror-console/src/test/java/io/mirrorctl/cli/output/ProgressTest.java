@@ -24,7 +24,7 @@ class ProgressTest {
       };
 
   private Progress progress(boolean terminal) {
-    return new Progress(new PrintWriter(text), terminal, ticker).atOnce();
+    return new Progress(new PrintWriter(text), terminal, ticker).withoutDelay();
   }
 
   private ByteProgress bytes(long total, boolean terminal) {
@@ -136,7 +136,7 @@ class ProgressTest {
   }
 
   @Test
-  void timesAreForPeople() {
+  void timesAreHumanReadable() {
     assertThat(List.of(59L, 60L, 3599L, 3600L, 90_000L))
         .extracting(ByteProgress::timeLeft)
         .containsExactly(

@@ -21,7 +21,7 @@ class TimeSpanTest {
     "86400000, 1 d 0 h",
     "183600000, 2 d 3 h"
   })
-  void aTimeHasTheUnitThatPeopleWouldUseAndIsNeverRoundedUp(long millis, String text) {
+  void aTimeHasANaturalUnitAndIsNeverRoundedUp(long millis, String text) {
     assertThat(TimeSpan.text(millis)).isEqualTo(text);
   }
 }

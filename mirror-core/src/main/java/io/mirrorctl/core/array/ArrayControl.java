@@ -15,10 +15,10 @@ import java.util.UUID;
  * The operations that the cluster layer invokes on an array on this node, usually in response to a
  * message from another node.
  *
- * <p>Threading: {@link #halt}, {@link #expect}, {@link #stillOut} and {@link #mayChange} may be
- * called from any thread at any time. The other methods are called one at a time, in the order in
- * which the corresponding messages arrived. All methods may block; except for {@link #adopt}, they
- * block only on this node's own I/O.
+ * <p>Threading: {@link #halt}, {@link #expect}, {@link #diskWithOutstandingRequests} and {@link
+ * #mayChange} may be called from any thread at any time. The other methods are called one at a
+ * time, in the order in which the corresponding messages arrived. All methods may block; except for
+ * {@link #adopt}, they block only on this node's own I/O.
  */
 public interface ArrayControl {
 
@@ -46,7 +46,7 @@ public interface ArrayControl {
    * modify it. This also works after the array has been closed, because closing does not wait for
    * failed disks.
    */
-  Optional<String> stillOut();
+  Optional<String> diskWithOutstandingRequests();
 
   /**
    * Returns whether an outstanding request could still modify the given disk. If the disk is not a
@@ -59,7 +59,7 @@ public interface ArrayControl {
    *
    * @throws IOException if the member is in use on this node
    */
-  void letGo(int number) throws IOException;
+  void prepareRemoval(int number) throws IOException;
 
   /**
    * Prepares for a resize by another node, which {@link #settle} then applies. Until then, or until
@@ -71,8 +71,8 @@ public interface ArrayControl {
   OptionalInt resize(BitmapGeometry next) throws IOException;
 
   /**
-   * Cancels the changes prepared by {@link #attach}, {@link #letGo} and {@link #resize}, unless
-   * they have already been applied.
+   * Cancels the changes prepared by {@link #attach}, {@link #prepareRemoval} and {@link #resize},
+   * unless they have already been applied.
    */
   void withdraw();
 
@@ -98,7 +98,7 @@ public interface ArrayControl {
    * Returns whether requests are waiting for the member and the member is not responding. May be
    * called from any thread.
    */
-  boolean isSilent(int number);
+  boolean isUnresponsive(int number);
 
   /** Returns whether there is an in-sync member other than the given ones. */
   boolean canDoWithout(Set<Integer> numbers);
@@ -107,7 +107,7 @@ public interface ArrayControl {
    * Returns the numbers of the members that other nodes may rely on but that could still be
    * modified by a write that this node has abandoned.
    */
-  Set<Integer> withLeftWrites();
+  Set<Integer> withAbandonedWrites();
 
   /**
    * Returns the numbers of the members that receive writes, excluding members that have been failed
@@ -116,7 +116,7 @@ public interface ArrayControl {
   Set<Integer> receiving();
 
   /** Stops new member I/O from starting, and returns when none is in flight. */
-  void rest();
+  void quiesce();
 
   /**
    * Makes the clients' writes durable on an in-sync member, if any member is able to flush. This
@@ -126,7 +126,7 @@ public interface ArrayControl {
 
   /**
    * Pauses member I/O because another node is about to change the set of members. This works like
-   * {@link #rest}, but lasts until {@link #resume}, no matter how often it is called. At first,
+   * {@link #quiesce}, but lasts until {@link #resume}, no matter how often it is called. At first,
    * this method does not wait for requests to a member that has failed on this node, so those may
    * still be in flight. The other node calls again after it has decided about that member, and this
    * method then waits for those requests if the member stays.
@@ -158,7 +158,7 @@ public interface ArrayControl {
 
   /**
    * Ends the pause begun by {@link #hold}, after the change has been applied on all nodes. I/O
-   * resumes unless {@link #rest} has stopped it.
+   * resumes unless {@link #quiesce} has stopped it.
    */
   void resume();
 

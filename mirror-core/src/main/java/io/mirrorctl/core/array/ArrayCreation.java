@@ -5,7 +5,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.array.internal.member.DiskFit;
+import io.mirrorctl.core.array.internal.member.DiskCompatibility;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.metadata.EmptySlot;
@@ -26,8 +26,8 @@ import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockErasure;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ForeignData;
-import io.mirrorctl.core.format.content.LaterOwner;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Instant;
@@ -227,7 +227,7 @@ public final class ArrayCreation {
             .addAll(request.spares())
             .build();
     for (BlockDevice disk : disks) {
-      DiskFit.checkLogicalBlockSize(disk, request.logicalBlockSize());
+      DiskCompatibility.checkLogicalBlockSize(disk, request.logicalBlockSize());
       checkEmpty(disk, request.force());
       ClaimGuard.check(disk, env);
     }
@@ -259,7 +259,9 @@ public final class ArrayCreation {
     }
     long most =
         ChecksumArea.largestArray(
-            layout.dataSize() * SectorRange.SECTOR_BYTES, layout.slots(), ChecksumArea.MOST_VALUES);
+            layout.dataSize() * SectorRange.SECTOR_BYTES,
+            layout.slots(),
+            ChecksumArea.MAX_VALUES_PER_PAGE);
     long wanted = request.sizeSectors() == 0 ? most : layout.size() * SectorRange.SECTOR_BYTES;
     if (wanted > most || wanted < ChecksumArea.BLOCK_BYTES) {
       throw ArrayException.failed(
@@ -362,12 +364,12 @@ public final class ArrayCreation {
     try {
       write();
     } catch (IOException e) {
-      takeBack(e);
+      rollBack(e);
       throw e;
     }
   }
 
-  private void takeBack(IOException cause) {
+  private void rollBack(IOException cause) {
     for (BlockDevice disk : disks) {
       try {
         eraseSuperblocks(disk);
@@ -385,7 +387,7 @@ public final class ArrayCreation {
 
   private void writeBeforeSuperblock(BlockDevice disk, MemberLayout layout) throws IOException {
     if (request.force()) {
-      LaterOwner.eraseBefore(disk, layout.dataOffset());
+      DiskReuseDetector.eraseBefore(disk, layout.dataOffset());
     }
     Optional<BitmapArea> area = layout.bitmapArea();
     if (area.isPresent()) {
@@ -414,7 +416,7 @@ public final class ArrayCreation {
   private void writeChecksumLabel(BlockDevice disk, MemberLayout layout, Checksums.Verify reads)
       throws IOException {
     long bytes = layout.size() * SectorRange.SECTOR_BYTES;
-    var area = new ChecksumArea(bytes, layout.slots(), ChecksumArea.MOST_VALUES);
+    var area = new ChecksumArea(bytes, layout.slots(), ChecksumArea.MAX_VALUES_PER_PAGE);
     ByteBuffer label = ByteBuffer.allocate(ChecksumArea.BLOCK_BYTES);
     ChecksumCodec.encodeLabel(
         label, setUuid, new ChecksumCodec.Label(area, reads == Checksums.Verify.ALL));

@@ -141,7 +141,7 @@ public final class ArrayNote {
     used = true;
     Newest newest = newest();
     if (newest.isAnyBehind() && !access.isReadOnly()) {
-      env.ioWhenPossible(this::repeat);
+      env.ioWhenPossible(this::rewriteOnAllDisks);
     }
     return newest.note();
   }
@@ -193,7 +193,7 @@ public final class ArrayNote {
     used = true;
     writing.lock();
     try {
-      boolean fits = text.getBytes(UTF_8).length <= NoteArea.MOST_BYTES;
+      boolean fits = text.getBytes(UTF_8).length <= NoteArea.MAX_TEXT_BYTES;
       long number = newest().note().map(Note::number).orElse(0L) + 1;
       write(new Note(number, fits ? text : "", attributes, 0));
       return fits && hasRoom() ? number : 0;
@@ -219,7 +219,7 @@ public final class ArrayNote {
                 area.get().write(leg.member().device(), uuid, note);
               }
             })
-        .toAcknowledge();
+        .runUntilAcknowledgeable();
   }
 
   /** Copies the note to a disk whose rebuild has started or that has become in sync. */
@@ -227,11 +227,11 @@ public final class ArrayNote {
     boolean isNewDisk =
         event instanceof ArrayEvent.RecoveryStarted || event instanceof ArrayEvent.MemberInSync;
     if (used && isNewDisk && !access.isReadOnly()) {
-      env.ioWhenPossible(this::repeat);
+      env.ioWhenPossible(this::rewriteOnAllDisks);
     }
   }
 
-  private void repeat() {
+  private void rewriteOnAllDisks() {
     writing.lock();
     try {
       Optional<Note> note = newest().note();

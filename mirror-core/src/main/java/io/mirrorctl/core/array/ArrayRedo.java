@@ -15,7 +15,7 @@ public final class ArrayRedo {
    * Returns whether the end of the array is reserved for atomic writes, even if none are in
    * progress.
    */
-  public boolean isThere() {
+  public boolean isReserved() {
     return reservation.isThere();
   }
 

@@ -48,5 +48,5 @@ public sealed interface ArrayWait {
    *
    * @param requests the number of requests that are waiting for those pages
    */
-  record PagesUnderWay(int requests, long millis) implements ArrayWait {}
+  record BitmapWritesInFlight(int requests, long millis) implements ArrayWait {}
 }

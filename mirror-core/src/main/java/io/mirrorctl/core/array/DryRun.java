@@ -1,9 +1,9 @@
 package io.mirrorctl.core.array;
 
-import io.mirrorctl.core.array.internal.assembly.Traces;
+import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
 import io.mirrorctl.core.array.internal.management.DiskPreparation;
 import io.mirrorctl.core.array.internal.management.DiskReturn;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.ArrayAccess;
@@ -69,13 +69,13 @@ public final class DryRun {
   public Entry addInPlace(BlockDevice device, boolean force) throws IOException {
     access.checkWritable();
     Member old = disks.find(device.name()).member();
-    Optional<ArrayException> writesInFlight = old.device().stillOut();
+    Optional<ArrayException> writesInFlight = old.device().pendingWritesError();
     if (writesInFlight.isPresent()) {
       throw writesInFlight.get();
     }
     disks.checkUnknown(device, members.current().minus(old));
     preparation.checkRoom(device);
-    Optional<Candidate> former = returns.formerMember(device);
+    Optional<CandidateDisk> former = returns.formerMember(device);
     if (former.isPresent() && !force) {
       int _ = returns.checkReturn(former.get(), null);
       return entry(former.get());
@@ -95,7 +95,7 @@ public final class DryRun {
   public Entry reAdd(BlockDevice device) throws IOException {
     access.checkWritable();
     disks.checkUnknown(device);
-    Candidate former = returns.checkFormerMember(device);
+    CandidateDisk former = returns.checkFormerMember(device);
     int _ = returns.checkReturn(former, null);
     preparation.checkRoom(device);
     return entry(former);
@@ -105,13 +105,13 @@ public final class DryRun {
   public Entry reAdd(String disk) throws IOException {
     access.checkWritable();
     Leg leg = disks.findFaulty(disk);
-    Candidate candidate = DiskProof.read(leg.member(), members.current());
+    CandidateDisk candidate = DiskProof.read(leg.member(), members.current());
     int _ = returns.checkReturn(candidate, leg.member());
     return entry(candidate);
   }
 
-  private Entry entry(Candidate former) throws IOException {
-    return preparation.isKnownToBitmap(former, Traces.read(List.of(former)))
+  private Entry entry(CandidateDisk former) throws IOException {
+    return preparation.isKnownToBitmap(former, RollbackDetection.read(List.of(former)))
         ? Entry.KNOWN_TO_BITMAP
         : Entry.FILLED_ANEW;
   }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.base.Ticker;
-import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
+import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.Closeable;
 import java.io.IOException;
@@ -24,12 +24,12 @@ final class FinalFill {
 
   private static final int RANGES_PER_WINDOW = 16;
 
-  private final ChecksumWork work;
+  private final ChecksumMaintenance work;
   private final Scrubbing scrubbing;
   private final ClusterPort cluster;
   private final Ticker ticker;
 
-  FinalFill(ChecksumWork work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
+  FinalFill(ChecksumMaintenance work, Scrubbing scrubbing, ClusterPort cluster, Ticker ticker) {
     this.work = work;
     this.scrubbing = scrubbing;
     this.cluster = cluster;

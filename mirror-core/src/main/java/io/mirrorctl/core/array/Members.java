@@ -2,14 +2,14 @@ package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.management.ArrayResizer;
 import io.mirrorctl.core.array.internal.management.DiskPreparation;
 import io.mirrorctl.core.array.internal.management.DiskReturn;
 import io.mirrorctl.core.array.internal.management.IncomingDisk;
 import io.mirrorctl.core.array.internal.management.ReAddCommands;
-import io.mirrorctl.core.array.internal.management.Resizing;
-import io.mirrorctl.core.array.internal.management.ReturnGuard;
-import io.mirrorctl.core.array.internal.member.Candidate;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.management.ReAddGuard;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.LargestSector;
 import io.mirrorctl.core.array.internal.member.Leg;
@@ -29,7 +29,7 @@ import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.readd.DiskFailure;
 import io.mirrorctl.core.readd.DiskHistory;
 import io.mirrorctl.core.readd.DiskId;
@@ -65,7 +65,7 @@ public final class Members {
   private final RangeLock ranges;
   private final SyncGate syncGate;
   private final CommandLock commands;
-  private final DiskWatch watch;
+  private final DiskWatchdog watch;
   private final ExpectedDisks expected;
   private final MemberChanges members;
   private final ClusterPort cluster;
@@ -73,7 +73,7 @@ public final class Members {
   private final ArrayControl control;
   private final DiskPreparation preparation;
   private final DiskReturn returns;
-  private final Resizing resizing;
+  private final ArrayResizer resizing;
   private final Env env;
 
   Members(
@@ -83,7 +83,7 @@ public final class Members {
       RangeLock ranges,
       SyncGate syncGate,
       CommandLock commands,
-      DiskWatch watch,
+      DiskWatchdog watch,
       ExpectedDisks expected,
       ClusterPort cluster,
       Env env,
@@ -91,7 +91,7 @@ public final class Members {
       ArrayControl control,
       DiskPreparation preparation,
       DiskReturn returns,
-      Resizing resizing) {
+      ArrayResizer resizing) {
     this.access = access;
     this.unit = unit;
     this.ranges = ranges;
@@ -173,16 +173,16 @@ public final class Members {
     if (failing.apply(members.current()) == members.current()) {
       return;
     }
-    checkOthersAnswer(member);
+    checkOthersRespond(member);
     member.device().dismiss(Failing.CAUSE);
     boolean failed = false;
-    watch.hurry(); // Clients wait for the change, which queries the other members again.
+    watch.shortenTimeout(); // Clients wait for the change, which queries the other members again.
     try {
       member.failed(FailureCause.OPERATOR);
       members.change(failing);
       failed = true;
     } finally {
-      watch.relax();
+      watch.restoreTimeout();
       if (!failed) {
         member.device().dismiss(null);
         member.clearFailureCause();
@@ -194,7 +194,7 @@ public final class Members {
    * Checks that another in-sync member responds. Otherwise the array would wait for an unresponsive
    * disk after failing the disk that works.
    */
-  private void checkOthersAnswer(Member failing) throws IOException {
+  private void checkOthersRespond(Member failing) throws IOException {
     List<Member> others =
         members.current().inSync().stream()
             .map(Leg::member)
@@ -202,7 +202,7 @@ public final class Members {
             .toList();
     if (!others.isEmpty()
         && (others.stream().allMatch(other -> other.device().isSilent())
-            || !isAnyAnswering(others))) {
+            || !isAnyResponding(others))) {
       String silent = others.getFirst().disk();
       throw ArrayException.refused(
           "%s does not respond, and without %s no other disk has all data; if %s is the broken disk, run mirrorctl fail %s %s"
@@ -214,13 +214,13 @@ public final class Members {
    * Returns whether any of the disks responds. They are probed, because only a request reveals that
    * a disk hangs.
    */
-  private boolean isAnyAnswering(List<Member> disks) throws InterruptedIOException {
+  private boolean isAnyResponding(List<Member> disks) throws InterruptedIOException {
     var answered = new AtomicBoolean();
     var over = new CountDownLatch(1);
     var left = new AtomicInteger(disks.size());
     for (Member disk : disks) {
       env.ioWhenPossible(() -> {
-        boolean isWell = isWell(disk);
+        boolean isWell = respondsToProbe(disk);
         if (isWell) {
           answered.set(true);
         }
@@ -230,7 +230,8 @@ public final class Members {
       });
     }
     Future<?> end =
-        env.timer().schedule(over::countDown, DiskWatch.HURRIED_NANOS, TimeUnit.NANOSECONDS);
+        env.timer()
+            .schedule(over::countDown, DiskWatchdog.SHORT_TIMEOUT_NANOS, TimeUnit.NANOSECONDS);
     try {
       over.await();
     } catch (InterruptedException e) {
@@ -243,7 +244,7 @@ public final class Members {
     return answered.get();
   }
 
-  private boolean isWell(Member disk) {
+  private boolean respondsToProbe(Member disk) {
     try {
       control.probe(disk.devNumber());
       return true;
@@ -295,7 +296,7 @@ public final class Members {
   void detach(Leg leg) throws IOException {
     commands.run(() -> {
       members.change(set -> without(set, leg));
-      removed.letGo(leg.member());
+      removed.release(leg.member());
     });
   }
 
@@ -324,12 +325,12 @@ public final class Members {
    */
   public void add(BlockDevice device, boolean force, SearchTime patience) throws IOException {
     BlockDevice disk = watch.guard(device);
-    Optional<Candidate> former = returns.formerMember(disk);
+    Optional<CandidateDisk> former = returns.formerMember(disk);
     if (former.isPresent() && !force) {
       reAdd(disk, patience);
       return;
     }
-    takeIn(
+    addNewDisk(
         disk,
         force,
         patience,
@@ -341,14 +342,14 @@ public final class Members {
    * refused and nothing is written to it.
    */
   public void reAdd(String disk) throws IOException {
-    reAdd(disk, ReturnGuard.NONE);
+    reAdd(disk, ReAddGuard.NONE);
   }
 
-  void reAdd(String disk, ReturnGuard guard) throws IOException {
+  void reAdd(String disk, ReAddGuard guard) throws IOException {
     commands.run(() -> {
       access.checkWritable();
       Leg leg = findFaulty(disk);
-      Candidate same = DiskProof.read(leg.member(), members.current());
+      CandidateDisk same = DiskProof.read(leg.member(), members.current());
       var _ = members.change(returns.step(same, leg.member(), guard));
     });
   }
@@ -367,12 +368,12 @@ public final class Members {
    * @param patience consulted when a node that uses the array cannot find the disk
    */
   public void reAdd(BlockDevice device, SearchTime patience) throws IOException {
-    reAdd(device, patience, ReturnGuard.NONE);
+    reAdd(device, patience, ReAddGuard.NONE);
   }
 
-  void reAdd(BlockDevice device, SearchTime patience, ReturnGuard guard) throws IOException {
+  void reAdd(BlockDevice device, SearchTime patience, ReAddGuard guard) throws IOException {
     BlockDevice disk = watch.guard(device);
-    asking(
+    retryUntilFound(
         patience,
         () -> {
           access.checkWritable();
@@ -398,7 +399,7 @@ public final class Members {
       throws IOException {
     Leg old = find(oldDisk);
     checkReplaceable(old, oldDisk);
-    takeIn(
+    addNewDisk(
         watch.guard(device),
         force,
         patience,
@@ -407,11 +408,11 @@ public final class Members {
   }
 
   /** Computes the set that results from adding a new member. */
-  private interface Place {
+  private interface Placement {
     MemberSet of(MemberSet set, Member member) throws IOException;
   }
 
-  private void takeIn(BlockDevice device, boolean force, SearchTime patience, Place place)
+  private void addNewDisk(BlockDevice device, boolean force, SearchTime patience, Placement place)
       throws IOException {
     access.checkWritable();
     checkUnknown(device);
@@ -424,7 +425,7 @@ public final class Members {
     IncomingDisk announced = prepared.get();
     boolean in = false;
     try {
-      asking(
+      retryUntilFound(
           patience,
           () -> {
             var fits = new AtomicBoolean();
@@ -433,7 +434,7 @@ public final class Members {
                 set -> {
                   if (!fits
                       .get()) { // This first runs before I/O is held; after that, no other node can
-                                // change the set.
+                    // change the set.
                     var _ = preparation.fit(announced, set);
                     fits.set(true);
                   }
@@ -443,7 +444,7 @@ public final class Members {
       in = true;
     } finally {
       if (!in) {
-        takeBack(announced);
+        cancelAdd(announced);
       }
     }
   }
@@ -460,16 +461,16 @@ public final class Members {
     }
     try (var _ = syncGate.hold();
         var _ = ranges.acquire(new SectorRange(0, Long.MAX_VALUE))) {
-      unit.riseTo(sector);
+      unit.increaseTo(sector);
       members.change(step);
     }
   }
 
-  private void takeBack(IncomingDisk announced) {
+  private void cancelAdd(IncomingDisk announced) {
     try {
       cluster.exclusively(() -> {
         if (members.current().find(announced.member()).isEmpty()) {
-          announced.takeBack();
+          announced.withdrawAnnouncement();
         }
       });
     } catch (IOException e) {
@@ -483,14 +484,14 @@ public final class Members {
   }
 
   /** Applies a change, and retries while some node cannot find the disk. */
-  private void asking(SearchTime patience, IoTask change) throws IOException {
+  private void retryUntilFound(SearchTime patience, IoTask change) throws IOException {
     boolean made = false;
     while (!made) {
       try {
         commands.run(change);
         made = true;
-      } catch (RefusedElsewhere e) {
-        if (!e.isUnseen()) {
+      } catch (RefusedByPeerException e) {
+        if (!e.isDiskNotFound()) {
           throw e;
         }
         patience.await(e);
@@ -611,7 +612,7 @@ public final class Members {
     commands.run(() -> resizing.resize(sectors, force, assumeClean));
   }
 
-  Resizing resizing() {
+  ArrayResizer resizing() {
     return resizing;
   }
 
@@ -622,7 +623,7 @@ public final class Members {
 
   void checkUnknown(BlockDevice device, MemberSet set) throws IOException {
     Optional<UUID> own =
-        MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
+        MemberMetadata.read(device).superblock() instanceof SuperblockReadResult.Valid(Superblock s)
             ? Optional.of(s.deviceUuid())
             : Optional.empty();
     removed.check(device, own.orElse(null));
@@ -652,7 +653,7 @@ public final class Members {
                   + " one. If this is its replacement, run mirrorctl add %s %s")
               .formatted(disk, access.name(), ShellWord.of(disk)));
     }
-    leg.member().device().takeBack();
+    leg.member().device().reinstate();
     // The bitmap covers the writes that were not flushed before the member failed.
     leg.member().device().acknowledgeLoss();
     return leg;
@@ -671,12 +672,12 @@ public final class Members {
   ReAddCommands reAddCommands() {
     return new ReAddCommands() {
       @Override
-      public void reAdd(String disk, ReturnGuard guard) throws IOException {
+      public void reAdd(String disk, ReAddGuard guard) throws IOException {
         Members.this.reAdd(disk, guard);
       }
 
       @Override
-      public void reAdd(BlockDevice device, SearchTime timeout, ReturnGuard guard)
+      public void reAdd(BlockDevice device, SearchTime timeout, ReAddGuard guard)
           throws IOException {
         Members.this.reAdd(device, timeout, guard);
       }

@@ -3,19 +3,19 @@ package io.mirrorctl.core.array;
 import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.array.internal.assembly.Absentees;
 import io.mirrorctl.core.array.internal.assembly.Assembly;
+import io.mirrorctl.core.array.internal.assembly.MissingMembers;
 import io.mirrorctl.core.array.internal.atomic.AtomicWrites;
 import io.mirrorctl.core.array.internal.atomic.RedoReplay;
 import io.mirrorctl.core.array.internal.atomic.RedoReservation;
 import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
+import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
+import io.mirrorctl.core.array.internal.integrity.ActiveChecksumsFactory;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.integrity.ChecksumRequests;
 import io.mirrorctl.core.array.internal.integrity.ClientGuard;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.array.internal.integrity.DamageStorage;
-import io.mirrorctl.core.array.internal.integrity.KeptChecksums;
-import io.mirrorctl.core.array.internal.integrity.KeptChecksumsFactory;
 import io.mirrorctl.core.array.internal.integrity.MemberImages;
 import io.mirrorctl.core.array.internal.integrity.MisreadDetector;
 import io.mirrorctl.core.array.internal.integrity.VerifiedExtents;
@@ -23,26 +23,26 @@ import io.mirrorctl.core.array.internal.io.AlignedRequests;
 import io.mirrorctl.core.array.internal.io.ArrayData;
 import io.mirrorctl.core.array.internal.io.ArrayDevice;
 import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.AsyncRequests;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.CountedWrite;
 import io.mirrorctl.core.array.internal.io.MemberWrite;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
 import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.io.ReaderChoice;
-import io.mirrorctl.core.array.internal.io.StartedRequests;
 import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayStart;
 import io.mirrorctl.core.array.internal.lifecycle.ArrayStop;
-import io.mirrorctl.core.array.internal.lifecycle.ArrayUse;
+import io.mirrorctl.core.array.internal.management.ArrayResizer;
 import io.mirrorctl.core.array.internal.management.AutomaticReAdd;
 import io.mirrorctl.core.array.internal.management.DiskPreparation;
 import io.mirrorctl.core.array.internal.management.DiskReturn;
 import io.mirrorctl.core.array.internal.management.FailureRecordUpkeep;
 import io.mirrorctl.core.array.internal.management.ProposedChange;
-import io.mirrorctl.core.array.internal.management.Resizing;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.LargestSector;
 import io.mirrorctl.core.array.internal.member.Leg;
@@ -56,16 +56,16 @@ import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.membership.PlannedStops;
 import io.mirrorctl.core.array.internal.membership.RemovedDisks;
-import io.mirrorctl.core.array.internal.membership.SilentDisks;
 import io.mirrorctl.core.array.internal.membership.SyncGate;
 import io.mirrorctl.core.array.internal.membership.UnreachableDisks;
+import io.mirrorctl.core.array.internal.membership.UnresponsiveDisks;
 import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
-import io.mirrorctl.core.array.internal.metadata.MemberProof;
+import io.mirrorctl.core.array.internal.metadata.MemberSetSwitcher;
+import io.mirrorctl.core.array.internal.metadata.MemberVerifier;
 import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
-import io.mirrorctl.core.array.internal.metadata.SetSwitch;
 import io.mirrorctl.core.array.internal.metadata.SlotStorage;
 import io.mirrorctl.core.array.internal.metadata.Superblocks;
-import io.mirrorctl.core.array.internal.peer.SharedControl;
+import io.mirrorctl.core.array.internal.peer.SharedArrayControl;
 import io.mirrorctl.core.array.internal.sync.RangeCopy;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -95,16 +95,16 @@ import java.util.function.Supplier;
  */
 public final class MirrorArray implements Closeable {
   // These components are package-private because tests inspect them.
-  final DiskWatch watch;
+  final DiskWatchdog watch;
   final MemberChanges members;
-  final SilentDisks silent;
+  final UnresponsiveDisks silent;
   final IoGate gate;
   final SyncGate syncGate;
   final RangeLock ranges = new RangeLock();
   final SuspendList suspended;
   final WriteIntentBitmap bitmap;
   final ExpectedDisks expected;
-  final ReaderChoice readers;
+  final ReadMemberSelector readers;
   final ArrayChecksums checksums;
   final RedoReservation redo;
 
@@ -118,14 +118,14 @@ public final class MirrorArray implements Closeable {
   private final MemberWrites writes;
   private final ArrayData data;
   private final AlignedRequests aligned;
-  private final StartedRequests started;
+  private final AsyncRequests started;
   private final AtomicWrites atomic;
   private final RedoReplay replay;
   private final SyncWork sync;
   private final Scrubbing scrubbing;
   private final ArrayNote note;
   private final ArrayStop stop;
-  private final ArrayUse use;
+  private final ArrayLifecycle use;
   private final ArrayControl control;
   private final Members disks;
   private final AutomaticReAdd reAdd;
@@ -139,7 +139,7 @@ public final class MirrorArray implements Closeable {
       Assembly assembly,
       ArrayOptions requested,
       ClusterPort cluster,
-      DiskWatch watch,
+      DiskWatchdog watch,
       Env env) {
     boolean isShared = cluster.isShared();
     ArrayOptions options = isShared ? requested.withReadPolicy(ReadPolicy.CLUSTERED) : requested;
@@ -157,8 +157,8 @@ public final class MirrorArray implements Closeable {
     this.members = new MemberChanges(assembly.members(), gate, cluster, !options.readOnly(), env);
     this.suspended = new SuspendList(isShared, env.ticker());
     this.syncGate = new SyncGate(cluster);
-    this.silent = new SilentDisks(members, gate, watch, cluster, env);
-    this.writes = new MemberWrites(new MemberWrite.Way(members, gate, suspended, env), events);
+    this.silent = new UnresponsiveDisks(members, gate, watch, cluster, env);
+    this.writes = new MemberWrites(new MemberWrite.Context(members, gate, suspended, env), events);
     var commands = new CommandLock();
     var halt = new ArrayHalt(gate, suspended);
 
@@ -167,7 +167,7 @@ public final class MirrorArray implements Closeable {
     var storage = new SlotStorage(writes, members, cluster.slot(), assembly.geometry(), inMemory);
     this.bitmap = new WriteIntentBitmap(assembly.geometry(), assembly.header(), storage, env);
     boolean isAlone = !isShared && !options.readOnly();
-    var proof = new MemberProof(members, bitmap, cluster.slot(), isShared, isAlone);
+    var proof = new MemberVerifier(members, bitmap, cluster.slot(), isShared, isAlone);
     this.expected = new ExpectedDisks(members, proof, isShared, events, env.ticker());
     var areas = new MetadataAreas(kind, bitmap);
     var superblocks = new Superblocks(kind, sectorSize, env);
@@ -178,7 +178,7 @@ public final class MirrorArray implements Closeable {
     members
         .commits()
         .writeBy(
-            new SetSwitch(
+            new MemberSetSwitcher(
                 access,
                 kind,
                 members,
@@ -190,13 +190,13 @@ public final class MirrorArray implements Closeable {
                 events,
                 cluster,
                 env,
-                proposed::made));
+                proposed::applied));
     writes.afterLoss(bitmap::markDirtyUntracked);
     storage.checkDisksBy(expected::check);
 
     // The data path, with the checksums that verify it.
     ReadSelection policy = ReadSelection.of(options.readPolicy());
-    this.readers = new ReaderChoice(policy, members, ranges, bitmap);
+    this.readers = new ReadMemberSelector(policy, members, ranges, bitmap);
     var repair =
         new ReadRepair(options, unit, members, gate, ranges, writes, bitmap, events, cluster);
     var images = new MemberImages.Reader(members, gate, repair, env.io());
@@ -217,13 +217,13 @@ public final class MirrorArray implements Closeable {
             cluster,
             env,
             new DamageStorage(uuid, members, gate, writes, expected, areas::damageArea),
-            new KeptChecksumsFactory(
+            new ActiveChecksumsFactory(
                 access, uuid, members, gate, writes, bitmap, storage, expected, cluster, env,
                 images));
     var verifier = new ChecksumRequests(ranges, cluster, checksums);
     this.data = verifiedData(repair, verifier);
     this.aligned = new AlignedRequests(ranges, data);
-    this.started = new StartedRequests(members, gate, ranges, writes, watch, env, data, readers);
+    this.started = new AsyncRequests(members, gate, ranges, writes, watch, env, data, readers);
 
     // Atomic writes.
     this.redo =
@@ -276,7 +276,7 @@ public final class MirrorArray implements Closeable {
             redo,
             checksums);
     this.use =
-        new ArrayUse(
+        new ArrayLifecycle(
             name,
             uuid,
             kind,
@@ -302,7 +302,7 @@ public final class MirrorArray implements Closeable {
             silent,
             data::requests);
     this.control =
-        new SharedControl(
+        new SharedArrayControl(
             unit,
             members,
             gate,
@@ -358,7 +358,7 @@ public final class MirrorArray implements Closeable {
             control,
             preparation,
             new DiskReturn(uuid, members, cluster, preparation),
-            new Resizing(
+            new ArrayResizer(
                 access,
                 kind,
                 unit,
@@ -374,7 +374,7 @@ public final class MirrorArray implements Closeable {
     var upkeep =
         new FailureRecordUpkeep(
             members,
-            Absentees.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
+            MissingMembers.of(assembly.plan().placed(), assembly.plan().freshest()).numbers(),
             cluster.otherSlots().isEmpty(),
             options.run() && options.force());
     this.reAdd =
@@ -389,16 +389,16 @@ public final class MirrorArray implements Closeable {
 
     // The callbacks from lower layers to higher ones.
     suspended.onChange(checksums.damage()::windowsChanged);
-    repair.verifyBy(() -> checksums.kept().map(KeptChecksums::verifier));
+    repair.verifyBy(() -> checksums.kept().map(ActiveChecksums::verifier));
     storage.beforeFlush(checksums::writeMarks);
-    expected.whenLost(use::taken, use::overruled);
+    expected.whenLost(use::changedByOtherOwner, use::overruled);
     events.listen(note::happened);
-    watch.judgedBy(silent::judge);
+    watch.setTimeoutHandler(silent::judge);
   }
 
   /** Builds the data path and connects its verification interfaces to the checksums. */
   private ArrayData verifiedData(ReadRepair repair, ChecksumRequests verifier) {
-    Supplier<Optional<KeptChecksums>> unshared =
+    Supplier<Optional<ActiveChecksums>> unshared =
         cluster.isShared() ? Optional::empty : checksums::kept;
     var guard = new ClientGuard(unshared, checksums.reconciler(), members, readers, ranges, bitmap);
     var misreads = new MisreadDetector(unshared, verifier, checksums.wrongData());
@@ -439,7 +439,7 @@ public final class MirrorArray implements Closeable {
       ClusterPort cluster,
       Env env)
       throws IOException {
-    var watch = new DiskWatch(options.diskTimeout(), cluster.isShared(), env);
+    var watch = new DiskWatchdog(options.diskTimeout(), cluster.isShared(), env);
     List<MemberDevice> disks = devices.stream().map(watch::guard).toList();
     try {
       Assembly assembly = Assembly.read(name, disks, options, cluster, watch);
@@ -498,7 +498,7 @@ public final class MirrorArray implements Closeable {
         aligned,
         started,
         atomic,
-        replay.cutOff(),
+        replay.interruptedWrites(),
         alignment);
   }
 
@@ -593,8 +593,8 @@ public final class MirrorArray implements Closeable {
     waits.addAll(expected.waits());
     members.unrecorded().ifPresent(waits::add);
     bitmap
-        .pagesUnderWay()
-        .map(pages -> new ArrayWait.PagesUnderWay(pages.waiting(), pages.millis()))
+        .pagesInFlight()
+        .map(pages -> new ArrayWait.BitmapWritesInFlight(pages.waiting(), pages.millis()))
         .ifPresent(waits::add);
     return List.copyOf(waits);
   }
@@ -758,7 +758,7 @@ public final class MirrorArray implements Closeable {
 
   /** Returns whether the array was closed with all client writes on stable storage. */
   public boolean hasKeptAll() {
-    return use.hasKeptAll();
+    return use.stoppedDurably();
   }
 
   /** Returns whether the storage has lost client writes and no flush has succeeded since. */

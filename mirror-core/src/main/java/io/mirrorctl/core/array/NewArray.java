@@ -46,7 +46,7 @@ public record NewArray(
    * @throws IllegalArgumentException if a value is invalid; the message says which
    */
   public NewArray {
-    SetName.objection(name)
+    SetName.validationError(name)
         .ifPresent(reason -> {
           throw new IllegalArgumentException(reason);
         });
@@ -151,7 +151,7 @@ public record NewArray(
         new ArrayCreation.Request(
             cluster
                 .map(shared -> SetName.inSuperblock(shared, name))
-                .orElseGet(() -> SetName.onHost(HostName.ours(), name)),
+                .orElseGet(() -> SetName.onHost(HostName.local(), name)),
             open.subList(0, disks.size()),
             open.subList(disks.size(), open.size()),
             List.of(),

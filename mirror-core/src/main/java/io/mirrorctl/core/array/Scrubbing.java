@@ -1,11 +1,11 @@
 package io.mirrorctl.core.array;
 
 import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.integrity.ChecksumRequests;
-import io.mirrorctl.core.array.internal.integrity.KeptChecksums;
+import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier;
 import io.mirrorctl.core.array.internal.integrity.MemberImages;
-import io.mirrorctl.core.array.internal.integrity.Verifier;
 import io.mirrorctl.core.array.internal.io.BadBlockRepair;
 import io.mirrorctl.core.array.internal.io.MemberWrite;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
@@ -13,14 +13,14 @@ import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadSelection;
 import io.mirrorctl.core.array.internal.member.LargestSector;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.ChecksumArea;
 import java.io.IOException;
@@ -178,7 +178,7 @@ public final class Scrubbing {
   public List<Mismatch> fill(SectorRange range) throws IOException {
     try (var _ = ranges.acquire(range)) {
       List<Mismatch> mismatches = List.of();
-      KeptChecksums kept = checksums.kept().orElse(null);
+      ActiveChecksums kept = checksums.kept().orElse(null);
       if (kept != null) {
         try {
           mismatches = checkParts(range, new Correction.Mend());
@@ -187,7 +187,9 @@ public final class Scrubbing {
             throw e;
           }
         }
-        checksums.work().learn(kept, range, BlockValues.none(range), BlockValues.EMPTY);
+        checksums
+            .work()
+            .recordComputed(kept, range, BlockChecksums.none(range), BlockChecksums.EMPTY);
       }
       return mismatches;
     }
@@ -197,8 +199,8 @@ public final class Scrubbing {
     List<Mismatch> mismatches = new ArrayList<>();
     // A member with larger sectors may have been added, and the array may end within one of its
     // sectors.
-    for (SectorRange part : members.current().alike(BadBlockLog.of(whole(range)))) {
-      if (!isOnOne(part)) {
+    for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(whole(range)))) {
+      if (!hasSingleCopy(part)) {
         mismatches.addAll(checkHeld(part, correction));
       }
     }
@@ -209,7 +211,7 @@ public final class Scrubbing {
    * Returns whether the bad-block logs leave fewer than two members with this range, so that
    * nothing can differ.
    */
-  private boolean isOnOne(SectorRange part) {
+  private boolean hasSingleCopy(SectorRange part) {
     List<Leg> all = members.current().inSync();
     long holders =
         all.stream()
@@ -219,13 +221,13 @@ public final class Scrubbing {
   }
 
   private List<Mismatch> checkHeld(SectorRange range, Correction correction) throws IOException {
-    KeptChecksums kept = checksums.kept().orElse(null);
-    BlockValues expected = kept == null ? BlockValues.EMPTY : kept.lookup().expected(range);
+    ActiveChecksums kept = checksums.kept().orElse(null);
+    BlockChecksums expected = kept == null ? BlockChecksums.EMPTY : kept.lookup().expected(range);
     try (MemberImages copies = reader.read(range, !expected.contradictsZeroes())) {
-      BlockValues common = kept == null ? BlockValues.EMPTY : copies.common();
-      Verifier.Judgement judgement =
+      BlockChecksums common = kept == null ? BlockChecksums.EMPTY : copies.common();
+      ChecksumVerifier.Evaluation judgement =
           expected.isEmpty() || (copies.areEqual() && !expected.contradicts(common))
-              ? new Verifier.Judgement(BlockValues.EMPTY, new TreeMap<>())
+              ? new ChecksumVerifier.Evaluation(BlockChecksums.EMPTY, new TreeMap<>())
               : kept.verifier().judge(copies);
       List<Mismatch> found = compare(copies, judgement.wrong());
       List<Mismatch> left = found;
@@ -233,7 +235,7 @@ public final class Scrubbing {
           && (correction instanceof Correction.Mend
               || correction instanceof Correction.FromReader)) {
         kept.verifier().mend(copies, judgement);
-        left = compare(copies, copies.contradicting(judgement.values()));
+        left = compare(copies, copies.mismatches(judgement.values()));
       } else if (kept != null && (!found.isEmpty() || checksums.damage().isListed(range))) {
         kept.verifier()
             .record(
@@ -253,7 +255,7 @@ public final class Scrubbing {
           // A new checksum would make damaged data look correct.
           checksums.damage().findings().damaged().ranges().forEach(common::drop);
         }
-        checksums.work().learn(kept, range, common, expected);
+        checksums.work().recordComputed(kept, range, common, expected);
       }
       return found;
     }
@@ -327,13 +329,15 @@ public final class Scrubbing {
     try {
       ByteBuffer good = images.get(source);
       Runnable note = requests.writing(range.startBytes(), good);
-      Legs.LegOperation toOthers =
+      LegIo.LegOperation toOthers =
           leg -> {
             if (leg.member() != source.member()) {
               leg.member().write(range.startBytes(), good.duplicate(), WriteOption.NONE);
             }
           };
-      writes.write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers).toAcknowledge();
+      writes
+          .write(range, MemberWrite.Durable.NOTHING, () -> {}, toOthers)
+          .runUntilAcknowledgeable();
       note.run();
       everywhere = true;
     } finally {

@@ -24,7 +24,7 @@ public interface SearchTime {
    * @throws IOException if the timeout has expired or the requesting client has disconnected;
    *     nothing is changed in that case
    */
-  void await(RefusedElsewhere unseen) throws IOException;
+  void await(RefusedByPeerException unseen) throws IOException;
 
   /** Returns a policy that retries for {@link #LIMIT}. */
   static SearchTime limited(Env env) {

@@ -104,7 +104,7 @@ public final class SyncWork {
     boolean begun = false;
     try {
       if (!recovering.isEmpty()) {
-        gather();
+        collectAllSlots();
       }
       begun = true;
       return Optional.of(
@@ -122,7 +122,7 @@ public final class SyncWork {
    * Collects the bits of all slots. A node that rebuilds a member must copy everything that any
    * node may have written without that member, or left partly written.
    */
-  private void gather() throws IOException {
+  private void collectAllSlots() throws IOException {
     if (!cluster.isShared()) {
       storage.writeVacantSlots(bitmap.header());
     } else {

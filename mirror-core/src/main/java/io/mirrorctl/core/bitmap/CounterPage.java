@@ -11,8 +11,8 @@ import java.lang.invoke.VarHandle;
  * <p>The count is 0 if the chunk's bit is clear, and 1 or 2 if the chunk has no writer and is
  * waiting for the sweep. Otherwise it is the number of writers plus 2. A count of 1 means that the
  * chunk has not been written since the sweep's last pass, or not at all because its bit was set
- * {@linkplain Ahead ahead}. A flag is set only with a count of at least 2, so after any activity on
- * a chunk, the sweep needs two passes to clear its bit.
+ * {@linkplain SequentialWritePredictor ahead}. A flag is set only with a count of at least 2, so
+ * after any activity on a chunk, the sweep needs two passes to clear its bit.
  *
  * <p>Threading: a counter changes from or to zero only under the bitmap's lock. Any thread may make
  * the other changes, with compare-and-set. A page that was dropped because all its counters were

@@ -52,13 +52,13 @@ final class DurableSlot implements GroupCommit.Source {
   private volatile Trace ownTrace = Trace.NONE;
 
   /** The minimum number of the next trace; 0 if the bitmap writes no traces. */
-  private long leastNumber;
+  private long minTraceNumber;
 
   /**
    * Whether nothing has been written for a while, so that a snapshot of any age may have the newest
    * trace.
    */
-  private volatile boolean resting;
+  private volatile boolean idle;
 
   private volatile BitmapHeader header;
 
@@ -89,16 +89,16 @@ final class DurableSlot implements GroupCommit.Source {
    * @param atLeast the number of the next trace, unless the trace that was found requires a higher
    *     number
    */
-  void follow(Trace found, long atLeast) {
+  void continueTracesFrom(Trace found, long atLeast) {
     trace = found;
     durableTrace = found;
-    leastNumber = atLeast;
-    resting = isTraced();
+    minTraceNumber = atLeast;
+    idle = isTraced();
   }
 
   /** Returns whether the slot's last page holds a trace. */
   boolean isTraced() {
-    return leastNumber > 0 && Trace.hasRoom(bits.chunks());
+    return minTraceNumber > 0 && Trace.hasRoom(bits.chunks());
   }
 
   /**
@@ -118,22 +118,22 @@ final class DurableSlot implements GroupCommit.Source {
    * Records that nothing has been written since the last trace, so that the next write must write a
    * trace first.
    */
-  void rest() {
-    resting = isTraced();
+  void markIdle() {
+    idle = isTraced();
   }
 
   /**
-   * Returns whether data may be written only after {@link #awaken} has been called. Any thread may
-   * call this method.
+   * Returns whether data may be written only after {@link #markActive} has been called. Any thread
+   * may call this method.
    */
-  boolean isResting() {
-    return resting;
+  boolean isIdle() {
+    return idle;
   }
 
-  void awaken() throws IOException {
-    if (resting) {
-      leaveTrace();
-      resting = false;
+  void markActive() throws IOException {
+    if (idle) {
+      writeTraces();
+      idle = false;
     }
   }
 
@@ -141,7 +141,7 @@ final class DurableSlot implements GroupCommit.Source {
    * Writes two consecutive new traces to all members, and returns when they are durable. A crash
    * can cost a member at most one trace, so a member that has neither is in an older state.
    */
-  void leaveTrace() throws IOException {
+  void writeTraces() throws IOException {
     if (isTraced()) {
       advance();
       advance();
@@ -204,19 +204,19 @@ final class DurableSlot implements GroupCommit.Source {
    * Like {@link #awaitDurable}, but notifies the write instead of blocking a thread; see {@link
    * GroupCommit#whenDurable}.
    */
-  void whenDurable(long first, long last, FirstWrite write) {
+  void whenDurable(long first, long last, BitmapWaiter write) {
     commit.whenDurable(() -> bits.areStable(first, last), write);
   }
 
-  /** Requests a write of the bits that were set; see {@link GroupCommit#ask}. */
-  boolean ask() {
-    return commit.ask();
+  /** Requests a write of the bits that were set; see {@link GroupCommit#requestWrite}. */
+  boolean requestWrite() {
+    return commit.requestWrite();
   }
 
   /** Starts the requested write, if a thread is available. The caller must not hold the lock. */
-  void go() {
+  void startWriter() {
     try {
-      commit.go();
+      commit.startWriter();
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       // The writes that need these bits have been notified, and nothing waits for the other bits.
     }
@@ -252,7 +252,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /** Sets the size that the header records from its next write on. */
-  void covers(long sectors) {
+  void setSyncSize(long sectors) {
     header = header.toBuilder().syncSize(sectors).build();
   }
 
@@ -280,15 +280,15 @@ final class DurableSlot implements GroupCommit.Source {
    * Returns for how many milliseconds the current page write has been in flight, or empty if there
    * is none.
    */
-  OptionalLong pagesUnderWay() {
-    return commit.underWay();
+  OptionalLong pageWriteMillis() {
+    return commit.inFlightMillis();
   }
 
   void resize(long chunks) {
     ownTrace = Trace.NONE; // The trace moves to a different last page.
     bits.resize(chunks);
-    if (leastNumber > 0 && !isTraced()) {
-      follow(Trace.NONE, Math.max(leastNumber, trace.number() + 1));
+    if (minTraceNumber > 0 && !isTraced()) {
+      continueTracesFrom(Trace.NONE, Math.max(minTraceNumber, trace.number() + 1));
     }
     commit.resize(bits.pages());
     cleared.clear(bits.pages(), Math.max(bits.pages(), cleared.length()));
@@ -334,7 +334,7 @@ final class DurableSlot implements GroupCommit.Source {
     cleared.clear(page);
     encodedAfter.put(page, copies);
     if (hasTrace(page)) {
-      long number = Math.max(trace.number() + 1, leastNumber);
+      long number = Math.max(trace.number() + 1, minTraceNumber);
       trace = new Trace(number, durableTrace.number(), trace.cleared());
       trace.encodeInto(into);
     }
@@ -345,19 +345,19 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   @Override
-  public void landed(int page, ByteBuffer image) {
+  public void pageWritten(int page, ByteBuffer image) {
     if (hasTrace(page)) {
       durableTrace = Trace.ofPage(image);
       ownTrace = durableTrace;
     }
     if (!encodedAfter.get(page).equals(copies)) {
       commit.want(page);
-      boolean _ = commit.ask(); // The writer of this batch continues with the next batch.
+      boolean _ = commit.requestWrite(); // The writer of this batch continues with the next batch.
       return;
     }
     if (page == 0) {
       durableHeader = encodedHeader;
     }
-    bits.landed(page, image);
+    bits.pageWritten(page, image);
   }
 }

@@ -41,7 +41,7 @@ final class GroupCommit {
     void encode(int page, ByteBuffer into);
 
     /** Called when the image that {@link #encode} produced is durable on all members. */
-    void landed(int page, ByteBuffer image);
+    void pageWritten(int page, ByteBuffer image);
   }
 
   private final ReentrantLock lock;
@@ -49,12 +49,12 @@ final class GroupCommit {
   private final BitmapStorage storage;
   private final Env env;
   private final Source source;
-  private final FirstWrites firstWrites;
+  private final BitmapWaitQueue firstWrites;
   private final PageBuffers buffers = new PageBuffers();
   private final BitSet wanted = new BitSet();
 
   /** For each page of the slot, the number of the batch that last wrote it. */
-  private long[] landedIn;
+  private long[] writtenInBatch;
 
   /** The number of batches begun so far, which is also the number of the newest batch. */
   private long begun;
@@ -75,7 +75,7 @@ final class GroupCommit {
   private int waiting;
 
   /** Whether a batch should begin even if it has no waiter. */
-  private boolean askedFor;
+  private boolean requested;
 
   /**
    * The number of the newest failed batch, or 0 if none has failed. The next field holds the cause.
@@ -86,17 +86,17 @@ final class GroupCommit {
 
   GroupCommit(ReentrantLock lock, int pages, BitmapStorage storage, Env env, Source source) {
     this.lock = lock;
-    this.landedIn = new long[pages];
+    this.writtenInBatch = new long[pages];
     this.batchEnded = lock.newCondition();
     this.storage = storage;
     this.env = env;
     this.source = source;
-    this.firstWrites = new FirstWrites(env);
+    this.firstWrites = new BitmapWaitQueue(env);
   }
 
   /** Schedules a page for the next batch. */
   void want(int page) {
-    wanted.set(page, page < landedIn.length);
+    wanted.set(page, page < writtenInBatch.length);
   }
 
   /** Returns the number of pages written so far. */
@@ -115,7 +115,7 @@ final class GroupCommit {
    * Returns for how many milliseconds the current batch has been in flight, or empty if there is
    * none.
    */
-  OptionalLong underWay() {
+  OptionalLong inFlightMillis() {
     return running
         ? OptionalLong.of(TimeUnit.NANOSECONDS.toMillis(env.ticker().read() - begunAt))
         : OptionalLong.empty();
@@ -129,27 +129,27 @@ final class GroupCommit {
   /** Changes the number of pages in the slot. Pages beyond the new end are no longer written. */
   void resize(int pages) {
     wanted.clear(pages, Math.max(pages, wanted.length()));
-    landedIn = Arrays.copyOf(landedIn, pages);
+    writtenInBatch = Arrays.copyOf(writtenInBatch, pages);
     batchEnded.signalAll();
   }
 
   /**
    * Notifies a write when the condition holds, or when pages could not be written. The condition
    * must become true once the scheduled pages are durable. The pages must be requested separately
-   * with {@link #ask}.
+   * with {@link #requestWrite}.
    */
-  void whenDurable(BooleanSupplier durable, FirstWrite write) {
+  void whenDurable(BooleanSupplier durable, BitmapWaiter write) {
     firstWrites.add(durable, write);
   }
 
   /**
    * Requests a batch of the scheduled pages, for which no thread waits.
    *
-   * @return whether the caller must call {@link #go} after releasing the lock
+   * @return whether the caller must call {@link #startWriter} after releasing the lock
    */
-  boolean ask() {
-    askedFor = !wanted.isEmpty();
-    if (running || !askedFor) {
+  boolean requestWrite() {
+    requested = !wanted.isEmpty();
+    if (running || !requested) {
       return false;
     }
     claim();
@@ -166,19 +166,19 @@ final class GroupCommit {
    *
    * @throws RejectedExecutionException if no thread is available; the pages stay scheduled
    */
-  void go() {
+  void startWriter() {
     boolean started = false;
     try {
       env.io().execute(this::run);
       started = true;
     } finally {
       if (!started) {
-        giveUp();
+        abortStart();
       }
     }
   }
 
-  private void giveUp() {
+  private void abortStart() {
     lock.lock();
     try {
       running = false;
@@ -187,7 +187,7 @@ final class GroupCommit {
     } finally {
       lock.unlock();
     }
-    firstWrites.beginElsewhere();
+    firstWrites.beginAsync();
   }
 
   /** Waits until no batch is in flight. */
@@ -207,11 +207,11 @@ final class GroupCommit {
   void write(BitSet pages) throws IOException {
     pages.stream().forEach(this::want);
     long since = begun;
-    await(() -> pages.stream().allMatch(page -> landedAfter(since, page)));
+    await(() -> pages.stream().allMatch(page -> wasWrittenAfter(since, page)));
   }
 
-  private boolean landedAfter(long batch, int page) {
-    return page >= landedIn.length || landedIn[page] > batch;
+  private boolean wasWrittenAfter(long batch, int page) {
+    return page >= writtenInBatch.length || writtenInBatch[page] > batch;
   }
 
   /**
@@ -266,7 +266,7 @@ final class GroupCommit {
     claim();
     lock.unlock();
     try {
-      go();
+      startWriter();
     } catch (RejectedExecutionException e) {
       throw new IOException("write-intent bitmap not written: the node is stopping", e);
     } finally {
@@ -296,7 +296,7 @@ final class GroupCommit {
         if (!begin(batch)) {
           return;
         }
-        firstWrites.beginElsewhere();
+        firstWrites.beginAsync();
         storage.writePages(batch);
       } catch (IOException | RuntimeException | Error e) {
         failed = e;
@@ -316,8 +316,8 @@ final class GroupCommit {
   private boolean begin(List<BitmapPage> batch) {
     lock.lock();
     try {
-      running = (waiting() > 0 || askedFor) && !wanted.isEmpty();
-      askedFor = false;
+      running = (waiting() > 0 || requested) && !wanted.isEmpty();
+      requested = false;
       if (!running) {
         batchEnded.signalAll();
         return false;
@@ -345,12 +345,12 @@ final class GroupCommit {
         written += batch.size();
         for (int i = 0; i < batch.size(); i++) {
           int page = batch.get(i).index();
-          if (page < landedIn.length) {
-            source.landed(page, buffers.page(i));
-            landedIn[page] = begun;
+          if (page < writtenInBatch.length) {
+            source.pageWritten(page, buffers.page(i));
+            writtenInBatch[page] = begun;
           }
         }
-        firstWrites.landed();
+        firstWrites.pagesWritten();
       } else {
         batch.forEach(page -> want(page.index()));
         failedBatch = begun;

@@ -185,7 +185,7 @@ final class SlotBits {
   }
 
   /** Records that an image produced by {@link #encode} is durable on all members. */
-  void landed(int page, ByteBuffer image) {
+  void pageWritten(int page, ByteBuffer image) {
     image.order(LITTLE_ENDIAN);
     long[] known = stable;
     for (int word = firstWord(page); word < endWord(page); word++) {

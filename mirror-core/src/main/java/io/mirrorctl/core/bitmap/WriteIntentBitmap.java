@@ -48,7 +48,7 @@ import java.util.function.UnaryOperator;
  */
 public final class WriteIntentBitmap {
   /** The number of chunks processed per acquisition of the lock. */
-  private static final int STRETCH = 64 * 1024;
+  private static final int CHUNKS_PER_STEP = 64 * 1024;
 
   /** Guards the slot, and changes of a counter from or to zero. Never held during I/O. */
   private final ReentrantLock lock = new ReentrantLock();
@@ -64,9 +64,9 @@ public final class WriteIntentBitmap {
 
   private final ChunkCounters counters;
   private final DurableSlot slot;
-  private final OpenWrites writes;
-  private final Trail trail;
-  private final Sweep sweep;
+  private final ChunkWriteTracker writes;
+  private final TraceScheduler trail;
+  private final BitmapSweep sweep;
   private volatile BitmapGeometry geometry;
 
   /**
@@ -83,10 +83,13 @@ public final class WriteIntentBitmap {
     counters = new ChunkCounters(geometry.chunks());
     slot = new DurableSlot(lock, geometry.chunks(), header, storage, env);
     writes =
-        new OpenWrites(
-            lock, counters, slot, new Ahead(lock, counters, slot, geometry.chunkBytes()));
-    trail = new Trail(lock, slot, env.ticker());
-    sweep = new Sweep(lock, slot, counters, storage, trail);
+        new ChunkWriteTracker(
+            lock,
+            counters,
+            slot,
+            new SequentialWritePredictor(lock, counters, slot, geometry.chunkBytes()));
+    trail = new TraceScheduler(lock, slot, env.ticker());
+    sweep = new BitmapSweep(lock, slot, counters, storage, trail);
   }
 
   private static void checkSameGeometry(BitmapGeometry geometry, BitmapHeader header) {
@@ -131,7 +134,7 @@ public final class WriteIntentBitmap {
         of);
     ByteBuffer from = bits.slice().order(ByteOrder.LITTLE_ENDIAN);
     while (from.hasRemaining()) {
-      int bytes = Math.min(from.remaining(), STRETCH / Byte.SIZE);
+      int bytes = Math.min(from.remaining(), CHUNKS_PER_STEP / Byte.SIZE);
       lock.lock();
       try {
         merge(from.position() / Long.BYTES, from.slice(from.position(), bytes), tracked);
@@ -208,7 +211,7 @@ public final class WriteIntentBitmap {
    * @return false, with nothing done, if the write would have to wait for something else, or need
    *     not wait at all
    */
-  public boolean startFirstWrite(SectorRange range, Batch batch, FirstWrite write) {
+  public boolean startFirstWrite(SectorRange range, Batch batch, BitmapWaiter write) {
     BitmapGeometry now = geometry;
     return !range.isEmpty()
         && writes.startFirst(now.firstChunk(range), now.lastChunk(range), batch, write);
@@ -352,8 +355,8 @@ public final class WriteIntentBitmap {
     }
     BitmapGeometry now = geometry;
     long last = now.lastChunk(range);
-    for (long first = now.firstChunk(range); first <= last; first += STRETCH) {
-      long stretchLast = Math.min(last, first + STRETCH - 1);
+    for (long first = now.firstChunk(range); first <= last; first += CHUNKS_PER_STEP) {
+      long stretchLast = Math.min(last, first + CHUNKS_PER_STEP - 1);
       writes.start(first, stretchLast, false);
       writes.end(first, stretchLast, true);
     }
@@ -376,7 +379,7 @@ public final class WriteIntentBitmap {
     long chunk = 0;
     long chunks = geometry.chunks();
     while (chunk < chunks) {
-      long end = Math.min(chunks, chunk + STRETCH);
+      long end = Math.min(chunks, chunk + CHUNKS_PER_STEP);
       lock.lock();
       try {
         SlotBits bits = slot.bits();
@@ -399,7 +402,7 @@ public final class WriteIntentBitmap {
    * durable whose events_cleared equals the superblock's event count.
    */
   public void sweep() throws IOException {
-    sweepWith(Sweep::pass);
+    sweepWith(BitmapSweep::pass);
   }
 
   /**
@@ -407,12 +410,12 @@ public final class WriteIntentBitmap {
    * shutdown.
    */
   public void flushClean() throws IOException {
-    sweepWith(Sweep::passToTheEnd);
+    sweepWith(BitmapSweep::passToTheEnd);
   }
 
   @FunctionalInterface
   private interface Pass {
-    void over(Sweep sweep) throws IOException;
+    void over(BitmapSweep sweep) throws IOException;
   }
 
   private void sweepWith(Pass pass) throws IOException {
@@ -552,7 +555,7 @@ public final class WriteIntentBitmap {
     lock.lock();
     try {
       changeSize(resized);
-      slot.covers(resized.syncSizeSectors());
+      slot.setSyncSize(resized.syncSizeSectors());
     } finally {
       lock.unlock();
     }
@@ -591,7 +594,7 @@ public final class WriteIntentBitmap {
    *     number
    */
   public void follow(Trace found, long atLeast) {
-    update(() -> slot.follow(found, atLeast));
+    update(() -> slot.continueTracesFrom(found, atLeast));
   }
 
   /**
@@ -618,16 +621,16 @@ public final class WriteIntentBitmap {
    * @param waiting the number of writes and threads that are waiting for the pages
    * @param millis the time since the first of the pages was submitted
    */
-  public record PagesUnderWay(int waiting, long millis) {}
+  public record PagesInFlight(int waiting, long millis) {}
 
   /** Returns the status of the current page writes, or empty if none are in flight. */
-  public Optional<PagesUnderWay> pagesUnderWay() {
+  public Optional<PagesInFlight> pagesInFlight() {
     lock.lock();
     try {
-      OptionalLong millis = slot.pagesUnderWay();
+      OptionalLong millis = slot.pageWriteMillis();
       return millis.isEmpty()
           ? Optional.empty()
-          : Optional.of(new PagesUnderWay(slot.waiting(), millis.getAsLong()));
+          : Optional.of(new PagesInFlight(slot.waiting(), millis.getAsLong()));
     } finally {
       lock.unlock();
     }

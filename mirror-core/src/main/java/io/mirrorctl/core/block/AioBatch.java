@@ -23,7 +23,7 @@ final class AioBatch implements Batch {
 
   private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
   private static final ValueLayout.OfLong LONG = ValueLayout.JAVA_LONG;
-  private static final int MOST = 128;
+  private static final int MAX_REQUESTS = 128;
 
   /** The size of {@code struct iocb} in linux/aio_abi.h. */
   private static final int BLOCK_BYTES = 64;
@@ -33,33 +33,33 @@ final class AioBatch implements Batch {
   private static final int OP_FDSYNC = 3;
 
   /** The empty buffer of a flush. */
-  private static final ByteBuffer NOTHING = ByteBuffer.allocateDirect(0);
+  private static final ByteBuffer EMPTY_BUFFER = ByteBuffer.allocateDirect(0);
 
   /** The blocker ID of requests that cannot block the caller. They are submitted first. */
-  static final long NOBODY = -1;
+  static final long NON_BLOCKING = -1;
 
   /** Marks a request that has been submitted or is about to be. */
-  private static final long GONE = Long.MAX_VALUE;
+  private static final long SUBMITTED = Long.MAX_VALUE;
 
-  private final Submissions submissions;
-  private final boolean takesHolders;
+  private final AioEngine submissions;
+  private final boolean acceptsBlockingRequests;
   private final Syscall kernel = new Syscall();
   private final MemorySegment blocks;
   private final MemorySegment pointers;
-  private final BooleanSupplier[] permissions = new BooleanSupplier[MOST];
+  private final BooleanSupplier[] permissions = new BooleanSupplier[MAX_REQUESTS];
   private final Batch others = new PlainBatch();
 
   /**
    * For each request, the ID of the file system or disk that may block the caller, or {@link
-   * #NOBODY} or {@link #GONE}.
+   * #NON_BLOCKING} or {@link #SUBMITTED}.
    */
-  private final long[] holders = new long[MOST];
+  private final long[] blockers = new long[MAX_REQUESTS];
 
-  private final int[] chosen = new int[MOST];
+  private final int[] chosen = new int[MAX_REQUESTS];
   private int count;
 
   /** Whether one file system may block the caller while there are requests to others. */
-  private boolean severalHolders;
+  private boolean severalBlockers;
 
   @GuardedBy("this")
   private boolean submitting;
@@ -94,23 +94,23 @@ final class AioBatch implements Batch {
    *
    * @param takesHolders whether the batch accepts writes to files, which may block its user
    */
-  AioBatch(Submissions submissions, boolean takesHolders) {
+  AioBatch(AioEngine submissions, boolean takesHolders) {
     this.submissions = submissions;
-    this.takesHolders = takesHolders;
+    this.acceptsBlockingRequests = takesHolders;
     this.context = submissions.common();
     Arena arena = Arena.ofAuto();
-    blocks = arena.allocate((long) BLOCK_BYTES * MOST, 64);
-    pointers = arena.allocate(8L * MOST, 8);
+    blocks = arena.allocate((long) BLOCK_BYTES * MAX_REQUESTS, 64);
+    pointers = arena.allocate(8L * MAX_REQUESTS, 8);
   }
 
   @Override
   public boolean hasRoom() {
-    return count < MOST && submissions.places().isAnyFree();
+    return count < MAX_REQUESTS && submissions.places().isAnyFree();
   }
 
   /** Returns whether the batch accepts requests that may block the submitting thread. */
-  boolean takesHolders() {
-    return takesHolders;
+  boolean acceptsBlockingRequests() {
+    return acceptsBlockingRequests;
   }
 
   /**
@@ -118,15 +118,15 @@ final class AioBatch implements Batch {
    *
    * @return false if the batch is full
    */
-  boolean addFlush(int descriptor, BooleanSupplier mayBegin, Submissions.Ended ended) {
-    return add(OP_FDSYNC, descriptor, 0, NOTHING, 0, NOBODY, mayBegin, ended);
+  boolean addFlush(int descriptor, BooleanSupplier mayBegin, AioEngine.Completion ended) {
+    return add(OP_FDSYNC, descriptor, 0, EMPTY_BUFFER, 0, NON_BLOCKING, mayBegin, ended);
   }
 
   /**
    * Adds a request for the remaining bytes of a buffer.
    *
    * @param holder the file system or disk that may block the submitting thread indefinitely, or
-   *     {@link #NOBODY}
+   *     {@link #NON_BLOCKING}
    * @param mayBegin checked immediately before the request is submitted; if it returns false, the
    *     request fails with EAGAIN
    * @return false if the batch is full
@@ -139,8 +139,11 @@ final class AioBatch implements Batch {
       int flags,
       long holder,
       BooleanSupplier mayBegin,
-      Submissions.Ended ended) {
-    int place = count == MOST ? -1 : submissions.places().take(new Places.Place(ended, buffer));
+      AioEngine.Completion ended) {
+    int place =
+        count == MAX_REQUESTS
+            ? -1
+            : submissions.places().take(new AioRequestTable.Entry(ended, buffer));
     if (place < 0) {
       return false;
     }
@@ -156,8 +159,8 @@ final class AioBatch implements Batch {
     blocks.set(LONG, block + 48, 0);
     blocks.set(LONG, block + 56, 0);
     permissions[count] = mayBegin;
-    holders[count] = holder;
-    severalHolders |= holders[count++] != holders[0];
+    blockers[count] = holder;
+    severalBlockers |= blockers[count++] != blockers[0];
     return true;
   }
 
@@ -172,7 +175,7 @@ final class AioBatch implements Batch {
   }
 
   @Override
-  public void submitAndTell() {
+  public void submitAndDeliver() {
     Optional<AioContext> own =
         count == 0 || count > submissions.own().requests()
             ? Optional.empty()
@@ -184,12 +187,12 @@ final class AioBatch implements Batch {
     try {
       submit(own.get());
     } finally {
-      submissions.tellOwn(own.get(), submissions.own());
+      submissions.deliverOwn(own.get(), submissions.own());
     }
   }
 
   @Override
-  public boolean submitAndTellSome(long nanos) {
+  public boolean submitAndDeliverSome(long nanos) {
     if (kept == null && count > 0) {
       kept = pause > 0 ? null : submissions.busy().take().orElse(null);
       pause = Math.max(0, pause - 1);
@@ -200,38 +203,38 @@ final class AioBatch implements Batch {
     }
     boolean submitted = false;
     try {
-      boolean fits = kept.underWay() + count <= kept.requests();
+      boolean fits = kept.inFlight() + count <= kept.requests();
       submit(fits ? kept : submissions.common());
       submitted = true;
     } finally {
       if (!submitted) {
-        submissions.tellElsewhere(kept, submissions.busy());
+        submissions.deliverOnOtherThread(kept, submissions.busy());
         kept = null;
       }
     }
-    return tellSome(nanos);
+    return deliverSome(nanos);
   }
 
-  private boolean tellSome(long nanos) {
-    Submissions.Rest rest = submissions.tellSome(kept, nanos);
-    if (rest != Submissions.Rest.MORE) {
+  private boolean deliverSome(long nanos) {
+    AioEngine.Remaining rest = submissions.deliverSome(kept, nanos);
+    if (rest != AioEngine.Remaining.MORE) {
       kept = null;
     }
-    if (rest == Submissions.Rest.TOLD_ELSEWHERE) {
+    if (rest == AioEngine.Remaining.TOLD_ELSEWHERE) {
       pause = PAUSE;
     }
-    return rest == Submissions.Rest.MORE;
+    return rest == AioEngine.Remaining.MORE;
   }
 
   private void submit(AioContext to) {
     // While this thread is blocked, it cannot deliver completions from its own context.
-    boolean helped = severalHolders || kept != null;
+    boolean helped = severalBlockers || kept != null;
     if (helped) {
       begin(kept == null ? to : kept);
     }
     try {
       others.submit();
-      handOverAll(to);
+      submitAllToKernel(to);
     } finally {
       if (helped) {
         end();
@@ -239,12 +242,12 @@ final class AioBatch implements Batch {
     }
   }
 
-  private void handOverAll(AioContext to) {
+  private void submitAllToKernel(AioContext to) {
     for (int next = choose(); next > 0; next = choose()) {
-      handOver(next, to);
+      submitToKernel(next, to);
     }
     count = 0;
-    severalHolders = false;
+    severalBlockers = false;
   }
 
   private synchronized void begin(AioContext to) {
@@ -264,21 +267,21 @@ final class AioBatch implements Batch {
    */
   private synchronized int choose() {
     calls++;
-    long holder = GONE;
+    long holder = SUBMITTED;
     for (int i = 0; i < count; i++) {
-      holder = Math.min(holder, holders[i]);
+      holder = Math.min(holder, blockers[i]);
     }
     int found = 0;
-    for (int i = 0; i < count && holder != GONE; i++) {
-      if (holders[i] == holder) {
-        holders[i] = GONE;
+    for (int i = 0; i < count && holder != SUBMITTED; i++) {
+      if (blockers[i] == holder) {
+        blockers[i] = SUBMITTED;
         chosen[found++] = i;
       }
     }
     return found;
   }
 
-  private void handOver(int requests, AioContext to) {
+  private void submitToKernel(int requests, AioContext to) {
     int all = 0;
     for (int i = 0; i < requests; i++) {
       long block = (long) BLOCK_BYTES * chosen[i];
@@ -306,34 +309,34 @@ final class AioBatch implements Batch {
    * Returns whether the batch's thread has stayed in a single kernel call since this method was
    * last called.
    */
-  synchronized boolean isHeld() {
+  synchronized boolean isBlocked() {
     boolean held = submitting && calls == callsSeen;
     callsSeen = calls;
     return held;
   }
 
   /** Delivers the available completions on behalf of the batch's thread, which may be blocked. */
-  void tellEnded(AioContext.Listener listener) {
+  void deliverAvailable(AioContext.Listener listener) {
     AioContext last;
     synchronized (this) {
       last = context;
     }
-    last.tellEnded(listener);
+    last.deliverAvailable(listener);
   }
 
   /** Moves the requests that have not been submitted yet into another, empty batch. */
   synchronized void moveRest(AioBatch other) {
     for (int i = 0; i < count && submitting; i++) {
-      if (holders[i] != GONE) {
+      if (blockers[i] != SUBMITTED) {
         long to = (long) BLOCK_BYTES * other.count;
         MemorySegment.copy(blocks, (long) BLOCK_BYTES * i, other.blocks, to, BLOCK_BYTES);
         other.permissions[other.count] = permissions[i];
-        other.holders[other.count++] = holders[i];
-        holders[i] = GONE;
+        other.blockers[other.count++] = blockers[i];
+        blockers[i] = SUBMITTED;
         permissions[i] = null;
       }
     }
-    other.severalHolders = true;
+    other.severalBlockers = true;
   }
 
   /**
@@ -344,31 +347,31 @@ final class AioBatch implements Batch {
    *
    * <p>Threading: thread-safe.
    */
-  static final class CallerWait {
-    private static final System.Logger LOG = System.getLogger(CallerWait.class.getName());
+  static final class BlockingPolicy {
+    private static final System.Logger LOG = System.getLogger(BlockingPolicy.class.getName());
 
     private final String name;
     private final FileStatus file;
     private volatile boolean unavoidable;
 
-    CallerWait(String name, FileStatus file) {
+    BlockingPolicy(String name, FileStatus file) {
       this.name = name;
       this.file = file;
     }
 
     /**
      * Returns the ID of the file system or disk that may block the thread, or {@link
-     * AioBatch#NOBODY}.
+     * AioBatch#NON_BLOCKING}.
      */
-    long holder(Transfer transfer) {
+    long blockerOf(Transfer transfer) {
       if (file.isBlockDevice()) {
-        return unavoidable ? file.device() : AioBatch.NOBODY;
+        return unavoidable ? file.device() : AioBatch.NON_BLOCKING;
       }
-      return unavoidable || transfer.isWrite() ? file.fileSystem() : AioBatch.NOBODY;
+      return unavoidable || transfer.isWrite() ? file.fileSystem() : AioBatch.NON_BLOCKING;
     }
 
-    /** Records the result of a request that {@link #holder} classified as non-blocking. */
-    void refusedToWait(Transfer transfer, int result) {
+    /** Records the result of a request that {@link #blockerOf} classified as non-blocking. */
+    void recordNonBlockingResult(Transfer transfer, int result) {
       // For a durable write, the unsupported flag may be RWF_DSYNC instead.
       if (Errno.EOPNOTSUPP.is(result) && !transfer.isDurable()) {
         unavoidable = true;

@@ -26,19 +26,19 @@ final class AioContext {
   private final int requests;
   private final Syscall kernel = new Syscall();
   private final MemorySegment events;
-  private final MemorySegment patience;
+  private final MemorySegment timeout;
 
   /** The number of submitted requests whose completions have not been delivered. */
-  private final AtomicInteger underWay = new AtomicInteger();
+  private final AtomicInteger inFlight = new AtomicInteger();
 
   /** Held by the thread that fetches completions, until it has delivered them. */
-  private final ReentrantLock hearing = new ReentrantLock();
+  private final ReentrantLock completionLock = new ReentrantLock();
 
   /** Allocated once, because fetched completions must be delivered even if memory is exhausted. */
-  private final Runnable telling = this::tellFetched;
+  private final Runnable deliveryTask = this::deliverFetched;
 
   private int fetched;
-  private Listener hears;
+  private Listener currentListener;
 
   /** A listener for completions. */
   interface Listener {
@@ -61,21 +61,21 @@ final class AioContext {
     Arena arena = Arena.ofAuto();
     this.requests = requests;
     this.events = arena.allocate((long) EVENT_BYTES * requests, 64);
-    this.patience = arena.allocate(16, 8);
+    this.timeout = arena.allocate(16, 8);
     MemorySegment place = arena.allocate(8, 8);
     long result = kernel.call(Syscall.IO_SETUP, requests, place.address(), 0);
-    checkTaken(result, "io_setup");
+    checkResult(result, "io_setup");
     this.id = place.get(LONG, 0);
     try { // A container may allow one system call and deny another.
-      checkTaken(kernel.call(Syscall.IO_SUBMIT, id, 0, 0), "io_submit");
-      checkTaken(kernel.call(Syscall.IO_GETEVENTS, id, 0, 0), "io_getevents");
+      checkResult(kernel.call(Syscall.IO_SUBMIT, id, 0, 0), "io_submit");
+      checkResult(kernel.call(Syscall.IO_GETEVENTS, id, 0, 0), "io_getevents");
     } catch (DeviceException e) {
       destroy();
       throw e;
     }
   }
 
-  private static void checkTaken(long result, String call) throws DeviceException {
+  private static void checkResult(long result, String call) throws DeviceException {
     if (Errno.EAGAIN.is(result)) {
       throw new DeviceException(
           IoFailure.BUSY,
@@ -110,7 +110,7 @@ final class AioContext {
   long submit(Syscall with, int count, long pointers) {
     long taken = with.call(Syscall.IO_SUBMIT, id, count, pointers);
     if (taken > 0) {
-      underWay.addAndGet((int) taken);
+      inFlight.addAndGet((int) taken);
     }
     return taken;
   }
@@ -122,30 +122,30 @@ final class AioContext {
    * @param nanos the timeout; 0 means no timeout
    * @return the number of completions delivered, or the negated errno
    */
-  int tell(int atLeast, long nanos, Listener listener) {
-    hearing.lock();
+  int deliver(int atLeast, long nanos, Listener listener) {
+    completionLock.lock();
     try {
-      patience.set(LONG, 8, nanos);
-      long limit = nanos > 0 ? patience.address() : 0;
+      timeout.set(LONG, 8, nanos);
+      long limit = nanos > 0 ? timeout.address() : 0;
       int count =
           (int)
               kernel.call(Syscall.IO_GETEVENTS, id, atLeast, requests, events.address(), limit, 0);
       if (count > 0) {
-        underWay.addAndGet(-count);
+        inFlight.addAndGet(-count);
         fetched = count;
-        hears = listener;
-        Burst.of(telling);
+        currentListener = listener;
+        CompletionBurst.of(deliveryTask);
       }
       return count;
     } finally {
-      hearing.unlock();
+      completionLock.unlock();
     }
   }
 
-  private void tellFetched() {
+  private void deliverFetched() {
     for (int i = 0; i < fetched; i++) {
       long at = (long) EVENT_BYTES * i;
-      hears.ended((int) events.get(LONG, at), (int) events.get(LONG, at + 16));
+      currentListener.ended((int) events.get(LONG, at), (int) events.get(LONG, at + 16));
     }
   }
 
@@ -157,12 +157,12 @@ final class AioContext {
    *     immediately because the next may never arrive
    * @return false if no request completed within the timeout
    */
-  boolean tellAll(long nanos, Listener listener) {
+  boolean deliverAll(long nanos, Listener listener) {
     // The lock keeps other threads from fetching the completions for which this thread waits.
-    hearing.lock();
+    completionLock.lock();
     try {
-      while (underWay.get() > 0) {
-        int told = tell(nanos > 0 ? underWay.get() : 1, nanos, listener);
+      while (inFlight.get() > 0) {
+        int told = deliver(nanos > 0 ? inFlight.get() : 1, nanos, listener);
         Invariant.check(told >= 0 || Errno.EINTR.is(told), "io_getevents: %d", told);
         if (told == 0) {
           return false;
@@ -170,19 +170,19 @@ final class AioContext {
       }
       return true;
     } finally {
-      hearing.unlock();
+      completionLock.unlock();
     }
   }
 
   /** Delivers the completions that are available now, unless another thread is fetching them. */
-  void tellEnded(Listener listener) {
-    if (hearing.tryLock()) {
+  void deliverAvailable(Listener listener) {
+    if (completionLock.tryLock()) {
       try {
-        if (underWay.get() > 0) {
-          int _ = tell(0, 0, listener);
+        if (inFlight.get() > 0) {
+          int _ = deliver(0, 0, listener);
         }
       } finally {
-        hearing.unlock();
+        completionLock.unlock();
       }
     }
   }
@@ -191,8 +191,8 @@ final class AioContext {
    * Returns the number of requests in flight. The value is approximate while other threads submit
    * or complete requests.
    */
-  int underWay() {
-    return underWay.get();
+  int inFlight() {
+    return inFlight.get();
   }
 
   /** Destroys the context and ends all waits for completions. No request may be in flight. */
@@ -206,9 +206,9 @@ final class AioContext {
    *
    * <p>Threading: thread-safe.
    */
-  static final class OwnContexts {
+  static final class ContextPool {
     private final int requests;
-    private final int most;
+    private final int maxContexts;
 
     @GuardedBy("this")
     private final Deque<AioContext> idle = new ArrayDeque<>();
@@ -225,9 +225,9 @@ final class AioContext {
      * @param requests the maximum number of requests in flight per context
      * @param most the maximum number of contexts; further threads share the common context
      */
-    OwnContexts(int requests, int most) {
+    ContextPool(int requests, int most) {
       this.requests = requests;
-      this.most = most;
+      this.maxContexts = most;
     }
 
     /** Returns the maximum number of requests in flight per context. */
@@ -238,14 +238,14 @@ final class AioContext {
     /** Takes an idle context, if one is available. It must be returned with {@link #give}. */
     synchronized Optional<AioContext> take() {
       AioContext used = idle.pollLast();
-      if (used != null || made == most || closed) {
+      if (used != null || made == maxContexts || closed) {
         return Optional.ofNullable(used);
       }
       made++;
       try {
         return Optional.of(new AioContext(requests));
       } catch (DeviceException | OutOfMemoryError refused) {
-        made = most; // The host has no more capacity, so do not try again each time.
+        made = maxContexts; // The host has no more capacity, so do not try again each time.
         return Optional.empty();
       }
     }

@@ -31,11 +31,11 @@ public final class AlignedBuffers {
   private static final int SMALLEST_SHIFT = 12;
 
   /** The number of most recently released buffers that are checked to detect a double release. */
-  private static final int COMPARED = 256;
+  private static final int DOUBLE_RELEASE_CHECK_DEPTH = 256;
 
   private static final AlignedBuffers SHARED = new AlignedBuffers(32L << 20);
 
-  private final long mostIdleBytes;
+  private final long maxIdleBytes;
   private final AtomicLong idleBytes = new AtomicLong();
   private final SizeClass[] classes = new SizeClass[14];
 
@@ -45,7 +45,7 @@ public final class AlignedBuffers {
    * @param mostIdleBytes the maximum amount of memory kept for reuse
    */
   public AlignedBuffers(long mostIdleBytes) {
-    this.mostIdleBytes = mostIdleBytes;
+    this.maxIdleBytes = mostIdleBytes;
     for (int i = 0; i < classes.length; i++) {
       classes[i] = new SizeClass(1 << (SMALLEST_SHIFT + i));
     }
@@ -73,7 +73,7 @@ public final class AlignedBuffers {
     SizeClass sizeClass = classOf(bytes);
     ByteBuffer buffer = sizeClass.pop();
     if (buffer == null) {
-      if (idleBytes.get() > mostIdleBytes / 2) {
+      if (idleBytes.get() > maxIdleBytes / 2) {
         trim(); // The idle buffers do not have the size that is in demand.
       }
       int size = sizeClass.bytes;
@@ -98,10 +98,10 @@ public final class AlignedBuffers {
             && buffer.alignmentOffset(0, ALIGNMENT) == 0,
         "not a buffer of this pool: %s",
         buffer);
-    if (idleBytes.addAndGet(bytes) > mostIdleBytes) {
+    if (idleBytes.addAndGet(bytes) > maxIdleBytes) {
       trim();
     }
-    if (idleBytes.get() > mostIdleBytes) {
+    if (idleBytes.get() > maxIdleBytes) {
       idleBytes.addAndGet(-bytes);
       discard(buffer);
     } else {
@@ -181,7 +181,7 @@ public final class AlignedBuffers {
     @SuppressWarnings("ReferenceEquality") // The check compares identity, not content.
     private synchronized void push(ByteBuffer buffer) {
       boolean twice = false;
-      for (int i = Math.max(0, count - COMPARED); i < count; i++) {
+      for (int i = Math.max(0, count - DOUBLE_RELEASE_CHECK_DEPTH); i < count; i++) {
         twice |= idle[i] == buffer;
       }
       Invariant.check(!twice, "a buffer of %d bytes was released twice", bytes);

@@ -35,7 +35,7 @@ public interface Batch {
    * Like {@link #submit}, for a thread that has nothing to do until the transfers complete. If they
    * complete soon, the calling thread delivers their completions before it returns.
    */
-  default void submitAndTell() {
+  default void submitAndDeliver() {
     submit();
   }
 
@@ -48,7 +48,7 @@ public interface Batch {
    * @return whether the caller must call this method again, because no other thread delivers the
    *     remaining completions
    */
-  default boolean submitAndTellSome(long nanos) {
+  default boolean submitAndDeliverSome(long nanos) {
     submit();
     return false;
   }

@@ -24,7 +24,7 @@ import java.util.Optional;
 final class Blkid {
   private static final System.Logger LOG = System.getLogger(Blkid.class.getName());
   private static final String LIBRARY = "libblkid.so.1";
-  private static final int MOST_SIGNATURES = 64;
+  private static final int MAX_SIGNATURES = 64;
 
   /**
    * The suffix of a partition table's name, which distinguishes it from a file system with the same
@@ -113,7 +113,7 @@ final class Blkid {
           || (int) setPartitionsFlags.invokeExact(probe, PARTITIONS_MAGIC) != 0) {
         return types;
       }
-      while (types.size() < MOST_SIGNATURES && (int) doProbe.invokeExact(probe) == 0) {
+      while (types.size() < MAX_SIGNATURES && (int) doProbe.invokeExact(probe) == 0) {
         String type = value(probe, "TYPE");
         types.add(type.isEmpty() ? value(probe, "PTTYPE") + PARTITIONS : type);
       }

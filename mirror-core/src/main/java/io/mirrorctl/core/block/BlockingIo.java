@@ -50,7 +50,7 @@ final class BlockingIo {
   }
 
   void read(int fd, ByteBuffer into, long offset) throws DeviceException {
-    if (file.suits(into)) {
+    if (file.canUseDirectly(into)) {
       readFully(fd, MemorySegment.ofBuffer(into), offset);
     } else {
       readByCopy(fd, into, offset);
@@ -58,7 +58,7 @@ final class BlockingIo {
   }
 
   void write(int fd, ByteBuffer from, long offset, boolean durable) throws DeviceException {
-    if (file.suits(from)) {
+    if (file.canUseDirectly(from)) {
       writeFully(fd, MemorySegment.ofBuffer(from), offset, durable);
     } else {
       writeByCopy(fd, from, offset, durable);

@@ -36,10 +36,10 @@ public final class ClientLease {
   }
 
   /** Signals that a write was not executed because its client had abandoned the connection. */
-  public static final class OverException extends DeviceException {
+  public static final class ExpiredException extends DeviceException {
     private static final long serialVersionUID = 1L;
 
-    private OverException() {
+    private ExpiredException() {
       super(
           IoFailure.CLOSED,
           "the client has abandoned the connection over which this write arrived");
@@ -49,7 +49,7 @@ public final class ClientLease {
   /**
    * Runs a request on the calling thread.
    *
-   * @throws OverException if the request tried to modify data after the lease had expired
+   * @throws ExpiredException if the request tried to modify data after the lease had expired
    */
   public <T> T run(Request<T> request) throws IOException {
     return ScopedValue.where(CURRENT, this).call(request::run);
@@ -59,9 +59,9 @@ public final class ClientLease {
    * Throws if the calling thread is executing a request for a client that has abandoned its
    * connection.
    */
-  public static void check() throws OverException {
+  public static void check() throws ExpiredException {
     if (CURRENT.isBound() && !CURRENT.get().valid.getAsBoolean()) {
-      throw new OverException();
+      throw new ExpiredException();
     }
   }
 }

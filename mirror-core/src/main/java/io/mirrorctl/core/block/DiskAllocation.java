@@ -5,7 +5,7 @@ import static io.mirrorctl.core.block.Libc.FALLOC_PUNCH_HOLE;
 import static io.mirrorctl.core.block.Libc.FALLOC_ZERO_RANGE;
 
 import io.mirrorctl.core.block.BlockDevice.Extent;
-import io.mirrorctl.core.block.ScsiQuestion.ScsiCapacity;
+import io.mirrorctl.core.block.ScsiQuery.ScsiCapacity;
 import java.util.EnumSet;
 import java.util.List;
 import java.util.Set;
@@ -18,7 +18,7 @@ import java.util.function.BooleanSupplier;
  * zeroes in steps. A discard punches a hole, because the contents of a range are undefined after
  * the device's own discard command.
  */
-final class DiskAllocation implements Allocation {
+final class DiskAllocation implements SpaceAllocation {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
 
   private final DiskQueue queue;
@@ -31,12 +31,14 @@ final class DiskAllocation implements Allocation {
    * Returns the allocation for a block device. It is based on trim if zeroing does not deallocate
    * storage on the device but trimming does.
    */
-  static Allocation of(FileStatus device, DeviceAccess access, DiskCalls calls) {
+  static SpaceAllocation of(FileStatus device, DeviceAccess access, DiskCalls calls) {
     DiskQueue queue = DiskQueue.of(device);
     return of(
         queue,
         access,
-        queue.scsi() ? () -> ScsiCapacity.promisesZeroes(calls) : () -> ThinVolume.isOne(device));
+        queue.scsi()
+            ? () -> ScsiCapacity.promisesZeroes(calls)
+            : () -> ThinVolume.isZeroingThinVolume(device));
   }
 
   /**
@@ -45,7 +47,7 @@ final class DiskAllocation implements Allocation {
    * that other nodes have written since, so the method is used only with exclusive access to the
    * disk.
    */
-  static Allocation of(DiskQueue queue, DeviceAccess access, BooleanSupplier readsZeroes) {
+  static SpaceAllocation of(DiskQueue queue, DeviceAccess access, BooleanSupplier readsZeroes) {
     var disk = new DiskAllocation(queue);
     return access instanceof DeviceAccess.Exclusive
             && queue.discards()

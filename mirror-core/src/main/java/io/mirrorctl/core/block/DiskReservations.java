@@ -45,7 +45,7 @@ final class DiskReservations {
    * The maximum number of attempts. A disk fails a command once for each host to report what other
    * hosts have changed.
    */
-  private static final int TRIES = 5;
+  private static final int MAX_ATTEMPTS = 5;
 
   private final String name;
   private final DiskCalls disk;
@@ -79,15 +79,15 @@ final class DiskReservations {
    */
   void register(ReservationKey own) throws DeviceException {
     // Another node may preempt the old key between any two of these commands.
-    for (int attempt = 0; attempt < TRIES; attempt++) {
+    for (int attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       if (change(0, own.number()) || replaceEarlierKey(own)) {
         return;
       }
     }
     for (long key : keys()) {
       // Replacing a key with itself changes nothing, and succeeds only for the key's host.
-      if (own.isKin(key) && change(key, key)) {
-        throw sharedIdentity(own.kin(key));
+      if (own.isSameCluster(key) && change(key, key)) {
+        throw sharedIdentity(own.decodePeerKey(key));
       }
     }
     throw new DeviceException(IoFailure.BUSY, name + ": the disk does not let this host register");
@@ -95,7 +95,9 @@ final class DiskReservations {
 
   private boolean replaceEarlierKey(ReservationKey own) throws DeviceException {
     for (long key : keys()) {
-      if (own.isKin(key) && own.kin(key).node() == own.node() && change(key, own.number())) {
+      if (own.isSameCluster(key)
+          && own.decodePeerKey(key).node() == own.node()
+          && change(key, own.number())) {
         return true;
       }
     }
@@ -121,7 +123,7 @@ final class DiskReservations {
 
   /** Replaces this host's key. Returns false if the host is not registered with the old key. */
   boolean change(long old, long next) throws DeviceException {
-    return ask("registering with", REGISTER, old, next, 0);
+    return sendCommand("registering with", REGISTER, old, next, 0);
   }
 
   /** Removes this host's registration, if the host is registered with the given key. */
@@ -143,7 +145,7 @@ final class DiskReservations {
       reservation.set(JAVA_LONG, 0, own);
       reservation.set(JAVA_INT, 8, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
       // Linux's NVMe target returns a conflict to all registrants but the one that reserved first.
-      return ask("reserving", RESERVE, reservation)
+      return sendCommand("reserving", RESERVE, reservation)
           || (nvme.isPresent() && nvme.get().isHeldBy(own));
     }
   }
@@ -155,23 +157,25 @@ final class DiskReservations {
    * @return false if no host has that key, or this host is not registered with its own key
    */
   boolean preempt(long own, long victim) throws DeviceException {
-    return ask("preempting on", PREEMPT_ABORT, own, victim, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
+    return sendCommand(
+        "preempting on", PREEMPT_ABORT, own, victim, WRITE_EXCLUSIVE_ALL_REGISTRANTS);
   }
 
-  private boolean ask(String what, long request, long first, long second, int third)
+  private boolean sendCommand(String what, long request, long first, long second, int third)
       throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment argument = arena.allocate(24, 8);
       argument.set(JAVA_LONG, 0, first);
       argument.set(JAVA_LONG, 8, second);
       argument.set(JAVA_INT, 16, third);
-      return ask(what, request, argument);
+      return sendCommand(what, request, argument);
     }
   }
 
-  private boolean ask(String what, long request, MemorySegment argument) throws DeviceException {
+  private boolean sendCommand(String what, long request, MemorySegment argument)
+      throws DeviceException {
     int result = 0;
-    for (int attempt = 0; attempt < TRIES; attempt++) {
+    for (int attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
       result = disk.ioctl(request, argument);
       if (result <= 0) {
         break;

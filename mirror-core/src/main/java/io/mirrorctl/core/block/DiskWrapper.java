@@ -52,9 +52,9 @@ public abstract class DiskWrapper implements VolatileDevice {
   }
 
   @Override
-  public void hurry() {
+  public void cancelRetryExtension() {
     if (device instanceof VolatileDevice disk) {
-      disk.hurry();
+      disk.cancelRetryExtension();
     }
   }
 
@@ -74,9 +74,9 @@ public abstract class DiskWrapper implements VolatileDevice {
   }
 
   @Override
-  public void admitBy(Admission admission) {
+  public void setAdmission(Admission admission) {
     if (device instanceof VolatileDevice disk) {
-      disk.admitBy(admission);
+      disk.setAdmission(admission);
     }
   }
 

@@ -18,10 +18,10 @@ import java.util.Set;
  *
  * <p>On a file system that is not local, holes are punched only to discard and never to zero.
  */
-final class FileAllocation implements Allocation {
+final class FileAllocation implements SpaceAllocation {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
   private static final int ZERO = FALLOC_ZERO_RANGE | FALLOC_KEEP_SIZE;
-  private static final int MOST_EXTENTS = 1024;
+  private static final int MAX_EXTENTS = 1024;
 
   private final String name;
   private final OpenFile file;
@@ -73,7 +73,7 @@ final class FileAllocation implements Allocation {
     List<Extent> extents = new ArrayList<>();
     long end = offset + length;
     long at = offset;
-    while (at < end && extents.size() < MOST_EXTENTS) {
+    while (at < end && extents.size() < MAX_EXTENTS) {
       long data = Libc.lseek(fd, at, Libc.SEEK_DATA);
       if (Errno.EINVAL.is(data) || Errno.EOPNOTSUPP.is(data)) {
         // The allocation is unknown, so report everything as data.

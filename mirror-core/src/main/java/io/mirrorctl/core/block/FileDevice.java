@@ -5,7 +5,7 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.collect.Sets;
 import com.google.errorprone.annotations.FormatMethod;
 import com.google.errorprone.annotations.FormatString;
-import io.mirrorctl.core.block.AioBatch.CallerWait;
+import io.mirrorctl.core.block.AioBatch.BlockingPolicy;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.lang.foreign.MemorySegment;
@@ -46,7 +46,7 @@ import java.util.function.Supplier;
  * InterruptedIOException} and stays interrupted. An interrupt never harms the device.
  */
 public final class FileDevice implements KernelDisk {
-  private static final int MAXIMUM = AlignedBuffers.LARGEST;
+  private static final int MAX_REQUEST_BYTES = AlignedBuffers.LARGEST;
 
   /**
    * The size of the pieces in which a range is zeroed or discarded, because the kernel blocks other
@@ -56,13 +56,13 @@ public final class FileDevice implements KernelDisk {
 
   private final String name;
   private final OpenFile file;
-  private final Descriptor descriptor;
-  private final FileLength length;
+  private final RefCountedDescriptor descriptor;
+  private final TruncationDetector length;
   private final OpenedPath openedPath;
-  private final CallerWait callerWait;
+  private final BlockingPolicy callerWait;
   private final BlockingIo io;
   private final BlockSizes sizes;
-  private final Allocation allocation;
+  private final SpaceAllocation allocation;
   private final boolean readOnly;
   private final boolean inMemory;
   private final AtomicLong sizeBytes;
@@ -79,17 +79,17 @@ public final class FileDevice implements KernelDisk {
     this.name = path.toString();
     this.file = file;
     this.descriptor =
-        new Descriptor(file.descriptor(), name) {
+        new RefCountedDescriptor(file.descriptor(), name) {
           @Override
           void close(int number) {
             last.accept((request, argument) -> Libc.ioctl(number, request, argument));
             super.close(number);
           }
         };
-    this.callerWait = new CallerWait(name, file.status());
-    this.sizes = new BlockSizes(file.minimum(), file.preferred(), MAXIMUM);
+    this.callerWait = new BlockingPolicy(name, file.status());
+    this.sizes = new BlockSizes(file.minimum(), file.preferred(), MAX_REQUEST_BYTES);
     this.sizeBytes = new AtomicLong(file.sizeBytes());
-    this.length = new FileLength(name, file, sizeBytes::get);
+    this.length = new TruncationDetector(name, file, sizeBytes::get);
     this.io = new BlockingIo(name, file, sizeBytes::get);
     this.readOnly = access instanceof DeviceAccess.ReadOnly;
     this.openedPath = new OpenedPath(path, file, readOnly);
@@ -189,7 +189,7 @@ public final class FileDevice implements KernelDisk {
     if (into.isReadOnly()) {
       throw new ReadOnlyBufferException();
     }
-    int fd = begin("read", offset, into.remaining(), MAXIMUM);
+    int fd = begin("read", offset, into.remaining(), MAX_REQUEST_BYTES);
     try {
       io.read(fd, into, offset);
       length.check(fd);
@@ -201,7 +201,7 @@ public final class FileDevice implements KernelDisk {
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    int fd = beginChange("write", offset, from.remaining(), MAXIMUM);
+    int fd = beginChange("write", offset, from.remaining(), MAX_REQUEST_BYTES);
     try {
       io.write(fd, from, offset, options.contains(WriteOption.DURABLE));
     } finally {
@@ -213,17 +213,16 @@ public final class FileDevice implements KernelDisk {
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int bytes = buffer.remaining();
-    long holder = callerWait.holder(transfer);
-    boolean mayHold = holder != AioBatch.NOBODY;
+    long holder = callerWait.blockerOf(transfer);
+    boolean mayHold = holder != AioBatch.NON_BLOCKING;
     boolean possible =
         batch instanceof AioBatch aio
             && file.direct()
-            && file
-                .durableWrites() // Only on known file systems, because others may wait for a
-                                 // server.
-            && file.suits(buffer)
-            && isRight(offset, bytes, MAXIMUM)
-            && (!mayHold || aio.takesHolders())
+            && file.durableWrites() // Only on known file systems, because others may wait for a
+            // server.
+            && file.canUseDirectly(buffer)
+            && isValidRequest(offset, bytes, MAX_REQUEST_BYTES)
+            && (!mayHold || aio.acceptsBlockingRequests())
             && (transfer.isWrite() ? !readOnly : !buffer.isReadOnly())
             && (io.hasDurableWrites() || !transfer.isDurable());
     if (!possible) {
@@ -233,7 +232,7 @@ public final class FileDevice implements KernelDisk {
     if (fd < 0) {
       return false;
     }
-    if (transfer.isWrite() && !length.isWhole(fd)) {
+    if (transfer.isWrite() && !length.isIntact(fd)) {
       descriptor.leave();
       return false;
     }
@@ -252,10 +251,10 @@ public final class FileDevice implements KernelDisk {
                 holder,
                 transfer::mayBegin,
                 result -> {
-                  boolean isCut = !transfer.isWrite() && !length.isWhole(fd);
+                  boolean isCut = !transfer.isWrite() && !length.isIntact(fd);
                   descriptor.leave();
                   if (!mayHold) {
-                    callerWait.refusedToWait(transfer, result);
+                    callerWait.recordNonBlockingResult(transfer, result);
                   }
                   String call = transfer.isWrite() ? "write" : "read";
                   if (isCut) {
@@ -467,18 +466,18 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Validates a request and returns the descriptor. The caller must call {@link Descriptor#leave}
-   * afterwards.
+   * Validates a request and returns the descriptor. The caller must call {@link
+   * RefCountedDescriptor#leave} afterwards.
    */
   private int begin(String what, long offset, long length, long longest) throws IOException {
     if (offset < 0 || length < 0 || offset > sizeBytes() - length) {
-      throw wrong(what, offset, length, "the device has %d bytes", sizeBytes());
+      throw invalidRequest(what, offset, length, "the device has %d bytes", sizeBytes());
     }
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {
-      throw wrong(what, offset, length, "its sectors have %d bytes", sizes.minimum());
+      throw invalidRequest(what, offset, length, "its sectors have %d bytes", sizes.minimum());
     }
     if (length > longest) {
-      throw wrong(what, offset, length, "no request may be longer than %d bytes", longest);
+      throw invalidRequest(what, offset, length, "no request may be longer than %d bytes", longest);
     }
     int fd = descriptor.enter();
     if (Thread.currentThread().isInterrupted()) {
@@ -489,7 +488,7 @@ public final class FileDevice implements KernelDisk {
     return fd;
   }
 
-  private boolean isRight(long offset, long length, long longest) {
+  private boolean isValidRequest(long offset, long length, long longest) {
     return offset >= 0
         && length > 0
         && length <= longest
@@ -498,7 +497,7 @@ public final class FileDevice implements KernelDisk {
   }
 
   @FormatMethod
-  private DeviceException wrong(
+  private DeviceException invalidRequest(
       String what, long offset, long length, @FormatString String why, long number) {
     return new DeviceException(
         IoFailure.INVALID,

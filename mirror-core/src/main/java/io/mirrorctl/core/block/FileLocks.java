@@ -137,6 +137,6 @@ final class FileLocks {
   private static DeviceException refused(int fd, FileStatus file, String name) {
     // Otherwise this process would appear to be a holder.
     Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE);
-    return new DeviceException(IoFailure.BUSY, Occupants.of(file, name));
+    return new DeviceException(IoFailure.BUSY, DeviceUserFinder.of(file, name));
   }
 }

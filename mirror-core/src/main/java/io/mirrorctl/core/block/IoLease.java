@@ -39,17 +39,17 @@ public interface IoLease {
   /**
    * Records that the given number of requests are being abandoned, because their disk is
    * unresponsive or has been failed on all nodes. They are about to be reported as {@link
-   * #returned} although they have not completed. {@link #leftReturned} is called for each of them
-   * that completes later.
+   * #returned} although they have not completed. {@link #abandonedReturned} is called for each of
+   * them that completes later.
    */
-  default void leftBehind(int requests) {}
+  default void abandoned(int requests) {}
 
   /** Records the completion of an abandoned request. */
-  default void leftReturned() {}
+  default void abandonedReturned() {}
 
   /**
    * Reports a write that completed after the lease had ended permanently, and that may therefore
    * have taken effect when other nodes no longer expected it.
    */
-  void late(String device, SectorRange range);
+  void reportLateWrite(String device, SectorRange range);
 }

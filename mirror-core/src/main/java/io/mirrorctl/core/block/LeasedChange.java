@@ -73,7 +73,7 @@ public final class LeasedChange {
    * Returns whether the next step may be performed now. If not, the write must fail. Does not
    * block.
    */
-  public boolean mayGoOn() {
+  public boolean mayContinue() {
     if (lease.isValid()) {
       begun = true;
       return true;
@@ -84,7 +84,7 @@ public final class LeasedChange {
 
   /** Throws an exception if the calling thread must not perform its next step. */
   static void check() throws DeviceException {
-    if (CURRENT.isBound() && !CURRENT.get().mayGoOn()) {
+    if (CURRENT.isBound() && !CURRENT.get().mayContinue()) {
       throw new DeviceException(IoFailure.CLOSED, "the node's lease is not valid");
     }
   }

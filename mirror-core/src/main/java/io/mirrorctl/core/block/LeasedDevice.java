@@ -45,8 +45,8 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
    * Returns whether a submitted request has not completed yet. A request that is waiting for the
    * lease has not been submitted.
    */
-  public boolean isUnderWay() {
-    return requests.areUnderWay();
+  public boolean hasRequestsInFlight() {
+    return requests.anyInFlight();
   }
 
   /**
@@ -54,7 +54,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
    * A wait for this node's I/O to complete no longer includes them.
    */
   public void leaveBehind() {
-    requests.leaveBehind();
+    requests.abandon();
   }
 
   /** Returns whether the node's lease is valid at this moment. */
@@ -64,7 +64,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    LeasedRequests.Counted request = requests.submit();
+    LeasedRequests.RequestGroup request = requests.submit();
     try {
       device.read(offset, into);
     } finally {
@@ -91,7 +91,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   private boolean start(Transfer transfer, long offset, int length, Predicate<Transfer> below) {
-    Optional<LeasedRequests.Counted> request = requests.trySubmit();
+    Optional<LeasedRequests.RequestGroup> request = requests.trySubmit();
     if (request.isEmpty()) {
       return false;
     }
@@ -107,13 +107,13 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     return started;
   }
 
-  private final class Leased extends Transfer.Passed {
-    private final LeasedRequests.Counted request;
+  private final class Leased extends Transfer.Forwarded {
+    private final LeasedRequests.RequestGroup request;
     private final long offset;
     private final int length;
     private boolean begun;
 
-    Leased(Transfer passed, LeasedRequests.Counted request, long offset, int length) {
+    Leased(Transfer passed, LeasedRequests.RequestGroup request, long offset, int length) {
       super(passed);
       this.request = request;
       this.offset = offset;
@@ -130,7 +130,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     public void ended(Outcome outcome) {
       requests.returned(request);
       passed.ended(
-          !begun || lease.isValid() ? outcome : new Transfer.Unsure(() -> usable(outcome)));
+          !begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> usable(outcome)));
     }
 
     private Outcome usable(Outcome outcome) throws DeviceException {
@@ -145,7 +145,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
 
   @Override
   public void flush() throws IOException {
-    LeasedRequests.Counted request = requests.submit();
+    LeasedRequests.RequestGroup request = requests.submit();
     try {
       device.flush();
     } finally {
@@ -166,7 +166,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    LeasedRequests.Counted request = requests.submit();
+    LeasedRequests.RequestGroup request = requests.submit();
     List<Extent> extents;
     try {
       extents = device.extents(offset, length);
@@ -196,7 +196,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   private void changing(long offset, long length, LeasedChange.Steps steps) throws IOException {
     boolean done = false;
     while (!done) {
-      LeasedRequests.Counted request = requests.submit();
+      LeasedRequests.RequestGroup request = requests.submit();
       var change = new LeasedChange(lease);
       try {
         done = change.run(steps);
@@ -213,7 +213,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     try {
       lease.await();
     } catch (DeviceException e) {
-      lease.late(name(), SectorRange.coveringBytes(offset, length));
+      lease.reportLateWrite(name(), SectorRange.coveringBytes(offset, length));
       throw e;
     }
   }
@@ -234,13 +234,13 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     private final IoLease lease;
 
     @GuardedBy("this")
-    private Counted now = new Counted();
+    private RequestGroup now = new RequestGroup();
 
     @GuardedBy("this")
-    private int underWay;
+    private int inFlight;
 
     /** A group of requests that the lease either still counts or has abandoned together. */
-    static final class Counted {
+    static final class RequestGroup {
       private int requests;
       private boolean left;
     }
@@ -252,48 +252,48 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     /**
      * Waits until a request may be submitted. The caller must call {@link #returned} afterwards.
      */
-    Counted submit() throws DeviceException {
+    RequestGroup submit() throws DeviceException {
       lease.submit();
       return counted();
     }
 
     /** Like {@link #submit}, but returns empty if it would have to wait. */
-    Optional<Counted> trySubmit() {
+    Optional<RequestGroup> trySubmit() {
       return lease.trySubmit() ? Optional.of(counted()) : Optional.empty();
     }
 
-    private synchronized Counted counted() {
-      underWay++;
+    private synchronized RequestGroup counted() {
+      inFlight++;
       now.requests++;
       return now;
     }
 
-    void returned(Counted with) {
+    void returned(RequestGroup with) {
       boolean left;
       synchronized (this) {
-        underWay--;
+        inFlight--;
         with.requests--;
         left = with.left;
       }
       if (left) {
-        lease.leftReturned();
+        lease.abandonedReturned();
       } else {
         lease.returned();
       }
     }
 
-    synchronized boolean areUnderWay() {
-      return underWay > 0;
+    synchronized boolean anyInFlight() {
+      return inFlight > 0;
     }
 
     /** Stops the lease from counting the requests that are currently in flight. */
-    void leaveBehind() {
+    void abandon() {
       int left;
       synchronized (this) {
         left = now.requests;
-        lease.leftBehind(left); // Report this before any of the requests can complete.
+        lease.abandoned(left); // Report this before any of the requests can complete.
         now.left = true;
-        now = new Counted();
+        now = new RequestGroup();
       }
       for (int i = 0; i < left; i++) {
         lease.returned();

@@ -111,7 +111,7 @@ final class Libc {
     }
 
     /** Returns whether a signal interrupted the call before it had any effect. */
-    private boolean again(long result) {
+    private boolean shouldRetry(long result) {
       return result < 0 && Errno.EINTR.is(outcome(result));
     }
 
@@ -137,7 +137,7 @@ final class Libc {
       int result;
       do {
         result = call.run(scratch.captured);
-      } while (scratch.again(result));
+      } while (scratch.shouldRetry(result));
       return (int) scratch.outcome(result);
     } catch (Throwable t) {
       throw broken(name, t);
@@ -210,7 +210,7 @@ final class Libc {
       long done;
       do {
         done = (long) PREAD.invokeExact(scratch.captured, fd, into, into.byteSize(), offset);
-      } while (scratch.again(done));
+      } while (scratch.shouldRetry(done));
       return scratch.outcome(done);
     } catch (Throwable t) {
       throw broken("pread", t);
@@ -224,7 +224,7 @@ final class Libc {
       long done;
       do {
         done = (long) PWRITE.invokeExact(scratch.captured, fd, from, from.byteSize(), offset);
-      } while (scratch.again(done));
+      } while (scratch.shouldRetry(done));
       return scratch.outcome(done);
     } catch (Throwable t) {
       throw broken("pwrite", t);
@@ -243,7 +243,7 @@ final class Libc {
       do {
         done =
             (long) PWRITEV2.invokeExact(scratch.captured, fd, scratch.iovec, 1, offset, RWF_DSYNC);
-      } while (scratch.again(done));
+      } while (scratch.shouldRetry(done));
       return scratch.outcome(done);
     } catch (Throwable t) {
       throw broken("pwritev2", t);
@@ -258,7 +258,7 @@ final class Libc {
       int result;
       do {
         result = (int) FDATASYNC.invokeExact(scratch.captured, fd);
-      } while (scratch.again(result));
+      } while (scratch.shouldRetry(result));
       return (int) scratch.outcome(result);
     } catch (Throwable t) {
       throw broken("fdatasync", t);
@@ -271,7 +271,7 @@ final class Libc {
       int result;
       do {
         result = (int) FALLOCATE.invokeExact(scratch.captured, fd, mode, offset, length);
-      } while (scratch.again(result));
+      } while (scratch.shouldRetry(result));
       return (int) scratch.outcome(result);
     } catch (Throwable t) {
       throw broken("fallocate", t);

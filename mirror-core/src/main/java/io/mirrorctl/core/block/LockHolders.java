@@ -43,14 +43,14 @@ final class LockHolders {
    * unavailable.
    */
   private boolean isLocked() {
-    String locks = Occupants.text(proc.resolve("locks"));
+    String locks = DeviceUserFinder.text(proc.resolve("locks"));
     return locks.isEmpty() || locks.lines().anyMatch(this::isClaim);
   }
 
   private List<String> find() {
     List<String> usual = new ArrayList<>();
     List<String> others = new ArrayList<>();
-    for (String pid : Occupants.names(proc)) {
+    for (String pid : DeviceUserFinder.names(proc)) {
       if (Character.isDigit(pid.charAt(0))) {
         (takesSuchLocks(program(pid)) ? usual : others).add(pid);
       }
@@ -74,14 +74,14 @@ final class LockHolders {
   }
 
   private String program(String pid) {
-    return Occupants.text(proc.resolve(pid).resolve("comm")).strip();
+    return DeviceUserFinder.text(proc.resolve(pid).resolve("comm")).strip();
   }
 
   private boolean holdsLock(String pid) {
     Path process = proc.resolve(pid);
-    for (String file : Occupants.names(process.resolve("fd"))) {
+    for (String file : DeviceUserFinder.names(process.resolve("fd"))) {
       if (isPath(process.resolve("fd").resolve(file))
-          && Occupants.text(process.resolve("fdinfo").resolve(file))
+          && DeviceUserFinder.text(process.resolve("fdinfo").resolve(file))
               .lines()
               .anyMatch(line -> line.startsWith("lock:") && isClaim(line.substring(5)))) {
         return true;

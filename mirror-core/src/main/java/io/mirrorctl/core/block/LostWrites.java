@@ -21,7 +21,7 @@ public final class LostWrites {
       Sets.immutableEnumSet(IoFailure.VOLATILE_LOSS, IoFailure.MEDIUM, IoFailure.OTHER);
 
   private final BlockDevice device;
-  private final AtomicLong heard;
+  private final AtomicLong reportedLosses;
 
   /** Creates a tracker for a user that has not written anything yet. */
   public LostWrites(BlockDevice device) {
@@ -35,12 +35,12 @@ public final class LostWrites {
    */
   public LostWrites(BlockDevice device, long heard) {
     this.device = device;
-    this.heard = new AtomicLong(heard);
+    this.reportedLosses = new AtomicLong(heard);
   }
 
   /** Returns the number of losses that have been reported to the user or need not be reported. */
-  public long heard() {
-    return heard.get();
+  public long reportedLosses() {
+    return reportedLosses.get();
   }
 
   /**
@@ -50,7 +50,7 @@ public final class LostWrites {
    * flush that started before the loss was first reported fails in this way.
    */
   public void flush() throws IOException {
-    long before = heard.get();
+    long before = reportedLosses.get();
     try {
       device.flush();
     } catch (DeviceException e) {
@@ -67,7 +67,7 @@ public final class LostWrites {
 
   private boolean isAnyNew(long before) {
     long now = device.losses();
-    heard.accumulateAndGet(now, Math::max);
+    reportedLosses.accumulateAndGet(now, Math::max);
     return now > before;
   }
 }

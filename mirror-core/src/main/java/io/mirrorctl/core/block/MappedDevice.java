@@ -24,7 +24,7 @@ record MappedDevice(int major, int minor) {
   private static final int TABLE = 1 << 4;
 
   /** DM_BUFFER_FULL_FLAG. */
-  private static final int CUT_OFF = 1 << 8;
+  private static final int BUFFER_FULL = 1 << 8;
 
   private static final int HEADER_BYTES = 312;
   private static final int ANSWER_BYTES = 64 << 10;
@@ -98,7 +98,7 @@ record MappedDevice(int major, int minor) {
    * @return the targets, or an empty list if the response is truncated or invalid
    */
   static ImmutableList<Target> targets(ByteBuffer answer) {
-    if (answer.capacity() < HEADER_BYTES || (answer.getInt(AT_FLAGS) & CUT_OFF) != 0) {
+    if (answer.capacity() < HEADER_BYTES || (answer.getInt(AT_FLAGS) & BUFFER_FULL) != 0) {
       return ImmutableList.of();
     }
     long first = Integer.toUnsignedLong(answer.getInt(AT_START));

@@ -52,7 +52,7 @@ final class NvmeKeys {
   private static final int NAMESPACE_NOT_READY = 0x82;
   private static final int CONFLICT = 0x83;
 
-  private static final int MOST_KEYS = 1023;
+  private static final int MAX_KEYS = 1023;
   private static final int TIMEOUT_MILLIS = 30_000;
 
   private final String name;
@@ -103,7 +103,7 @@ final class NvmeKeys {
 
   private Report report() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
-      MemorySegment report = arena.allocate(64L * (1 + MOST_KEYS), 8);
+      MemorySegment report = arena.allocate(64L * (1 + MAX_KEYS), 8);
       int dwords = (int) report.byteSize() / 4 - 1;
       if (command(IO_COMMAND, REPORT, report, dwords, EXTENDED) == 0) {
         return decode(report, 64, 8);
@@ -119,7 +119,7 @@ final class NvmeKeys {
   /** Decodes a reservation report, whose header has the same size as an entry. */
   private Report decode(MemorySegment report, int entryBytes, int keyAt) throws DeviceException {
     int count = Short.toUnsignedInt(report.get(JAVA_SHORT_UNALIGNED, 5));
-    if (count > MOST_KEYS) {
+    if (count > MAX_KEYS) {
       throw new DeviceException(
           IoFailure.OTHER, "%s has %d registered hosts".formatted(name, count));
     }

@@ -34,7 +34,7 @@ record OpenFile(
 
   private static final int LARGEST_UNIT = 4096;
 
-  private static final int TRIES = 30;
+  private static final int MAX_ATTEMPTS = 30;
   private static final Duration PAUSE = Duration.ofMillis(10);
 
   /**
@@ -73,14 +73,14 @@ record OpenFile(
   private static int openFlags(Path path, FileStatus file, DeviceAccess access, int flags) {
     int mode = access instanceof DeviceAccess.ReadOnly ? Libc.O_RDONLY : Libc.O_RDWR;
     boolean alone = file.isBlockDevice() && access instanceof DeviceAccess.Exclusive;
-    return alone ? openAlone(path, file, flags | mode) : Libc.open(path, flags | mode);
+    return alone ? openExclusively(path, file, flags | mode) : Libc.open(path, flags | mode);
   }
 
-  private static int openAlone(Path path, FileStatus disk, int flags) {
-    return openAlone(path, disk, flags, OpenFile::rest);
+  private static int openExclusively(Path path, FileStatus disk, int flags) {
+    return openExclusively(path, disk, flags, OpenFile::pauseBeforeRetry);
   }
 
-  private static void rest() {
+  private static void pauseBeforeRetry() {
     try {
       Env.system().sleep(PAUSE);
     } catch (InterruptedException e) {
@@ -94,9 +94,11 @@ record OpenFile(
    *
    * @param pause waits between two attempts
    */
-  static int openAlone(Path path, FileStatus disk, int flags, Runnable pause) {
+  static int openExclusively(Path path, FileStatus disk, int flags, Runnable pause) {
     int fd = Libc.open(path, flags | Libc.O_EXCL);
-    for (int left = TRIES; Errno.EBUSY.is(fd) && left > 0 && !Occupants.areAbove(disk); left--) {
+    for (int left = MAX_ATTEMPTS;
+        Errno.EBUSY.is(fd) && left > 0 && !DeviceUserFinder.isMountedOrHeld(disk);
+        left--) {
       pause.run();
       fd = Libc.open(path, flags | Libc.O_EXCL);
     }
@@ -106,7 +108,8 @@ record OpenFile(
   private static DeviceException refusal(
       Path path, FileStatus file, DeviceAccess access, int result) {
     if (Errno.EBUSY.is(result) && file.isBlockDevice()) {
-      return new DeviceException(IoFailure.BUSY, Occupants.ofBlockDevice(file, path.toString()));
+      return new DeviceException(
+          IoFailure.BUSY, DeviceUserFinder.ofBlockDevice(file, path.toString()));
     }
     String purpose = access instanceof DeviceAccess.ReadOnly ? "reading" : "writing";
     return Errno.exception(result, "opening %s for %s".formatted(path, purpose));
@@ -131,7 +134,7 @@ record OpenFile(
   }
 
   private static void checkNotBelowLoop(Path path) throws DeviceException {
-    Optional<String> loop = Occupants.loopDeviceOver(path);
+    Optional<String> loop = DeviceUserFinder.loopDeviceOver(path);
     if (loop.isPresent()) {
       throw new DeviceException(
           IoFailure.BUSY,
@@ -147,18 +150,18 @@ record OpenFile(
     if (access instanceof DeviceAccess.SharedBy) {
       checkNotMounted(fd, path, file);
     }
-    if (!(access instanceof DeviceAccess.ReadOnly) && ask(fd, Libc.BLKROGET, name) != 0) {
+    if (!(access instanceof DeviceAccess.ReadOnly) && queryIoctl(fd, Libc.BLKROGET, name) != 0) {
       throw new DeviceException(
           IoFailure.READ_ONLY,
           ("%1$s is a read-only device; make it writable (blockdev --setrw %1$s), or use"
                   + " it read-only (assemble --readonly)")
               .formatted(name));
     }
-    int logical = (int) ask(fd, Libc.BLKSSZGET, name);
-    int physical = (int) ask(fd, Libc.BLKPBSZGET, name);
+    int logical = (int) queryIoctl(fd, Libc.BLKSSZGET, name);
+    int physical = (int) queryIoctl(fd, Libc.BLKPBSZGET, name);
     int minimum = Math.max(SECTOR_BYTES, logical);
     int memoryAlign = file.directMemoryAlign() > 0 ? file.directMemoryAlign() : minimum;
-    long size = wholeUnits(ask(fd, Libc.BLKGETSIZE64, name), minimum, name);
+    long size = wholeUnits(queryIoctl(fd, Libc.BLKGETSIZE64, name), minimum, name);
     int preferred = Math.max(LARGEST_UNIT, Math.max(minimum, physical));
     return new OpenFile(fd, file, size, minimum, preferred, memoryAlign, direct, direct, true);
   }
@@ -190,7 +193,7 @@ record OpenFile(
   }
 
   /** Returns whether the kernel can use this buffer for I/O without a copy. */
-  boolean suits(ByteBuffer buffer) {
+  boolean canUseDirectly(ByteBuffer buffer) {
     return buffer.isDirect() && buffer.alignmentOffset(buffer.position(), memoryAlign) == 0;
   }
 
@@ -198,7 +201,7 @@ record OpenFile(
   long sizeNow(String name) throws DeviceException {
     long bytes =
         status.isBlockDevice()
-            ? ask(descriptor, Libc.BLKGETSIZE64, name)
+            ? queryIoctl(descriptor, Libc.BLKGETSIZE64, name)
             : FileStatus.of(descriptor, name).sizeBytes();
     return wholeUnits(bytes, minimum, name);
   }
@@ -241,7 +244,7 @@ record OpenFile(
     int alone;
     FileLocks.takeTurn(fd, path.toString());
     try {
-      alone = openAlone(path, file, Libc.O_RDONLY);
+      alone = openExclusively(path, file, Libc.O_RDONLY);
       if (alone >= 0) {
         Libc.close(alone);
       }
@@ -253,7 +256,7 @@ record OpenFile(
     }
   }
 
-  private static long ask(int fd, long request, String name) throws DeviceException {
+  private static long queryIoctl(int fd, long request, String name) throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment answer = arena.allocate(8, 8);
       int result = Libc.ioctl(fd, request, answer);

@@ -50,13 +50,13 @@ public record ReservationKey(
   }
 
   /** Returns whether a key on a disk belongs to a node of the same cluster. */
-  boolean isKin(long number) {
+  boolean isSameCluster(long number) {
     int other = nodeOf(number);
     return number >>> CLUSTER_AT == cluster && other >= 1 && other <= HIGHEST_NODE;
   }
 
   /** Decodes a key that belongs to the same cluster. */
-  ReservationKey kin(long number) {
+  ReservationKey decodePeerKey(long number) {
     return new ReservationKey(
         cluster,
         nodeOf(number),

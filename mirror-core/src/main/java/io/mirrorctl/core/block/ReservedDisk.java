@@ -48,16 +48,18 @@ public final class ReservedDisk implements FencingDevice {
   private static final Duration PAUSE = Duration.ofMillis(50);
 
   /** A key that no node has, because every node's key contains a nonzero node number. */
-  private static final long NOBODYS = 1;
+  private static final long UNUSED_KEY = 1;
 
   private final KernelDisk disk;
   private final DiskReservations reservations;
   private final Env env;
-  private final OwedFences owed = new OwedFences();
-  private final ReentrantLock turn = new ReentrantLock();
+  private final PendingFences owed = new PendingFences();
+  private final ReentrantLock commandLock = new ReentrantLock();
   private final Set<DeviceFeature> features;
 
-  /** This node's key as the disk has it. Changed only by the thread that holds {@link #turn}. */
+  /**
+   * This node's key as the disk has it. Changed only by the thread that holds {@link #commandLock}.
+   */
   private volatile ReservationKey own;
 
   /** Whether this node has ensured that only registered nodes can write. */
@@ -110,22 +112,22 @@ public final class ReservedDisk implements FencingDevice {
     FileStatus file = FileStatus.of(path);
     Path device = Path.of("/sys/dev/block", file.deviceMajor() + ":" + file.deviceMinor());
     if (!file.isBlockDevice()) {
-      throw cannot(path.toString(), "it is " + file.kind());
+      throw unsupported(path.toString(), "it is " + file.kind());
     }
     if (Files.exists(device.resolve("partition"))) {
-      throw cannot(
+      throw unsupported(
           path.toString(),
           "it is a partition, and reservations are for whole disks; use the whole disk");
     }
     if (Files.exists(device.resolve("dm"))) {
-      throw cannot(
+      throw unsupported(
           path.toString(),
           "it is a device mapper device, which does not register paths that are added"
               + " later (multipath)");
     }
   }
 
-  private static DeviceException cannot(String name, String why) {
+  private static DeviceException unsupported(String name, String why) {
     return new DeviceException(
         IoFailure.NOT_SUPPORTED,
         "%s cannot fence dead nodes with reservations: %s; --fence exec:CMD works with every disk"
@@ -138,31 +140,31 @@ public final class ReservedDisk implements FencingDevice {
     try {
       var reservations = new DiskReservations(name, disk);
       Set<Long> keys = reservations.keys();
-      checkKin(name, own, keys);
+      checkSameCluster(name, own, keys);
       if (reservations.lacksType()) {
         throw new DeviceException(
             IoFailure.NOT_SUPPORTED, "it has no reservation type that all registered hosts hold");
       }
-      boolean guards = keys.stream().map(own::kin).anyMatch(ReservationKey::guards);
+      boolean guards = keys.stream().map(own::decodePeerKey).anyMatch(ReservationKey::guards);
       var reserved = new ReservedDisk(disk, reservations, guards ? own.guarding() : own, env);
       disk.atEnd(reserved::leave);
       reservations.register(reserved.own);
       // Test preemption now, rather than when a node has died.
-      var _ = reservations.preempt(reserved.own.number(), NOBODYS);
+      var _ = reservations.preempt(reserved.own.number(), UNUSED_KEY);
       return reserved;
     } catch (DeviceException e) {
       throw switch (e.failure()) {
-        case NOT_SUPPORTED, INVALID, OTHER -> cannot(name, e.getMessage());
+        case NOT_SUPPORTED, INVALID, OTHER -> unsupported(name, e.getMessage());
         default -> e;
       };
     }
   }
 
-  private static void checkKin(String name, ReservationKey own, Set<Long> keys)
+  private static void checkSameCluster(String name, ReservationKey own, Set<Long> keys)
       throws DeviceException {
     String others =
         keys.stream()
-            .filter(key -> !own.isKin(key))
+            .filter(key -> !own.isSameCluster(key))
             .map("0x%016x"::formatted)
             .collect(Collectors.joining(", "));
     if (!others.isEmpty()) {
@@ -184,7 +186,7 @@ public final class ReservedDisk implements FencingDevice {
     try {
       var last = new DiskReservations(disk.name(), calls);
       long began = env.millis();
-      while (!hasLeft(last) && env.millis() - began < PATIENCE.toMillis()) {
+      while (!tryLeave(last) && env.millis() - began < PATIENCE.toMillis()) {
         env.sleep(PAUSE.plusMillis(env.random().nextLong(PAUSE.toMillis())));
       }
     } catch (DeviceException e) {
@@ -198,7 +200,7 @@ public final class ReservedDisk implements FencingDevice {
    * Tries to unregister this node, and returns whether it has finished. One of the nodes that know
    * of a fenced node must stay registered, so they leave one at a time.
    */
-  private boolean hasLeft(DiskReservations last) throws DeviceException {
+  private boolean tryLeave(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);
     if (!own.guards()) {
       last.unregister(own.number());
@@ -207,7 +209,7 @@ public final class ReservedDisk implements FencingDevice {
     if (!last.change(own.number(), leaving.number())) {
       return true; // This node has been fenced.
     }
-    List<ReservationKey> others = kin(last);
+    List<ReservationKey> others = clusterKeys(last);
     others.remove(leaving);
     boolean isAlone = others.stream().noneMatch(ReservationKey::busy);
     if (isAlone && others.stream().anyMatch(ReservationKey::guards)) {
@@ -218,10 +220,10 @@ public final class ReservedDisk implements FencingDevice {
     return isAlone;
   }
 
-  private List<ReservationKey> kin(DiskReservations from) throws DeviceException {
+  private List<ReservationKey> clusterKeys(DiskReservations from) throws DeviceException {
     return from.keys().stream()
-        .filter(own::isKin)
-        .map(own::kin)
+        .filter(own::isSameCluster)
+        .map(own::decodePeerKey)
         .collect(Collectors.toCollection(ArrayList::new));
   }
 
@@ -229,7 +231,7 @@ public final class ReservedDisk implements FencingDevice {
   public Fence fence(Map<Integer, Long> victims) throws IOException {
     owed.add(victims);
     try {
-      putOut(victims);
+      preemptAll(victims);
       return Fence.DONE;
     } catch (DeviceException e) {
       return switch (e.failure()) {
@@ -244,24 +246,24 @@ public final class ReservedDisk implements FencingDevice {
     owed.addNew(victims);
   }
 
-  private void putOut(Map<Integer, Long> victims) throws IOException {
-    turn.lock();
+  private void preemptAll(Map<Integer, Long> victims) throws IOException {
+    commandLock.lock();
     try {
       long began = env.millis();
-      while (!areOut(victims)) {
+      while (!fenceStep(victims)) {
         if (env.millis() - began > PATIENCE.toMillis()) {
           throw new DeviceException(
               IoFailure.BUSY, disk.name() + ": another node is still fencing a dead node");
         }
         env.sleep(PAUSE);
       }
-      owed.paid(victims);
+      owed.markDelivered(victims);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw (IOException)
           new InterruptedIOException("interrupted while fencing a node").initCause(e);
     } finally {
-      turn.unlock();
+      commandLock.unlock();
     }
   }
 
@@ -270,29 +272,29 @@ public final class ReservedDisk implements FencingDevice {
    * requests in flight. A removed key does not prove the latter, because the node that removed it
    * may still be waiting for those requests. That node's own key shows that it is waiting.
    */
-  private boolean areOut(Map<Integer, Long> victims) throws DeviceException {
+  private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();
     List<ReservationKey> found = keys.stream().filter(key -> key.isUpTo(victims)).toList();
     if (!found.isEmpty()) {
-      become(own.busy(true).guarding());
+      changeOwnKey(own.busy(true).guarding());
       for (ReservationKey victim : found) {
         var _ = reservations.preempt(own.number(), victim.number());
       }
-      become(own.busy(false));
+      changeOwnKey(own.busy(false));
       return false;
     }
     if (own.busy()) { // A lost path interrupted this node's previous attempt.
-      become(own.busy(false));
+      changeOwnKey(own.busy(false));
       return false;
     }
     if (keys.stream().anyMatch(ReservationKey::busy)) {
       return false;
     }
     if (!own.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
-      become(own.guarding());
+      changeOwnKey(own.guarding());
     }
     if (reserved) { // Ensure that the disk is still reserved, whatever has happened to the
-                    // reservation.
+      // reservation.
       checkRegistered(reservations.reserve(own.number()));
     }
     return true;
@@ -303,7 +305,7 @@ public final class ReservedDisk implements FencingDevice {
    * response.
    */
   private List<ReservationKey> refreshKeys() throws DeviceException {
-    List<ReservationKey> keys = kin(reservations);
+    List<ReservationKey> keys = clusterKeys(reservations);
     for (ReservationKey key : keys) {
       if (key.node() == own.node() && key.incarnation() == own.incarnation()) {
         own = key;
@@ -312,7 +314,7 @@ public final class ReservedDisk implements FencingDevice {
     return keys;
   }
 
-  private void become(ReservationKey next) throws DeviceException {
+  private void changeOwnKey(ReservationKey next) throws DeviceException {
     // A command that is retried after a lost response conflicts with its own first attempt.
     checkRegistered(
         reservations.change(own.number(), next.number())
@@ -321,7 +323,7 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   private void reserve() throws IOException {
-    turn.lock();
+    commandLock.lock();
     try {
       if (!reserved) {
         var _ = refreshKeys();
@@ -329,7 +331,7 @@ public final class ReservedDisk implements FencingDevice {
         reserved = true;
       }
     } finally {
-      turn.unlock();
+      commandLock.unlock();
     }
   }
 
@@ -346,17 +348,17 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /** Fences any pending dead nodes. Called before every request. */
-  private void settle() throws IOException {
+  private void applyPendingFences() throws IOException {
     if (owed.any()) {
-      putOut(owed.owed());
+      preemptAll(owed.pending());
     }
   }
 
-  private void settleToWrite() throws IOException {
+  private void prepareToWrite() throws IOException {
     if (!reserved) {
       reserve();
     }
-    settle();
+    applyPendingFences();
   }
 
   // ---- requests ----------------------------------------------------------------------------
@@ -398,13 +400,13 @@ public final class ReservedDisk implements FencingDevice {
 
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
-    settle();
+    applyPendingFences();
     disk.read(offset, into);
   }
 
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
-    settleToWrite();
+    prepareToWrite();
     disk.write(offset, from, options);
   }
 
@@ -417,7 +419,7 @@ public final class ReservedDisk implements FencingDevice {
 
   @Override
   public void flush() throws IOException {
-    settle();
+    applyPendingFences();
     disk.flush();
   }
 
@@ -428,19 +430,19 @@ public final class ReservedDisk implements FencingDevice {
 
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
-    settleToWrite();
+    prepareToWrite();
     disk.discard(offset, length, options);
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
-    settleToWrite();
+    prepareToWrite();
     disk.writeZeroes(offset, length, options);
   }
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    settle();
+    applyPendingFences();
     return disk.extents(offset, length);
   }
 

@@ -26,7 +26,7 @@ final class ScsiKeys {
   private static final byte REPORT_CAPABILITIES = 2;
 
   /** The TMV bit, which indicates that the mask of supported types is valid. */
-  private static final int TYPES_ARE_TOLD = 0x80;
+  private static final int TYPE_MASK_VALID = 0x80;
 
   private static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 0x80;
 
@@ -42,7 +42,7 @@ final class ScsiKeys {
   Set<Long> read() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment keys = arena.allocate(BYTES, 8);
-      ask(READ_KEYS, keys);
+      query(READ_KEYS, keys);
       int bytes = keys.get(WORD, 4);
       if (bytes < 0 || bytes > BYTES - HEADER_BYTES || bytes % Long.BYTES != 0) {
         throw new DeviceException(
@@ -60,19 +60,19 @@ final class ScsiKeys {
   boolean lacksType() throws DeviceException {
     try (Arena arena = Arena.ofConfined()) {
       MemorySegment capabilities = arena.allocate(HEADER_BYTES, 8);
-      ask(REPORT_CAPABILITIES, capabilities);
-      return (capabilities.get(JAVA_BYTE, 3) & TYPES_ARE_TOLD) != 0
+      query(REPORT_CAPABILITIES, capabilities);
+      return (capabilities.get(JAVA_BYTE, 3) & TYPE_MASK_VALID) != 0
           && (capabilities.get(JAVA_BYTE, 4) & WRITE_EXCLUSIVE_ALL_REGISTRANTS) == 0;
     }
   }
 
-  private void ask(byte action, MemorySegment into) throws DeviceException {
+  private void query(byte action, MemorySegment into) throws DeviceException {
     byte[] command = new byte[10];
     command[0] = PERSISTENT_RESERVE_IN;
     command[1] = action;
     command[7] = (byte) (into.byteSize() >> 8);
     command[8] = (byte) into.byteSize();
-    ScsiQuestion.Outcome outcome = ScsiQuestion.ask(disk, command, into);
+    ScsiQuery.Outcome outcome = ScsiQuery.send(disk, command, into);
     if (outcome.result() < 0) {
       throw DiskReservations.failed(
           outcome.result(), "asking %s for its reservations".formatted(name));

@@ -19,7 +19,7 @@ import java.nio.file.StandardOpenOption;
  */
 public final class SmallFile {
   /** The maximum size of a file that can be read. */
-  public static final int MOST_BYTES = 1 << 20;
+  public static final int MAX_BYTES = 1 << 20;
 
   private static final String BYTE_ORDER_MARK = "\uFEFF";
 
@@ -28,13 +28,13 @@ public final class SmallFile {
   /**
    * Reads all bytes of a file.
    *
-   * @throws IOException if the file cannot be read, or is larger than {@link #MOST_BYTES}, in which
+   * @throws IOException if the file cannot be read, or is larger than {@link #MAX_BYTES}, in which
    *     case the message does not name the file
    */
   public static byte[] read(Path file) throws IOException {
     try (InputStream in = Files.newInputStream(file)) {
-      byte[] bytes = in.readNBytes(MOST_BYTES + 1);
-      if (bytes.length > MOST_BYTES) {
+      byte[] bytes = in.readNBytes(MAX_BYTES + 1);
+      if (bytes.length > MAX_BYTES) {
         throw new IOException("it is larger than 1 MiB, the limit for such files");
       }
       return bytes;

@@ -28,8 +28,9 @@ final class ThinVolume {
    * Returns whether the device is currently such a volume; the pool's administrator can change
    * that. Returns false if it cannot be determined.
    */
-  static boolean isOne(FileStatus device) {
-    return isOne(new MappedDevice(device.deviceMajor(), device.deviceMinor()), MappedDevice::table);
+  static boolean isZeroingThinVolume(FileStatus device) {
+    return isZeroingThinVolume(
+        new MappedDevice(device.deviceMajor(), device.deviceMinor()), MappedDevice::table);
   }
 
   /**
@@ -37,7 +38,8 @@ final class ThinVolume {
    *
    * @param tables returns a device's table, or an empty list if it has none
    */
-  static boolean isOne(MappedDevice device, Function<MappedDevice, ? extends List<Target>> tables) {
+  static boolean isZeroingThinVolume(
+      MappedDevice device, Function<MappedDevice, ? extends List<Target>> tables) {
     List<Target> parts = tables.apply(device);
     return !parts.isEmpty() && parts.stream().allMatch(part -> isThin(part, tables));
   }
@@ -52,7 +54,7 @@ final class ThinVolume {
         .map(below ->
             switch (part.type()) {
               case "thin" -> givesZeroes(tables.apply(below));
-              case "linear" -> isOne(below, tables);
+              case "linear" -> isZeroingThinVolume(below, tables);
               default -> false;
             })
         .orElse(false);

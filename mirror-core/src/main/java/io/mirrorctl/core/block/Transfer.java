@@ -38,12 +38,12 @@ public abstract class Transfer {
    *
    * @param result the result, which must be obtained on a thread that may block
    */
-  public record Unsure(Result result) implements Outcome {}
+  public record Deferred(Result result) implements Outcome {}
 
   /** The outcome of a transfer, which becomes available once it may be used. */
   @FunctionalInterface
   public interface Result {
-    /** Waits for the outcome, which is never another {@link Unsure}. */
+    /** Waits for the outcome, which is never another {@link Deferred}. */
     Outcome await() throws IOException;
   }
 
@@ -118,11 +118,11 @@ public abstract class Transfer {
    * A wrapper for a device that forwards a transfer to another device and needs to be notified of
    * its completion.
    */
-  public abstract static class Passed extends Transfer {
+  public abstract static class Forwarded extends Transfer {
     /** The original transfer, to which the wrapper must report the completion. */
     protected final Transfer passed;
 
-    protected Passed(Transfer passed) {
+    protected Forwarded(Transfer passed) {
       super(passed.write, passed.durable);
       this.passed = passed;
     }

@@ -22,8 +22,8 @@ import java.util.function.BooleanSupplier;
  * The whole range is therefore read afterwards, and zeroes are written wherever it contains other
  * data.
  */
-final class TrimAllocation implements Allocation {
-  private static final int READ = 1 << 20;
+final class TrimAllocation implements SpaceAllocation {
+  private static final int READ_BYTES = 1 << 20;
 
   /** The granularity at which zeroes are written, which is the smallest block size of a pool. */
   private static final int PIECE = 64 << 10;
@@ -92,12 +92,12 @@ final class TrimAllocation implements Allocation {
   }
 
   private static int zeroTheRest(int fd, long start, long end) {
-    ByteBuffer buffer = AlignedBuffers.shared().acquire(READ);
+    ByteBuffer buffer = AlignedBuffers.shared().acquire(READ_BYTES);
     try {
       MemorySegment memory = MemorySegment.ofBuffer(buffer);
       int result = 0;
-      for (long at = start; at < end && result == 0; at = endOf(at, end, READ)) {
-        result = zeroTheRest(fd, at, memory.asSlice(0, endOf(at, end, READ) - at));
+      for (long at = start; at < end && result == 0; at = endOf(at, end, READ_BYTES)) {
+        result = zeroTheRest(fd, at, memory.asSlice(0, endOf(at, end, READ_BYTES) - at));
       }
       return result;
     } finally {

@@ -42,7 +42,7 @@ public interface VolatileDevice extends BlockDevice {
    * currently disconnected, its requests get no extra time for an outage that was detected early.
    * Does not block.
    */
-  default void hurry() {}
+  default void cancelRetryExtension() {}
 
   /**
    * Returns the session operations, if the server is a disk server that knows this client as a
@@ -74,7 +74,7 @@ public interface VolatileDevice extends BlockDevice {
    * for an admitted connection just as they wait for any connection. The current connection is not
    * checked.
    */
-  default void admitBy(Admission admission) {}
+  default void setAdmission(Admission admission) {}
 
   /**
    * Confirms that the user knows that unflushed writes may have been lost, so that requests are

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.checksum;
 
-import static io.mirrorctl.core.checksum.BlockValues.NONE;
+import static io.mirrorctl.core.checksum.BlockChecksums.NONE;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
@@ -154,7 +154,7 @@ public final class ChecksumTable {
   }
 
   /** Records the values of written blocks. A block that was only partly written becomes stale. */
-  public synchronized void note(BlockValues written) {
+  public synchronized void note(BlockChecksums written) {
     long end = Math.min(written.end(), area.blocks());
     for (long block = written.first(); block < end; ) {
       int page = area.pageOf(block);
@@ -185,12 +185,12 @@ public final class ChecksumTable {
    * Records checksums that were computed from the data, for the blocks that had no value. The
    * budget is ignored, because the caller stores the pages soon.
    *
-   * @param read the computed checksums, with {@link BlockValues#NONE} where the data yields no
+   * @param read the computed checksums, with {@link BlockChecksums#NONE} where the data yields no
    *     value
    * @param before the values that the table had for the same state of the data
    * @return the pages that received notes
    */
-  public synchronized Set<Integer> learn(BlockValues read, BlockValues before) {
+  public synchronized Set<Integer> learn(BlockChecksums read, BlockChecksums before) {
     var pages = new HashSet<Integer>();
     for (long block = read.first(); block < Math.min(read.end(), area.blocks()); block++) {
       int page = area.pageOf(block);
@@ -275,7 +275,7 @@ public final class ChecksumTable {
   public synchronized void forgetNotes() {
     for (int page : List.copyOf(notes.keySet())) {
       PageNotes own = notes.get(page);
-      if (!own.amends()) {
+      if (!own.amendsStoredPage()) {
         forget(page, page + 1);
       } else if (pending.get(page)) {
         int before = own.bytes();
@@ -295,7 +295,7 @@ public final class ChecksumTable {
   }
 
   /** Returns the checksums of a range, or empty if that requires a page that is not cached. */
-  public synchronized Optional<BlockValues> cached(SectorRange range) {
+  public synchronized Optional<BlockChecksums> cached(SectorRange range) {
     return isCached(range) ? Optional.of(valuesOf(range, Map.of())) : Optional.empty();
   }
 
@@ -311,7 +311,7 @@ public final class ChecksumTable {
 
   private boolean dependsOnMembers(int page) {
     PageNotes own = notes.get(page);
-    return own == null ? !marked.get(page) : own.amends();
+    return own == null ? !marked.get(page) : own.amendsStoredPage();
   }
 
   /**
@@ -333,8 +333,8 @@ public final class ChecksumTable {
    *
    * @param read pages as they are currently stored on the members
    */
-  public synchronized BlockValues valuesOf(SectorRange range, Map<Integer, Page> read) {
-    BlockValues values = BlockValues.none(range);
+  public synchronized BlockChecksums valuesOf(SectorRange range, Map<Integer, Page> read) {
+    BlockChecksums values = BlockChecksums.none(range);
     long end = Math.min(values.end(), area.blocks());
     for (long block = values.first(); block < end; ) {
       int page = area.pageOf(block);

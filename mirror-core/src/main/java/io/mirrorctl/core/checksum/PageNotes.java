@@ -19,7 +19,7 @@ final class PageNotes {
   private static final int BIT_SET_BYTES = 40;
 
   private int blocks;
-  private boolean amends;
+  private boolean amendsStoredPage;
 
   /** The stale blocks, or null if there are none. Staleness overrides a note. */
   private @Nullable BitSet stale;
@@ -41,17 +41,17 @@ final class PageNotes {
    */
   PageNotes(int blocks, boolean amends) {
     this.blocks = blocks;
-    this.amends = amends;
+    this.amendsStoredPage = amends;
   }
 
   /** Returns whether the stored page is valid for all blocks without a note. */
-  boolean amends() {
-    return amends;
+  boolean amendsStoredPage() {
+    return amendsStoredPage;
   }
 
   /** Returns whether a page that is valid for all blocks can be assembled. */
   boolean isComplete() {
-    return amends || count == blocks;
+    return amendsStoredPage || count == blocks;
   }
 
   /** Returns a counter that increases with each note and each invalidation. */
@@ -69,12 +69,12 @@ final class PageNotes {
   }
 
   /**
-   * Returns a block's note, {@link BlockValues#NONE} if the block is stale, or else the given
+   * Returns a block's note, {@link BlockChecksums#NONE} if the block is stale, or else the given
    * value.
    */
   int get(int index, int otherwise) {
     if (isStale(index)) {
-      return BlockValues.NONE;
+      return BlockChecksums.NONE;
     }
     int place = find(index);
     return place >= 0 ? values[place] : otherwise;
@@ -148,7 +148,7 @@ final class PageNotes {
       }
     }
     truncate(remaining);
-    amends = true;
+    amendsStoredPage = true;
   }
 
   private void truncate(int remaining) {

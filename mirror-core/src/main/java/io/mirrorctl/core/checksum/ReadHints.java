@@ -61,8 +61,8 @@ public final class ReadHints {
   }
 
   /** Returns the hints of a range. An expired page is used until it is replaced. */
-  public synchronized BlockValues of(SectorRange range) {
-    BlockValues values = BlockValues.none(range);
+  public synchronized BlockChecksums of(SectorRange range) {
+    BlockChecksums values = BlockChecksums.none(range);
     CachedPage cached = null;
     for (long block = values.first(); block < values.end(); block++) {
       int index = (int) (block % valuesPerPage);

@@ -26,7 +26,7 @@ import java.util.concurrent.TimeoutException;
 public final class Await {
 
   /** The timeout of {@link #answer(Future, String)}. */
-  public static final Duration PATIENCE = Duration.ofSeconds(60);
+  public static final Duration DEFAULT_TIMEOUT = Duration.ofSeconds(60);
 
   private Await() {}
 
@@ -120,10 +120,11 @@ public final class Await {
   }
 
   /**
-   * Waits like {@link #answer(Future, Duration, String)}, with {@link #PATIENCE} as the timeout.
+   * Waits like {@link #answer(Future, Duration, String)}, with {@link #DEFAULT_TIMEOUT} as the
+   * timeout.
    */
   public static <T> T answer(Future<T> future, String what) throws IOException {
-    return answer(future, PATIENCE, what);
+    return answer(future, DEFAULT_TIMEOUT, what);
   }
 
   /** Returns whether the future completes within the timeout, either normally or exceptionally. */

@@ -43,7 +43,7 @@ public record Env(
   private static final System.Logger LOG = System.getLogger(Env.class.getName());
 
   /** The delay before retrying when no thread is available. */
-  private static final long NO_THREAD_MILLIS = 10;
+  private static final long THREAD_RETRY_MILLIS = 10;
 
   private static final Executor IO =
       Executors.newCachedThreadPool(
@@ -108,7 +108,7 @@ public record Env(
     try {
       io.execute(task);
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
-      Future<?> _ = timer.schedule(() -> ioWhenPossible(task), NO_THREAD_MILLIS, MILLISECONDS);
+      Future<?> _ = timer.schedule(() -> ioWhenPossible(task), THREAD_RETRY_MILLIS, MILLISECONDS);
     }
   }
 

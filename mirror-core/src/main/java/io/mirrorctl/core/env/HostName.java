@@ -17,12 +17,12 @@ import java.nio.file.Path;
 public final class HostName {
   private static final Path FILE = Path.of("/proc/sys/kernel/hostname");
   private static final int HASH_CHARACTERS = 6;
-  private static final char CUT = '_';
+  private static final char HASH_SEPARATOR = '_';
 
   private HostName() {}
 
   /** Returns this host's name, or an empty string if it has none. */
-  public static String ours() {
+  public static String local() {
     try {
       return Files.readString(FILE, UTF_8).strip();
     } catch (IOException e) {
@@ -34,13 +34,15 @@ public final class HostName {
    * Returns a host name shortened to at most the given number of bytes, or an empty string if that
    * is impossible.
    */
-  public static String within(int bytes, String host) {
+  public static String shortenTo(int bytes, String host) {
     if (host.getBytes(UTF_8).length <= bytes) {
       return host;
     }
     int kept = bytes - HASH_CHARACTERS - 1;
     String begin = host.replaceAll("[^A-Za-z0-9.-]", "");
-    return kept < 0 ? "" : begin.substring(0, Math.min(kept, begin.length())) + CUT + hash(host);
+    return kept < 0
+        ? ""
+        : begin.substring(0, Math.min(kept, begin.length())) + HASH_SEPARATOR + hash(host);
   }
 
   private static String hash(String host) {
@@ -49,7 +51,7 @@ public final class HostName {
   }
 
   /** Returns whether a host name that is recorded in a superblock refers to the given host. */
-  public static boolean isMeant(String told, String host) {
-    return !told.isEmpty() && told.equals(within(told.getBytes(UTF_8).length, host));
+  public static boolean matches(String told, String host) {
+    return !told.isEmpty() && told.equals(shortenTo(told.getBytes(UTF_8).length, host));
   }
 }

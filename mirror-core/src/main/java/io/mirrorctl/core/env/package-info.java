@@ -1,7 +1,7 @@
 /**
  * The outside world of the engine: time, threads and chance come in from here and nowhere else.
  * Besides, the few tools that all layers need: {@link Await}, {@link Background}, {@link Backoff},
- * {@link Invariant}, {@link Lines}.
+ * {@link Invariant}, {@link TextRecordReader}.
  *
  * <p>API: {@link Env}. The rest may change in any release.
  */

@@ -20,7 +20,7 @@ public final class AlignedReader {
   private final int minimum;
   private final long start;
   private final long size;
-  private final boolean pastBadSectors;
+  private final boolean ignoringBadSectors;
   private ByteBuffer buffer = ByteBuffer.allocate(0);
 
   public AlignedReader(BlockDevice device) {
@@ -29,7 +29,7 @@ public final class AlignedReader {
 
   private AlignedReader(BlockDevice device, long start, long size, boolean pastBadSectors) {
     this.device = device;
-    this.pastBadSectors = pastBadSectors;
+    this.ignoringBadSectors = pastBadSectors;
     this.minimum = device.blockSizes().minimum();
     this.start = start;
     this.size = size;
@@ -39,7 +39,7 @@ public final class AlignedReader {
    * Returns a reader that reports unreadable blocks as zeroes. It is meant for areas that are not
    * needed, where a read error is no reason to reject the disk.
    */
-  public static AlignedReader pastBadSectors(BlockDevice device) {
+  public static AlignedReader ignoringBadSectors(BlockDevice device) {
     return new AlignedReader(device, 0, device.sizeBytes(), true);
   }
 
@@ -81,7 +81,7 @@ public final class AlignedReader {
     try {
       device.read(at, into.duplicate());
     } catch (DeviceException e) {
-      if (!pastBadSectors || e.failure() != IoFailure.MEDIUM) {
+      if (!ignoringBadSectors || e.failure() != IoFailure.MEDIUM) {
         throw e;
       }
       int length = into.remaining();

@@ -162,9 +162,10 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
    * @param shift the superblock's {@code bblog_shift}
    * @param deviceSectors the size of the device
    */
-  public static BadBlockLogRead decode(ByteBuffer bytes, int shift, long deviceSectors) {
+  public static BadBlockLogReadResult decode(ByteBuffer bytes, int shift, long deviceSectors) {
     if (shift < 0 || shift > MAX_SHIFT) {
-      return new BadBlockLogRead.Corrupt("bblog_shift", "0.." + MAX_SHIFT, Integer.toString(shift));
+      return new BadBlockLogReadResult.Corrupt(
+          "bblog_shift", "0.." + MAX_SHIFT, Integer.toString(shift));
     }
     ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);
     long deviceUnits = deviceSectors >>> shift;
@@ -185,11 +186,11 @@ public record BadBlockLog(ImmutableList<SectorRange> ranges) {
       }
       found.add(SectorRange.ofLength(start << shift, length << shift));
     }
-    return new BadBlockLogRead.Valid(of(found));
+    return new BadBlockLogReadResult.Valid(of(found));
   }
 
-  private static BadBlockLogRead corrupt(int at, String expected, String found) {
-    return new BadBlockLogRead.Corrupt("bad block entry " + at / Long.BYTES, expected, found);
+  private static BadBlockLogReadResult corrupt(int at, String expected, String found) {
+    return new BadBlockLogReadResult.Corrupt("bad block entry " + at / Long.BYTES, expected, found);
   }
 
   /** Returns whether this log fits into the given number of sectors. */

@@ -34,7 +34,7 @@ public final class BitmapHeaderCodec {
   static final int CLUSTER_NAME_BYTES = 64;
   static final int AT_PAD = 136;
 
-  private static final long MOST_CHUNK_BYTES = 0xFFFF_FFFFL;
+  private static final long MAX_CHUNK_BYTES = 0xFFFF_FFFFL;
   private static final int MAX_WRITE_BEHIND = 16383;
 
   private BitmapHeaderCodec() {}
@@ -45,24 +45,24 @@ public final class BitmapHeaderCodec {
    * @param bytes at least {@link #BYTES} from the start of the slot, unless the device ends
    *     earlier; neither position nor limit is changed
    */
-  public static BitmapHeaderRead decode(ByteBuffer bytes) {
+  public static BitmapHeaderReadResult decode(ByteBuffer bytes) {
     ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);
     if (b.remaining() < BYTES) {
       return corrupt("length", BYTES + " bytes", b.remaining() + ", then the device ends");
     }
-    if (PlainLook.isZero(b.slice(0, BYTES))) {
-      return new BitmapHeaderRead.Absent();
+    if (BlankDiskScanner.isZero(b.slice(0, BYTES))) {
+      return new BitmapHeaderReadResult.Absent();
     }
     if (b.getInt(AT_MAGIC) != MAGIC) {
       return corrupt("magic", "%08x".formatted(MAGIC), "%08x".formatted(b.getInt(AT_MAGIC)));
     }
-    if (chunkBytes(b) > MOST_CHUNK_BYTES) {
+    if (chunkBytes(b) > MAX_CHUNK_BYTES) {
       return corrupt("chunksize", "less than 4 GiB", Long.toString(chunkBytes(b)));
     }
     BitmapHeader header = parse(b);
     int version = header.version();
     if (version == 3 || version == LocklessBitmap.VERSION) {
-      return new BitmapHeaderRead.Unsupported(
+      return new BitmapHeaderReadResult.Unsupported(
           header,
           version == 3
               ? "bitmap version 3 has its bits in the byte order of the host that wrote it"
@@ -74,7 +74,7 @@ public final class BitmapHeaderCodec {
     return checked(b, header);
   }
 
-  private static BitmapHeaderRead checked(ByteBuffer b, BitmapHeader h) {
+  private static BitmapHeaderReadResult checked(ByteBuffer b, BitmapHeader h) {
     if (h.chunksize() < SectorRange.SECTOR_BYTES || Long.bitCount(h.chunksize()) != 1) {
       return corrupt("chunksize", "a power of two, at least 512", Long.toString(h.chunksize()));
     }
@@ -101,8 +101,8 @@ public final class BitmapHeaderCodec {
       return corrupt("nodes", "0 in version 4", Integer.toUnsignedString(h.nodes()));
     }
     return unsupported(b, h)
-        .<BitmapHeaderRead>map(reason -> new BitmapHeaderRead.Unsupported(h, reason))
-        .orElseGet(() -> new BitmapHeaderRead.Valid(h));
+        .<BitmapHeaderReadResult>map(reason -> new BitmapHeaderReadResult.Unsupported(h, reason))
+        .orElseGet(() -> new BitmapHeaderReadResult.Valid(h));
   }
 
   private static Optional<String> unsupported(ByteBuffer b, BitmapHeader h) {
@@ -113,15 +113,15 @@ public final class BitmapHeaderCodec {
     if ((h.state() & ~(BitmapHeader.STATE_STALE | BitmapHeader.STATE_WRITE_ERROR)) != 0) {
       return Optional.of("state 0x%x has bits that are unknown".formatted(h.state()));
     }
-    if (!PlainLook.isZero(b.slice(AT_PAD, BYTES - AT_PAD))) {
+    if (!BlankDiskScanner.isZero(b.slice(AT_PAD, BYTES - AT_PAD))) {
       return Optional.of("its padding is not zero: written by something newer than this program");
     }
     BitmapGeometry geometry = h.geometry();
     return geometry.isSupported() ? Optional.empty() : Optional.of(geometry.tooManyChunks());
   }
 
-  private static BitmapHeaderRead corrupt(String field, String expected, String found) {
-    return new BitmapHeaderRead.Corrupt(field, expected, found);
+  private static BitmapHeaderReadResult corrupt(String field, String expected, String found) {
+    return new BitmapHeaderReadResult.Corrupt(field, expected, found);
   }
 
   /** Returns the chunk size in bytes. A lockless bitmap records it in sectors. */

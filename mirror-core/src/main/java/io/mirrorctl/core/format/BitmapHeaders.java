@@ -12,7 +12,7 @@ import java.util.Optional;
  * @param area the location of the slots, if the header of slot 0 is valid
  */
 record BitmapHeaders(
-    BitmapKind kind, ImmutableList<BitmapHeaderRead> reads, Optional<BitmapArea> area) {
+    BitmapKind kind, ImmutableList<BitmapHeaderReadResult> reads, Optional<BitmapArea> area) {
 
   static final BitmapHeaders NONE =
       new BitmapHeaders(BitmapKind.NONE, ImmutableList.of(), Optional.empty());
@@ -28,29 +28,29 @@ record BitmapHeaders(
     if (start < FIRST_SECTOR || start >= limit) {
       return broken(
           s,
-          new BitmapHeaderRead.Corrupt(
+          new BitmapHeaderReadResult.Corrupt(
               "bitmap_offset",
               "a location between superblock and data",
               Integer.toString(s.bitmapOffset())));
     }
-    BitmapHeaderRead first = judge(headerAt(reader, start * SectorRange.SECTOR_BYTES), s);
-    if (!(first instanceof BitmapHeaderRead.Valid(BitmapHeader header))) {
+    BitmapHeaderReadResult first = judge(headerAt(reader, start * SectorRange.SECTOR_BYTES), s);
+    if (!(first instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))) {
       return broken(s, first);
     }
     var area = new BitmapArea(start, header.geometry(), header.slots());
     if (area.range().end() > limit) {
       return broken(
           s,
-          new BitmapHeaderRead.Corrupt(
+          new BitmapHeaderReadResult.Corrupt(
               "nodes, chunksize",
               "slots that end before sector " + limit,
               "%s slots of %s bytes from sector %s"
                   .formatted(area.slots(), area.geometry().strideBytes(), start)));
     }
-    var reads = ImmutableList.<BitmapHeaderRead>builder().add(first);
+    var reads = ImmutableList.<BitmapHeaderReadResult>builder().add(first);
     for (int slot = 1; slot < area.slots(); slot++) {
-      BitmapHeaderRead read = judge(headerAt(reader, area.slotOffsetBytes(slot)), s);
-      reads.add(compare(read, header));
+      BitmapHeaderReadResult read = judge(headerAt(reader, area.slotOffsetBytes(slot)), s);
+      reads.add(checkAgainstFirstSlot(read, header));
     }
     BitmapKind kind =
         header.version() == BitmapHeader.VERSION_CLUSTERED
@@ -64,16 +64,16 @@ record BitmapHeaders(
     if (!reads.isEmpty()
         && LocklessBitmap.isIn(reads.getFirst())
         && reads.getFirst()
-            instanceof BitmapHeaderRead.Unsupported(BitmapHeader header, String _)) {
-      return LocklessBitmap.isOver(sectors, s, header);
+            instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _)) {
+      return LocklessBitmap.overlaps(sectors, s, header);
     }
     return area.isPresent() && area.get().range().overlaps(sectors);
   }
 
-  private static BitmapHeaders broken(Superblock s, BitmapHeaderRead first) {
+  private static BitmapHeaders broken(Superblock s, BitmapHeaderReadResult first) {
     boolean clustered =
         s.has(Feature.CLUSTERED)
-            || (first instanceof BitmapHeaderRead.Unsupported(BitmapHeader h, String _)
+            || (first instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader h, String _)
                 && h.version() == BitmapHeader.VERSION_CLUSTERED);
     return new BitmapHeaders(
         clustered ? BitmapKind.CLUSTERED : BitmapKind.INTERNAL,
@@ -81,20 +81,21 @@ record BitmapHeaders(
         Optional.empty());
   }
 
-  private static BitmapHeaderRead headerAt(AlignedReader reader, long offset) throws IOException {
+  private static BitmapHeaderReadResult headerAt(AlignedReader reader, long offset)
+      throws IOException {
     return BitmapHeaderCodec.decode(reader.read(offset, BitmapHeaderCodec.BYTES));
   }
 
   /** Validates a header against the superblock. */
-  private static BitmapHeaderRead judge(BitmapHeaderRead read, Superblock s) {
-    if (!(read instanceof BitmapHeaderRead.Valid(BitmapHeader header))) {
+  private static BitmapHeaderReadResult judge(BitmapHeaderReadResult read, Superblock s) {
+    if (!(read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))) {
       return read;
     }
     if (!header.uuid().equals(s.setUuid())) {
-      return new BitmapHeaderRead.Corrupt(
+      return new BitmapHeaderReadResult.Corrupt(
           "uuid", MdUuid.format(s.setUuid()), MdUuid.format(header.uuid()));
     }
-    if (s.level() == 1 && !areAlike(header.syncSize(), s.size(), header.chunksize())) {
+    if (s.level() == 1 && !haveSameLayout(header.syncSize(), s.size(), header.chunksize())) {
       return differs("sync_size", Long.toUnsignedString(s.size()), header.syncSize());
     }
     if (header.version() == BitmapHeader.VERSION_INTERNAL && s.has(Feature.CLUSTERED)) {
@@ -104,8 +105,9 @@ record BitmapHeaders(
   }
 
   /** Validates another slot's header against the header of slot 0. */
-  private static BitmapHeaderRead compare(BitmapHeaderRead read, BitmapHeader first) {
-    if (!(read instanceof BitmapHeaderRead.Valid(BitmapHeader header))) {
+  private static BitmapHeaderReadResult checkAgainstFirstSlot(
+      BitmapHeaderReadResult read, BitmapHeader first) {
+    if (!(read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))) {
       return read;
     }
     if (header.version() != first.version()) {
@@ -114,7 +116,7 @@ record BitmapHeaders(
     if (header.chunksize() != first.chunksize()) {
       return differs("chunksize", first.chunksize() + " as in slot 0", header.chunksize());
     }
-    if (!areAlike(header.syncSize(), first.syncSize(), first.chunksize())) {
+    if (!haveSameLayout(header.syncSize(), first.syncSize(), first.chunksize())) {
       return differs("sync_size", first.syncSize() + " as in slot 0", header.syncSize());
     }
     if (header.nodes() != first.nodes()) {
@@ -128,7 +130,7 @@ record BitmapHeaders(
    * either size is then valid for the chunks that both sizes have. A crash during a resize leaves
    * headers in this state.
    */
-  private static boolean areAlike(long sectors, long others, long chunkBytes) {
+  private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
     return sectors == others
         || (sectors > 0
             && others > 0
@@ -136,7 +138,7 @@ record BitmapHeaders(
                 == new BitmapGeometry(others, chunkBytes).strideBytes());
   }
 
-  private static BitmapHeaderRead differs(String field, String expected, long found) {
-    return new BitmapHeaderRead.Corrupt(field, expected, Long.toString(found));
+  private static BitmapHeaderReadResult differs(String field, String expected, long found) {
+    return new BitmapHeaderReadResult.Corrupt(field, expected, Long.toString(found));
   }
 }

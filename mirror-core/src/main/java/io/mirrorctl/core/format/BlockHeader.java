@@ -47,7 +47,7 @@ final class BlockHeader {
   }
 
   /** Returns whether the block is of this kind, regardless of its version and validity. */
-  boolean begins(ByteBuffer b) {
+  boolean hasMagic(ByteBuffer b) {
     return b.slice(0, magic.length).equals(ByteBuffer.wrap(magic));
   }
 
@@ -57,7 +57,7 @@ final class BlockHeader {
    */
   boolean isValid(ByteBuffer b, int bytes, UUID array) {
     return b.limit() >= bytes
-        && begins(b)
+        && hasMagic(b)
         && b.getInt(AT_VERSION) == VERSION
         && b.getInt(AT_CHECKSUM) == checksum(b, bytes)
         && MdUuid.at(b, AT_ARRAY).equals(array);

@@ -17,8 +17,8 @@ import io.mirrorctl.core.block.SectorRange;
  *
  * @param arrayBytes the size of the array; a partial last block has no value
  * @param slots the number of slots in the array's bitmap
- * @param valuesPerPage normally {@link #MOST_VALUES}; a lower number gives a small array several
- *     pages
+ * @param valuesPerPage normally {@link #MAX_VALUES_PER_PAGE}; a lower number gives a small array
+ *     several pages
  */
 public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   /**
@@ -28,12 +28,12 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
   public static final int BLOCK_BYTES = 4096;
 
   /** The number of values that fit into a page. */
-  public static final int MOST_VALUES = 1000;
+  public static final int MAX_VALUES_PER_PAGE = 1000;
 
   /** The number of marks in one block. */
-  public static final int MARKS_PER_BLOCK = MOST_VALUES * Integer.SIZE;
+  public static final int MARKS_PER_BLOCK = MAX_VALUES_PER_PAGE * Integer.SIZE;
 
-  private static final long MOST_PAGES = 1 << 28;
+  private static final long MAX_PAGES = 1 << 28;
 
   public ChecksumArea {
     checkArgument(
@@ -52,9 +52,9 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
     return slots >= 1
         && slots <= BitmapHeaderCodec.MAX_NODES
         && valuesPerPage >= 1
-        && valuesPerPage <= MOST_VALUES
+        && valuesPerPage <= MAX_VALUES_PER_PAGE
         && arrayBytes >= BLOCK_BYTES
-        && arrayBytes / BLOCK_BYTES <= MOST_PAGES * valuesPerPage;
+        && arrayBytes / BLOCK_BYTES <= MAX_PAGES * valuesPerPage;
   }
 
   /**
@@ -63,7 +63,7 @@ public record ChecksumArea(long arrayBytes, int slots, int valuesPerPage) {
    */
   public static long largestArray(long roomBytes, int slots, int valuesPerPage) {
     long fits = 0;
-    long tooMany = Math.min(roomBytes / BLOCK_BYTES, MOST_PAGES * valuesPerPage) + 1;
+    long tooMany = Math.min(roomBytes / BLOCK_BYTES, MAX_PAGES * valuesPerPage) + 1;
     while (tooMany - fits > 1) {
       long blocks = (fits + tooMany) / 2;
       if (new ChecksumArea(blocks * BLOCK_BYTES, slots, valuesPerPage).end() <= roomBytes) {

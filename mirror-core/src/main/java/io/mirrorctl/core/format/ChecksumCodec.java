@@ -115,7 +115,7 @@ public final class ChecksumCodec {
     return valid(block, PAGE, array)
         .filter(b -> b.getLong(AT_INDEX) == index)
         .map(b -> {
-          int[] values = new int[ChecksumArea.MOST_VALUES];
+          int[] values = new int[ChecksumArea.MAX_VALUES_PER_PAGE];
           b.position(AT_CONTENT).asIntBuffer().get(values);
           return new Page(b.getLong(AT_NUMBER), ImmutableIntArray.copyOf(values));
         });

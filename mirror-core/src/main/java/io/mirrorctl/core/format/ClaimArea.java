@@ -90,9 +90,9 @@ public record ClaimArea(long startSector, int slots) {
   }
 
   /** Reads the blocks of all slots, in slot order. */
-  public ImmutableList<ClaimRead> read(BlockDevice device) throws IOException {
+  public ImmutableList<ClaimReadResult> read(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
-    ImmutableList.Builder<ClaimRead> reads = ImmutableList.builder();
+    ImmutableList.Builder<ClaimReadResult> reads = ImmutableList.builder();
     int atATime = READ_BYTES / BLOCK_BYTES;
     for (int first = 0; first < slots; first += atATime) {
       int count = Math.min(atATime, slots - first);

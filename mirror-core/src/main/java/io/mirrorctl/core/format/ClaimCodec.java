@@ -44,17 +44,17 @@ public final class ClaimCodec {
    *     is changed
    * @param slot the slot whose block is expected at this location
    */
-  static ClaimRead decode(ByteBuffer bytes, int slot) {
+  static ClaimReadResult decode(ByteBuffer bytes, int slot) {
     if (bytes.remaining() < BYTES) {
-      return new ClaimRead.Absent();
+      return new ClaimReadResult.Absent();
     }
     ByteBuffer b = bytes.slice(bytes.position(), BYTES).order(ByteOrder.LITTLE_ENDIAN);
-    if (!HEADER.begins(b)) {
-      return new ClaimRead.Absent();
+    if (!HEADER.hasMagic(b)) {
+      return new ClaimReadResult.Absent();
     }
     int checksum = BlockHeader.checksum(b, BYTES);
     if (b.getInt(AT_VERSION) != VERSION) {
-      return new ClaimRead.Unsupported(b.getInt(AT_VERSION), checksum);
+      return new ClaimReadResult.Unsupported(b.getInt(AT_VERSION), checksum);
     }
     if (b.getInt(AT_CHECKSUM) != checksum) {
       return corrupt("checksum", "%08x".formatted(checksum), "%08x".formatted(b.getInt(20)));
@@ -62,7 +62,7 @@ public final class ClaimCodec {
     return checked(b, slot);
   }
 
-  private static ClaimRead checked(ByteBuffer b, int slot) {
+  private static ClaimReadResult checked(ByteBuffer b, int slot) {
     int state = b.getInt(AT_STATE);
     int interval = b.getInt(AT_INTERVAL);
     if (b.getInt(AT_SLOT) != slot) {
@@ -77,7 +77,7 @@ public final class ClaimCodec {
           "%d to %d ms".formatted(ClaimBlock.MIN_INTERVAL_MILLIS, ClaimBlock.MAX_INTERVAL_MILLIS),
           Integer.toUnsignedString(interval));
     }
-    return new ClaimRead.Valid(
+    return new ClaimReadResult.Valid(
         new ClaimBlock(
             MdUuid.at(b, AT_ARRAY),
             slot,
@@ -107,13 +107,13 @@ public final class ClaimCodec {
     b.putInt(AT_SLOT, block.slot());
     b.putInt(AT_STATE, block.isHeld() ? HELD : RELEASED);
     b.putInt(AT_INTERVAL, block.intervalMillis());
-    FixedText.put(b, AT_CLUSTER, CLUSTER_BYTES, fitting(block.owner().cluster(), CLUSTER_BYTES));
-    FixedText.put(b, AT_NODE, NODE_BYTES, fitting(block.owner().node(), NODE_BYTES));
+    FixedText.put(b, AT_CLUSTER, CLUSTER_BYTES, truncate(block.owner().cluster(), CLUSTER_BYTES));
+    FixedText.put(b, AT_NODE, NODE_BYTES, truncate(block.owner().node(), NODE_BYTES));
     BlockHeader.seal(b, BYTES);
   }
 
   /** Truncates a name to the given number of bytes. */
-  private static String fitting(String name, int bytes) {
+  private static String truncate(String name, int bytes) {
     int length = name.length();
     while (FixedText.bytesOf(name.substring(0, length)).length > bytes) {
       length = name.offsetByCodePoints(length, -1);
@@ -121,7 +121,7 @@ public final class ClaimCodec {
     return name.substring(0, length);
   }
 
-  private static ClaimRead corrupt(String field, String expected, String found) {
-    return new ClaimRead.Corrupt(field, expected, found);
+  private static ClaimReadResult corrupt(String field, String expected, String found) {
+    return new ClaimReadResult.Corrupt(field, expected, found);
   }
 }

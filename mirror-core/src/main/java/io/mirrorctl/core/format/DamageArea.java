@@ -65,11 +65,11 @@ public record DamageArea(long startSector) {
 
   /** Returns the first valid copy, or {@link Stored#NONE}. */
   public Stored read(BlockDevice device, UUID array) throws IOException {
-    var reader = AlignedReader.pastBadSectors(device);
+    var reader = AlignedReader.ignoringBadSectors(device);
     for (int copy = 0; copy < COPIES; copy++) {
       ByteBuffer head = reader.read(offsetOf(copy), BLOCK_BYTES).slice();
       Optional<Stored> stored = decode(head, array);
-      if (stored.isEmpty() && head.remaining() == BLOCK_BYTES && HEADER.begins(head)) {
+      if (stored.isEmpty() && head.remaining() == BLOCK_BYTES && HEADER.hasMagic(head)) {
         stored = decode(reader.read(offsetOf(copy), COPY_BYTES), array);
       }
       if (stored.isPresent()) {

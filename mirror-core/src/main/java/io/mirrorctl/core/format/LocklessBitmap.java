@@ -17,8 +17,8 @@ public final class LocklessBitmap {
   private LocklessBitmap() {}
 
   /** Returns whether a lockless bitmap was found at the location of a member's bitmap. */
-  public static boolean isIn(BitmapHeaderRead read) {
-    return read instanceof BitmapHeaderRead.Unsupported(BitmapHeader header, String _)
+  public static boolean isIn(BitmapHeaderReadResult read) {
+    return read instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _)
         && header.version() == VERSION;
   }
 
@@ -26,7 +26,7 @@ public final class LocklessBitmap {
    * Returns whether the state bytes overlap the given device sectors. Linux reserves less space for
    * the bitmap than it uses, so on larger arrays the bitmap overwrites the bad-block log.
    */
-  static boolean isOver(SectorRange sectors, Superblock superblock, BitmapHeader header) {
+  static boolean overlaps(SectorRange sectors, Superblock superblock, BitmapHeader header) {
     long chunkSectors = Math.max(1, header.chunksize() / SectorRange.SECTOR_BYTES);
     long chunks = Math.ceilDiv(superblock.size(), chunkSectors);
     long start = (superblock.superOffset() + superblock.bitmapOffset()) * SectorRange.SECTOR_BYTES;

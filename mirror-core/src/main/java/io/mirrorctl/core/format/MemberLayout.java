@@ -78,7 +78,7 @@ public record MemberLayout(
   public static Outcome plan(
       long deviceSectors, long sizeSectors, BitmapKind kind, int nodes, long chunkBytes) {
     checkArgument(deviceSectors >= 0, "a device of %s sectors", deviceSectors);
-    Optional<String> badInput = objection(sizeSectors, kind, nodes, chunkBytes);
+    Optional<String> badInput = validationError(sizeSectors, kind, nodes, chunkBytes);
     if (badInput.isPresent()) {
       return new Outcome.Refused(badInput.get());
     }
@@ -129,7 +129,7 @@ public record MemberLayout(
             bblog == 0 ? 0 : BBLOG_SECTORS));
   }
 
-  private static Optional<String> objection(
+  private static Optional<String> validationError(
       long sizeSectors, BitmapKind kind, int nodes, long chunkBytes) {
     if (sizeSectors < 0) {
       return Optional.of("a size of %s sectors".formatted(sizeSectors));
@@ -245,7 +245,7 @@ public record MemberLayout(
     if (bblogSize > 0) {
       return new Outcome.Fits(this);
     }
-    long offset = BadBlockPlaces.first(dataOffset, slots);
+    long offset = BadBlockLogLayout.first(dataOffset, slots);
     if (SUPER_OFFSET + offset < bitmapArea().orElseThrow().range().end()) {
       return new Outcome.Refused(
           "no room for a bad-block log between bitmap and data; use a larger bitmap chunk");
@@ -260,7 +260,7 @@ public record MemberLayout(
             bitmapChunkBytes,
             slots,
             (int) offset,
-            BadBlockPlaces.SECTORS));
+            BadBlockLogLayout.SECTORS));
   }
 
   /** Returns the location of the bitmap slots, or empty if there is no bitmap. */

@@ -24,11 +24,11 @@ import java.util.Optional;
 public record MemberMetadata(
     String deviceName,
     long deviceSectors,
-    SuperblockRead superblock,
+    SuperblockReadResult superblock,
     BitmapKind bitmapKind,
-    ImmutableList<BitmapHeaderRead> bitmapHeaders,
+    ImmutableList<BitmapHeaderReadResult> bitmapHeaders,
     Optional<BitmapArea> bitmapArea,
-    BadBlockLogRead badBlockLog) {
+    BadBlockLogReadResult badBlockLog) {
   private static final int READ_BYTES = 1 << 20;
 
   /**
@@ -39,11 +39,11 @@ public record MemberMetadata(
    */
   public static MemberMetadata read(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
-    SuperblockRead superblock = SuperblockSearch.find(reader);
+    SuperblockReadResult superblock = SuperblockSearch.find(reader);
     Optional<Superblock> examinable =
         superblock.examinable().filter(s -> s.superOffset() == Superblock.SUPER_OFFSET);
     BitmapHeaders bitmap = BitmapHeaders.NONE;
-    BadBlockLogRead badBlocks = new BadBlockLogRead.Absent();
+    BadBlockLogReadResult badBlocks = new BadBlockLogReadResult.Absent();
     if (examinable.isPresent()) {
       bitmap = BitmapHeaders.read(reader, examinable.get());
       badBlocks = readBadBlocks(reader, examinable.get(), bitmap);
@@ -63,18 +63,18 @@ public record MemberMetadata(
    *
    * @throws IOException if the device cannot be read
    */
-  public static SuperblockRead readSuperblock(BlockDevice device) throws IOException {
+  public static SuperblockReadResult readSuperblock(BlockDevice device) throws IOException {
     return SuperblockSearch.find(new AlignedReader(device));
   }
 
-  private static BadBlockLogRead readBadBlocks(
+  private static BadBlockLogReadResult readBadBlocks(
       AlignedReader reader, Superblock s, BitmapHeaders bitmap) throws IOException {
     if (!s.has(Feature.BAD_BLOCKS)) {
-      return new BadBlockLogRead.Absent();
+      return new BadBlockLogReadResult.Absent();
     }
-    Optional<SectorRange> place = badBlockPlace(s, reader.deviceSectors());
+    Optional<SectorRange> place = badBlockLogRange(s, reader.deviceSectors());
     if (place.isEmpty() || bitmap.overlaps(place.get(), s)) {
-      return new BadBlockLogRead.Corrupt(
+      return new BadBlockLogReadResult.Corrupt(
           "bblog_offset and bblog_size",
           "1 to 8 sectors between superblock, bitmap and data",
           "%s and %s".formatted(s.bblogOffset(), s.bblogSize()));
@@ -88,7 +88,7 @@ public record MemberMetadata(
    * Returns the location that the superblock gives for its log, provided that it is between the
    * superblock and the data.
    */
-  private static Optional<SectorRange> badBlockPlace(Superblock s, long deviceSectors) {
+  private static Optional<SectorRange> badBlockLogRange(Superblock s, long deviceSectors) {
     long start = s.superOffset() + s.bblogOffset();
     long end = start + s.bblogSize();
     boolean fits =
@@ -105,12 +105,12 @@ public record MemberMetadata(
    * superblock and the data, or overlaps the bitmap.
    */
   public Optional<SectorRange> badBlockArea() {
-    if (!(superblock instanceof SuperblockRead.Valid(Superblock s))
-        || (bitmapKind == BitmapKind.CLUSTERED && !BadBlockPlaces.areOn(s))) {
+    if (!(superblock instanceof SuperblockReadResult.Valid(Superblock s))
+        || (bitmapKind == BitmapKind.CLUSTERED && !BadBlockLogLayout.hasClusteredLog(s))) {
       return Optional.empty();
     }
     boolean bitmapKnown = bitmapKind == BitmapKind.NONE || bitmapArea.isPresent();
-    return badBlockPlace(s, deviceSectors)
+    return badBlockLogRange(s, deviceSectors)
         .filter(
             place -> bitmapKnown && bitmapArea.stream().noneMatch(a -> a.range().overlaps(place)));
   }
@@ -120,7 +120,7 @@ public record MemberMetadata(
    * is no room.
    */
   public Optional<ClaimArea> claimArea() {
-    return superblock instanceof SuperblockRead.Valid(Superblock s)
+    return superblock instanceof SuperblockReadResult.Valid(Superblock s)
             && bitmapKind == BitmapKind.CLUSTERED
         ? bitmapArea.flatMap(area -> ClaimArea.of(s, area))
         : Optional.empty();
@@ -136,11 +136,11 @@ public record MemberMetadata(
     checkArgument(
         slot >= 0
             && slot < bitmapHeaders.size()
-            && bitmapHeaders.get(slot) instanceof BitmapHeaderRead.Valid,
+            && bitmapHeaders.get(slot) instanceof BitmapHeaderReadResult.Valid,
         "%s has no bitmap slot %s that can be read",
         deviceName,
         slot);
-    var header = ((BitmapHeaderRead.Valid) bitmapHeaders.get(slot)).header();
+    var header = ((BitmapHeaderReadResult.Valid) bitmapHeaders.get(slot)).header();
     byte[] bits = new byte[Math.toIntExact(header.geometry().bitmapBytes())];
     long offset = bitmapArea.orElseThrow().slotOffsetBytes(slot) + BitmapHeaderCodec.BYTES;
     var reader = new AlignedReader(device);
@@ -164,7 +164,7 @@ public record MemberMetadata(
    */
   public Trace readTrace(BlockDevice device, int slot) throws IOException {
     if (slot >= bitmapHeaders.size()
-        || !(bitmapHeaders.get(slot) instanceof BitmapHeaderRead.Valid(BitmapHeader header))
+        || !(bitmapHeaders.get(slot) instanceof BitmapHeaderReadResult.Valid(BitmapHeader header))
         || !Trace.hasRoom(header.geometry().chunks())) {
       return Trace.NONE;
     }

@@ -24,19 +24,19 @@ import java.util.UUID;
  */
 public record NoteArea(long startSector) {
   /** The maximum size of a note's text in bytes. */
-  public static final int MOST_BYTES = NoteArea.PLACE_BYTES - NoteArea.HEADER_BYTES;
+  public static final int MAX_TEXT_BYTES = NoteArea.COPY_BYTES - NoteArea.HEADER_BYTES;
 
-  private static final int PLACE_BYTES = 128 << 10;
+  private static final int COPY_BYTES = 128 << 10;
   private static final int HEADER_BYTES = 64;
-  private static final int PLACES = 2;
-  private static final long SECTORS = (long) PLACES * PLACE_BYTES / SectorRange.SECTOR_BYTES;
+  private static final int COPIES = 2;
+  private static final long SECTORS = (long) COPIES * COPY_BYTES / SectorRange.SECTOR_BYTES;
   private static final int BLOCK_BYTES = 4096;
 
   /**
    * The number of claim blocks for which space is left. The area's location therefore depends only
    * on the data offset, and does not move when the number of slots changes.
    */
-  private static final int MOST_CLAIMS = 64;
+  private static final int RESERVED_CLAIMS = 64;
 
   private static final BlockHeader HEADER = new BlockHeader("mirrorctl note.\n");
   private static final int AT_NUMBER = 40;
@@ -76,7 +76,7 @@ public record NoteArea(long startSector) {
    */
   public static Optional<NoteArea> of(Superblock member, List<SectorRange> used) {
     long blocks = BLOCK_BYTES / SectorRange.SECTOR_BYTES;
-    long end = member.dataOffset() / blocks * blocks - ClaimArea.sectors(MOST_CLAIMS);
+    long end = member.dataOffset() / blocks * blocks - ClaimArea.sectors(RESERVED_CLAIMS);
     long start = end - SECTORS;
     if (start < member.superOffset() + SuperblockRules.BLOCK_SECTORS) {
       return Optional.empty();
@@ -99,10 +99,10 @@ public record NoteArea(long startSector) {
    * only the location that contains it.
    */
   public Optional<Note> read(BlockDevice device, UUID array) throws IOException {
-    var reader = AlignedReader.pastBadSectors(device);
+    var reader = AlignedReader.ignoringBadSectors(device);
     Optional<Note> newest = Optional.empty();
-    for (int place = 0; place < PLACES; place++) {
-      Optional<Note> found = decode(reader.read(offsetBytes(place), PLACE_BYTES), array);
+    for (int place = 0; place < COPIES; place++) {
+      Optional<Note> found = decode(reader.read(offsetBytes(place), COPY_BYTES), array);
       if (found.isPresent() && (newest.isEmpty() || found.get().number() > newest.get().number())) {
         newest = found;
       }
@@ -111,13 +111,13 @@ public record NoteArea(long startSector) {
   }
 
   private long offsetBytes(long number) {
-    return range().startBytes() + Math.floorMod(number, (long) PLACES) * PLACE_BYTES;
+    return range().startBytes() + Math.floorMod(number, (long) COPIES) * COPY_BYTES;
   }
 
   /** Writes a note durably to the location that its number selects. */
   public void write(BlockDevice device, UUID array, Note note) throws IOException {
     byte[] text = note.text().getBytes(UTF_8);
-    checkArgument(text.length <= MOST_BYTES, "a note of %s bytes is too long", text.length);
+    checkArgument(text.length <= MAX_TEXT_BYTES, "a note of %s bytes is too long", text.length);
     int length = Math.ceilDiv(HEADER_BYTES + text.length, BLOCK_BYTES) * BLOCK_BYTES;
     ByteBuffer bytes = AlignedBuffers.shared().acquire(length);
     try {
@@ -136,12 +136,12 @@ public record NoteArea(long startSector) {
 
   /** Decodes a note. Returns empty unless the data is an intact note of this array and version. */
   private static Optional<Note> decode(ByteBuffer place, UUID array) {
-    if (place.remaining() < PLACE_BYTES) {
+    if (place.remaining() < COPY_BYTES) {
       return Optional.empty();
     }
     ByteBuffer b = place.slice().order(ByteOrder.LITTLE_ENDIAN);
     int length = b.getInt(AT_LENGTH);
-    if (length < 0 || length > MOST_BYTES || !HEADER.isValid(b, HEADER_BYTES + length, array)) {
+    if (length < 0 || length > MAX_TEXT_BYTES || !HEADER.isValid(b, HEADER_BYTES + length, array)) {
       return Optional.empty();
     }
     byte[] text = new byte[length];

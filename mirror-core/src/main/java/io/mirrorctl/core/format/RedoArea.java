@@ -20,7 +20,7 @@ public record RedoArea(long start, int places, int mostBytes) {
   public static final int BLOCK_BYTES = 4096;
 
   /** The upper limit for the size of a write. */
-  static final int LARGEST = 32 << 20;
+  static final int MAX_WRITE_BYTES = 32 << 20;
 
   public RedoArea {
     checkArgument(
@@ -28,7 +28,7 @@ public record RedoArea(long start, int places, int mostBytes) {
             && start % BLOCK_BYTES == 0
             && places > 0
             && mostBytes > 0
-            && mostBytes <= LARGEST
+            && mostBytes <= MAX_WRITE_BYTES
             && mostBytes % BLOCK_BYTES == 0,
         "invalid redo area: %s places of %s bytes at %s",
         places,

@@ -20,7 +20,7 @@ public final class RedoCodec {
 
   private static final int AT_START = 40;
   private static final int AT_PLACES = 48;
-  private static final int AT_MOST = 52;
+  private static final int AT_MAX_BYTES = 52;
 
   private static final int AT_OFFSET = 40;
   private static final int AT_LENGTH = 48;
@@ -38,7 +38,7 @@ public final class RedoCodec {
     ByteBuffer b = LABEL.begin(into, RedoArea.BLOCK_BYTES, array);
     b.putLong(AT_START, area.start());
     b.putInt(AT_PLACES, area.places());
-    b.putInt(AT_MOST, area.mostBytes());
+    b.putInt(AT_MAX_BYTES, area.mostBytes());
     BlockHeader.seal(b, BYTES);
   }
 
@@ -54,12 +54,12 @@ public final class RedoCodec {
     }
     long start = b.getLong(AT_START);
     int places = b.getInt(AT_PLACES);
-    int most = b.getInt(AT_MOST);
+    int most = b.getInt(AT_MAX_BYTES);
     boolean possible =
         start > 0
             && places > 0
             && most > 0
-            && most <= RedoArea.LARGEST
+            && most <= RedoArea.MAX_WRITE_BYTES
             && most % RedoArea.BLOCK_BYTES == 0
             && start == RedoArea.startIn(arrayBytes, places, most);
     return possible ? Optional.of(new RedoArea(start, places, most)) : Optional.empty();

@@ -14,9 +14,9 @@ public final class SetName {
    * The maximum length of a name. The superblock's field has 32 bytes, the last of which is NUL, as
    * with mdadm.
    */
-  private static final int MOST_BYTES = 31;
+  private static final int MAX_BYTES = 31;
 
-  private static final int MOST_CLUSTER_BYTES = 63;
+  private static final int MAX_CLUSTER_BYTES = 63;
 
   /** The pattern of a valid name, which a node accepts too. */
   private static final Pattern ALLOWED = Pattern.compile("[A-Za-z0-9][A-Za-z0-9_.-]*");
@@ -24,16 +24,16 @@ public final class SetName {
   private SetName() {}
 
   /** Returns the reason why the text is not a valid array name, or empty if it is valid. */
-  public static Optional<String> objection(String name) {
-    return objection(name, MOST_BYTES);
+  public static Optional<String> validationError(String name) {
+    return validationError(name, MAX_BYTES);
   }
 
   /** Returns the reason why the text is not a valid cluster name, or empty if it is valid. */
-  public static Optional<String> objectionToCluster(String name) {
-    return objection(name, MOST_CLUSTER_BYTES);
+  public static Optional<String> clusterValidationError(String name) {
+    return validationError(name, MAX_CLUSTER_BYTES);
   }
 
-  private static Optional<String> objection(String name, int most) {
+  private static Optional<String> validationError(String name, int most) {
     if (!ALLOWED.matcher(name).matches()) {
       return Optional.of(
           "\"%s\": a name has letters, digits and _ . - only, and begins with a letter or digit"
@@ -49,7 +49,7 @@ public final class SetName {
    * see {@link HostName}.
    */
   public static String onHost(String host, String name) {
-    return inSuperblock(HostName.within(MOST_BYTES - 1 - name.length(), host), name);
+    return inSuperblock(HostName.shortenTo(MAX_BYTES - 1 - name.length(), host), name);
   }
 
   /**
@@ -58,7 +58,7 @@ public final class SetName {
    */
   public static String inSuperblock(String prefix, String name) {
     String full = prefix + ":" + name;
-    boolean fits = !prefix.isEmpty() && full.getBytes(StandardCharsets.UTF_8).length <= MOST_BYTES;
+    boolean fits = !prefix.isEmpty() && full.getBytes(StandardCharsets.UTF_8).length <= MAX_BYTES;
     return fits ? full : name;
   }
 }

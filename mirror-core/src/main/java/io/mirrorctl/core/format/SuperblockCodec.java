@@ -70,14 +70,15 @@ public final class SuperblockCodec {
    * @param foundAtSector the sector from which the bytes were read
    * @param deviceSectors the size of the device
    */
-  public static SuperblockRead decode(ByteBuffer block, long foundAtSector, long deviceSectors) {
+  public static SuperblockReadResult decode(
+      ByteBuffer block, long foundAtSector, long deviceSectors) {
     ByteBuffer b = block.slice().order(ByteOrder.LITTLE_ENDIAN);
     if (b.remaining() < HEADER_BYTES) {
-      return new SuperblockRead.Absent(
+      return new SuperblockReadResult.Absent(
           "the device ends %s bytes after sector %s".formatted(b.remaining(), foundAtSector));
     }
     if (b.getInt(AT_MAGIC) != MAGIC) {
-      return new SuperblockRead.Absent("no md superblock at sector " + foundAtSector);
+      return new SuperblockReadResult.Absent("no md superblock at sector " + foundAtSector);
     }
     int version = b.getInt(AT_MAJOR_VERSION);
     if (version != 1) {
@@ -107,12 +108,12 @@ public final class SuperblockCodec {
             .addAll(SuperblockRules.objections(superblock, deviceSectors))
             .build();
     return objections.isEmpty()
-        ? new SuperblockRead.Valid(superblock)
-        : new SuperblockRead.Unsupported(superblock, String.join("; ", objections));
+        ? new SuperblockReadResult.Valid(superblock)
+        : new SuperblockReadResult.Unsupported(superblock, String.join("; ", objections));
   }
 
-  private static SuperblockRead corrupt(String field, String expected, String found) {
-    return new SuperblockRead.Corrupt(field, expected, found);
+  private static SuperblockReadResult corrupt(String field, String expected, String found) {
+    return new SuperblockReadResult.Corrupt(field, expected, found);
   }
 
   private static ImmutableList<String> nonZeroPadding(ByteBuffer b) {
@@ -120,7 +121,7 @@ public final class SuperblockCodec {
     if (b.getInt(AT_PAD0) != 0) {
       objections.add("pad0 is not zero: written by something newer than this program");
     }
-    if (!PlainLook.isZero(b.slice(AT_PAD3, PAD3_BYTES))) {
+    if (!BlankDiskScanner.isZero(b.slice(AT_PAD3, PAD3_BYTES))) {
       objections.add("pad3 is not zero: written by something newer than this program");
     }
     return objections.build();

@@ -23,22 +23,22 @@ public final class SuperblockErasure {
   public static ImmutableList<SectorRange> find(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
     var places = new ArrayList<SectorRange>();
-    ImmutableList<SuperblockRead> reads = SuperblockSearch.everywhere(reader);
+    ImmutableList<SuperblockReadResult> reads = SuperblockSearch.everywhere(reader);
     long[] sectors = SuperblockSearch.sectorsOfVersion1(reader.deviceSectors());
     for (int i = 0; i < sectors.length; i++) {
-      if (!(reads.get(i) instanceof SuperblockRead.Absent)) {
+      if (!(reads.get(i) instanceof SuperblockReadResult.Absent)) {
         places.add(block(sectors[i]));
       }
     }
     SuperblockSearch.findOld(reader).ifPresent(sector -> places.add(block(sector)));
-    if (reads.getFirst() instanceof SuperblockRead.Valid(Superblock member)) {
+    if (reads.getFirst() instanceof SuperblockReadResult.Valid(Superblock member)) {
       places.removeIf(SectorRange.ofLength(member.dataOffset(), member.size())::overlaps);
     }
     return ImmutableList.copyOf(places);
   }
 
   /** Returns the location of a version 1.2 superblock, regardless of what is stored there. */
-  public static SectorRange usualPlace() {
+  public static SectorRange defaultLocation() {
     return block(Superblock.SUPER_OFFSET);
   }
 

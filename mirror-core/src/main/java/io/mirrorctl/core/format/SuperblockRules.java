@@ -37,7 +37,7 @@ public final class SuperblockRules {
     checkArgument(deviceSectors >= 0, "a device of %s sectors", deviceSectors);
     var rules = new SuperblockRules(superblock, deviceSectors);
     rules.checkKind();
-    rules.checkPlaces();
+    rules.checkOffsets();
     rules.checkState();
     return ImmutableList.copyOf(rules.objections);
   }
@@ -74,7 +74,7 @@ public final class SuperblockRules {
         "a clustered array without a bitmap");
   }
 
-  private void checkPlaces() {
+  private void checkOffsets() {
     long size = s.size();
     long dataOffset = s.dataOffset();
     long dataSize = s.dataSize();
@@ -125,7 +125,7 @@ public final class SuperblockRules {
 
   private void checkBadBlockLog() {
     require(
-        !s.has(Feature.CLUSTERED) || BadBlockPlaces.areOn(s),
+        !s.has(Feature.CLUSTERED) || BadBlockLogLayout.hasClusteredLog(s),
         "bad blocks were recorded on a clustered array, where other nodes cannot see them");
     require(
         s.bblogSize() > 0 && s.bblogSize() <= MAX_BBLOG_SECTORS,

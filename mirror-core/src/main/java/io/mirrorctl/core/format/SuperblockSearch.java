@@ -11,19 +11,19 @@ import java.util.Optional;
 public final class SuperblockSearch {
   private SuperblockSearch() {}
 
-  static SuperblockRead find(AlignedReader reader) throws IOException {
-    SuperblockRead read = at(reader, Superblock.SUPER_OFFSET);
-    if (!(read instanceof SuperblockRead.Absent)) {
+  static SuperblockReadResult find(AlignedReader reader) throws IOException {
+    SuperblockReadResult read = at(reader, Superblock.SUPER_OFFSET);
+    if (!(read instanceof SuperblockReadResult.Absent)) {
       return read;
     }
-    for (SuperblockRead elsewhere : everywhere(reader)) {
-      if (elsewhere instanceof SuperblockRead.Unsupported) {
+    for (SuperblockReadResult elsewhere : everywhere(reader)) {
+      if (elsewhere instanceof SuperblockReadResult.Unsupported) {
         return elsewhere;
       }
     }
     return findOld(reader)
-        .<SuperblockRead>map(sector ->
-            new SuperblockRead.Absent(
+        .<SuperblockReadResult>map(sector ->
+            new SuperblockReadResult.Absent(
                 "metadata version 0.90 at sector %s; only version 1.2 is supported"
                     .formatted(sector)))
         .orElse(read);
@@ -33,8 +33,9 @@ public final class SuperblockSearch {
    * Reads every location at which a version 1 superblock may be stored, starting with that of
    * version 1.2.
    */
-  public static ImmutableList<SuperblockRead> everywhere(AlignedReader reader) throws IOException {
-    var reads = ImmutableList.<SuperblockRead>builder();
+  public static ImmutableList<SuperblockReadResult> everywhere(AlignedReader reader)
+      throws IOException {
+    var reads = ImmutableList.<SuperblockReadResult>builder();
     for (long sector : sectorsOfVersion1(reader.deviceSectors())) {
       reads.add(at(reader, sector));
     }
@@ -52,7 +53,7 @@ public final class SuperblockSearch {
         : new long[] {Superblock.SUPER_OFFSET, 0, last};
   }
 
-  private static SuperblockRead at(AlignedReader reader, long sector) throws IOException {
+  private static SuperblockReadResult at(AlignedReader reader, long sector) throws IOException {
     return SuperblockCodec.decode(
         reader.read(sector * SectorRange.SECTOR_BYTES, SuperblockCodec.BLOCK_BYTES),
         sector,

@@ -5,7 +5,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 import com.google.common.base.CharMatcher;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import java.lang.System.Logger.Level;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -122,7 +122,7 @@ public record FailureRecord(
 
   /** Returns the stored form. */
   public String encode() {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     enabledNodes.forEach(node -> text.line("node", node));
     for (DiskHistory entry : disks) {
       text.line("disk", entry.disk().uuid(), entry.disk().number());
@@ -143,7 +143,7 @@ public record FailureRecord(
   /** Parses the stored form. A damaged record, or one of a later version, counts as empty. */
   public static FailureRecord decode(String text) {
     try {
-      return Lines.read(text, KIND, VERSION, FailureRecord::read);
+      return TextRecordReader.read(text, KIND, VERSION, FailureRecord::read);
     } catch (IllegalArgumentException e) {
       LOG.log(
           Level.WARNING,
@@ -153,7 +153,7 @@ public record FailureRecord(
     }
   }
 
-  private static FailureRecord read(Lines lines) {
+  private static FailureRecord read(TextRecordReader lines) {
     FailureRecord record = EMPTY.withEnabledNodes(numbers(lines, "node"));
     while (lines.at("disk")) {
       List<String> id = lines.words("disk", 2);
@@ -176,7 +176,7 @@ public record FailureRecord(
     return record;
   }
 
-  private static List<Long> numbers(Lines lines, String key) {
+  private static List<Long> numbers(TextRecordReader lines, String key) {
     return lines.all(key, 1, words -> Long.parseLong(words.getFirst()));
   }
 }

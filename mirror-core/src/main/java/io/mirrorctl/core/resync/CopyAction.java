@@ -22,7 +22,7 @@ final class CopyAction implements SyncThread.Action {
 
   private final SyncPass pass;
   private final ClusterPort.Permit permit;
-  private final Windows windows;
+  private final WindowAnnouncer windows;
   private final Pace pace;
   private final SyncThread thread;
   private final Env env;
@@ -68,8 +68,8 @@ final class CopyAction implements SyncThread.Action {
           return false;
         }
         SyncSpeed limits = thread.speed();
-        long rest = windows.rest(pace.restAfter(batchBytes, limits), position);
-        boolean goOn = thread.rest(rest, limits, false, permit) && !thread.makesWay();
+        long rest = windows.prepareToPause(pace.pauseNanosAfter(batchBytes, limits), position);
+        boolean goOn = thread.throttle(rest, limits, false, permit) && !thread.mustYieldForPause();
         long now = env.ticker().read();
         boolean far = position - checkpoint > total / CHECKPOINTS_PER_PASS;
         boolean givesWay = permit.isWanted();
@@ -85,7 +85,8 @@ final class CopyAction implements SyncThread.Action {
       }
       windows.leave();
       while (pass.copyChecksums()) {
-        boolean goOn = thread.rest(0, thread.speed(), false, permit) && !thread.makesWay();
+        boolean goOn =
+            thread.throttle(0, thread.speed(), false, permit) && !thread.mustYieldForPause();
         if (!goOn || !pass.isCurrent() || permit.isWanted()) {
           return false;
         }
@@ -115,7 +116,7 @@ final class CopyAction implements SyncThread.Action {
     List<SectorRange> batch = windows.enter(ranges);
     batchBytes = SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES;
     try {
-      boolean done = Side.bySide(batch, pass::copy, env).stream().allMatch(each -> each);
+      boolean done = ParallelRanges.runAll(batch, pass::copy, env).stream().allMatch(each -> each);
       position = batch.getLast().end();
       return done;
     } catch (DeviceException e) {
@@ -123,7 +124,7 @@ final class CopyAction implements SyncThread.Action {
         throw e;
       }
       if (pass.action() == SyncWork.Action.RECOVERY) {
-        pass.giveUpFilling(e);
+        pass.failRebuild(e);
         throw e;
       }
       unreadable = unreadable == null ? e : unreadable;

@@ -17,7 +17,7 @@ final class Pace {
    * The time constant of the moving average. Older measurements hardly affect the speed from which
    * users estimate the completion time.
    */
-  private static final double MEMORY = 20.0 * SECOND;
+  private static final double AVERAGING_NANOS = 20.0 * SECOND;
 
   private final Env env;
   private final LongSupplier clientRequests;
@@ -26,8 +26,8 @@ final class Pace {
   private long due;
   private long windowStart;
   private long windowBytes;
-  private double latelyBytes;
-  private double latelyNanos;
+  private double recentBytes;
+  private double recentNanos;
   private volatile long bytesPerSecond;
 
   /**
@@ -44,7 +44,7 @@ final class Pace {
   }
 
   /** Returns how many nanoseconds to pause after transferring the given number of bytes. */
-  long restAfter(long bytes, SyncSpeed limits) {
+  long pauseNanosAfter(long bytes, SyncSpeed limits) {
     long now = env.ticker().read();
     measure(now, bytes);
     if (!limits.equals(lastLimits)) {
@@ -74,10 +74,10 @@ final class Pace {
       bytesPerSecond = (long) ((double) windowBytes * SECOND / elapsed);
     }
     if (elapsed >= SECOND) {
-      double kept = MEMORY / (MEMORY + elapsed);
-      latelyBytes = kept * latelyBytes + windowBytes;
-      latelyNanos = kept * latelyNanos + elapsed;
-      bytesPerSecond = (long) (latelyBytes * SECOND / latelyNanos);
+      double kept = AVERAGING_NANOS / (AVERAGING_NANOS + elapsed);
+      recentBytes = kept * recentBytes + windowBytes;
+      recentNanos = kept * recentNanos + elapsed;
+      bytesPerSecond = (long) (recentBytes * SECOND / recentNanos);
       windowStart = now;
       windowBytes = 0;
     }

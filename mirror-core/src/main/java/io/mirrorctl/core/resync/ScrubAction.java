@@ -5,7 +5,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Mismatch;
 import io.mirrorctl.core.array.Scrubbing;
-import io.mirrorctl.core.array.internal.integrity.ChecksumWork;
+import io.mirrorctl.core.array.internal.integrity.ChecksumMaintenance;
 import io.mirrorctl.core.array.internal.integrity.DamageLog;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
@@ -24,7 +24,7 @@ final class ScrubAction implements SyncThread.Action {
   private final Scrubbing scrubbing;
   private final DamageLog damage;
   private final boolean isResumable;
-  private final ChecksumWork checksums;
+  private final ChecksumMaintenance checksums;
   private final Scrubbing.Correction correction;
   private final Pace pace;
   private final SyncThread thread;
@@ -78,7 +78,7 @@ final class ScrubAction implements SyncThread.Action {
    * run again.
    */
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
-    Windows windows = thread.windows(permit, scrubbing::ahead);
+    WindowAnnouncer windows = thread.windows(permit, scrubbing::ahead);
     try {
       Optional<ScrubReport> report = check(permit, windows);
       checkpoint();
@@ -97,11 +97,11 @@ final class ScrubAction implements SyncThread.Action {
     }
   }
 
-  private Optional<ScrubReport> check(ClusterPort.Permit permit, Windows windows)
+  private Optional<ScrubReport> check(ClusterPort.Permit permit, WindowAnnouncer windows)
       throws IOException, InterruptedException {
     for (List<SectorRange> next = batch(); !next.isEmpty(); next = batch()) {
       List<SectorRange> batch = windows.enter(next);
-      Side.bySide(batch, range -> scrubbing.check(range, correction), env)
+      ParallelRanges.runAll(batch, range -> scrubbing.check(range, correction), env)
           .forEach(mismatches -> mismatches.forEach(this::add));
       position = Math.min(batch.getLast().end(), scrubbing.sizeSectors());
       checksums.checkpoint();
@@ -109,11 +109,12 @@ final class ScrubAction implements SyncThread.Action {
         checkpoint();
       }
       SyncSpeed limits = thread.speed();
-      long rest = pace.restAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
-      if (!thread.rest(windows.rest(rest, position), limits, true, permit)) {
+      long rest =
+          pace.pauseNanosAfter(SyncThread.sectors(batch) * SectorRange.SECTOR_BYTES, limits);
+      if (!thread.throttle(windows.prepareToPause(rest, position), limits, true, permit)) {
         return Optional.of(report(false));
       }
-      if (thread.isCopyWaiting() || permit.isWanted() || thread.makesWay()) {
+      if (thread.isCopyWaiting() || permit.isWanted() || thread.mustYieldForPause()) {
         return Optional.empty();
       }
     }

@@ -35,15 +35,15 @@ public final class SyncThread implements AutoCloseable {
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   /** The interval at which a sleeping thread checks whether its permit has been requested. */
-  private static final long LOOK_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
   /** Work that cannot start yet is checked again after this time, or when the thread is woken. */
-  private static final long NOT_YET_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long RECHECK_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   private final MirrorArray array;
   private final ClusterPort cluster;
   private final Env env;
-  private final FillAction fill;
+  private final ChecksumComputeAction fill;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition changed = lock.newCondition();
   private final CountDownLatch ended = new CountDownLatch(1);
@@ -53,7 +53,7 @@ public final class SyncThread implements AutoCloseable {
   private boolean woken = true;
 
   /** Whether the last pass failed. The next pass is then due at the ticker time {@code retryAt}. */
-  private boolean resting;
+  private boolean backingOff;
 
   private long retryAt;
   private ScrubRequest requested;
@@ -74,7 +74,7 @@ public final class SyncThread implements AutoCloseable {
     this.array = array;
     this.cluster = cluster;
     this.env = env;
-    this.fill = new FillAction(array, cluster.isShared(), this, env);
+    this.fill = new ChecksumComputeAction(array, cluster.isShared(), this, env);
   }
 
   /** Starts the thread. Does nothing for an array that was assembled read-only. */
@@ -246,8 +246,8 @@ public final class SyncThread implements AutoCloseable {
             | Error e) { // A shortage of memory or threads is temporary, so keep running.
           LOG.log(Level.ERROR, "sync of " + array.name() + " failed", e);
           failRequested(new IOException("the check or repair failed: " + e, e));
-          restFor(RETRY_NANOS);
-          fill.rest();
+          backOffFor(RETRY_NANOS);
+          fill.pause();
         }
       }
     } catch (InterruptedException e) {
@@ -279,7 +279,7 @@ public final class SyncThread implements AutoCloseable {
           return true;
         }
         long rest = retryAt - env.ticker().read();
-        if (resting && !paused && rest > 0) {
+        if (backingOff && !paused && rest > 0) {
           env.await(lock, changed, rest);
         } else {
           changed.await();
@@ -296,7 +296,7 @@ public final class SyncThread implements AutoCloseable {
    * has changed or the retry delay has passed. The caller must hold the lock.
    */
   private boolean isCopyDue() {
-    boolean tooEarly = resting && !woken && env.ticker().read() < retryAt;
+    boolean tooEarly = backingOff && !woken && env.ticker().read() < retryAt;
     if (tooEarly || array.sync().isHeld()) {
       return false;
     }
@@ -326,7 +326,7 @@ public final class SyncThread implements AutoCloseable {
       copyDue = isCopyDue();
       if (copyDue) {
         woken = false;
-        resting = false;
+        backingOff = false;
       }
     } finally {
       lock.unlock();
@@ -353,7 +353,7 @@ public final class SyncThread implements AutoCloseable {
       if (pass.isPresent()) {
         copy(new CopyAction(pass.get(), permit, new Pace(env, array::clientRequests), this, env));
       } else if (copyDue && !isDone()) {
-        restFor(NOT_YET_NANOS);
+        backOffFor(RECHECK_NANOS);
       } else if (request != null) {
         scrub(request, permit);
       } else if (isFillDue()) {
@@ -465,13 +465,13 @@ public final class SyncThread implements AutoCloseable {
 
   private void failed(String what, IOException cause) {
     LOG.log(Level.WARNING, "{0} of {1} failed: {2}", what, array.name(), cause.getMessage());
-    fill.rest();
-    restFor(RETRY_NANOS);
+    fill.pause();
+    backOffFor(RETRY_NANOS);
   }
 
-  private void restFor(long nanos) {
+  private void backOffFor(long nanos) {
     update(() -> {
-      resting = true;
+      backingOff = true;
       retryAt = env.ticker().read() + nanos;
     });
   }
@@ -484,21 +484,22 @@ public final class SyncThread implements AutoCloseable {
    *     sleep
    * @return false if the action has to end
    */
-  boolean rest(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)
+  boolean throttle(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)
       throws InterruptedException {
     lock.lock();
     try {
       long end = env.ticker().read() + nanos;
       long left = nanos;
-      while (!isToEnd(scrub)
+      while (!shouldStop(scrub)
           && !array.sync().isHeld()
           && !permit.isWanted()
           && !(paused && cluster.isShared())
           && (paused || (left > 0 && limits.equals(speed)))) {
-        env.await(lock, changed, paused ? LOOK_NANOS : Math.min(left, LOOK_NANOS));
+        env.await(
+            lock, changed, paused ? POLL_INTERVAL_NANOS : Math.min(left, POLL_INTERVAL_NANOS));
         left = end - env.ticker().read();
       }
-      return !isToEnd(scrub);
+      return !shouldStop(scrub);
     } finally {
       lock.unlock();
     }
@@ -508,11 +509,11 @@ public final class SyncThread implements AutoCloseable {
    * Returns whether the action has to end because this node is paused on a shared array, where it
    * must not keep other nodes from copying.
    */
-  boolean makesWay() {
+  boolean mustYieldForPause() {
     return cluster.isShared() && isPaused();
   }
 
-  private boolean isToEnd(boolean scrub) {
+  private boolean shouldStop(boolean scrub) {
     return stopping || (scrub && scrubCancelled);
   }
 
@@ -520,8 +521,10 @@ public final class SyncThread implements AutoCloseable {
    * Returns the resync windows through which an action announces its ranges to other nodes, if
    * there are any.
    */
-  Windows windows(ClusterPort.Permit permit, Windows.Course course) {
-    return cluster.isShared() ? new Windows.Announced(permit, course, env) : new Windows.None();
+  WindowAnnouncer windows(ClusterPort.Permit permit, WindowAnnouncer.Lookahead course) {
+    return cluster.isShared()
+        ? new WindowAnnouncer.Announced(permit, course, env)
+        : new WindowAnnouncer.None();
   }
 
   /** The number of ranges that are copied or compared in parallel. */

@@ -50,7 +50,7 @@ class ArrayCreationTest {
   }
 
   @Test
-  void whicheverWriteFailsNoDiskIsAMemberOfHalfAnArray() throws IOException {
+  void whicheverWriteFailsNoDiskIsLeftInAPartlyCreatedArray() throws IOException {
     int failing = 0;
     List<SimDisk> disks = membersOfAnother();
     List<byte[]> before = disks.stream().map(ArrayCreationTest::contents).toList();

@@ -3,13 +3,13 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.array.internal.atomic.RedoReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.io.RangeLock;
-import io.mirrorctl.core.array.internal.io.ReaderChoice;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.io.SuspendList;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
-import io.mirrorctl.core.array.internal.membership.SilentDisks;
 import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.membership.UnresponsiveDisks;
 import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 
@@ -25,7 +25,7 @@ public final class ArrayInternals {
     return new ArrayInternals(array);
   }
 
-  public DiskWatch watch() {
+  public DiskWatchdog watch() {
     return array.watch;
   }
 
@@ -33,11 +33,11 @@ public final class ArrayInternals {
     return array.members;
   }
 
-  public SilentDisks silent() {
+  public UnresponsiveDisks silent() {
     return array.silent;
   }
 
-  public ReaderChoice readers() {
+  public ReadMemberSelector readers() {
     return array.readers;
   }
 

@@ -28,7 +28,7 @@ class ArrayNoteTest {
 
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
-  void eachDiskHasItAndItOutlivesTheArraysUse(BitmapKind kind) throws IOException {
+  void eachDiskStoresTheNoteAndItSurvivesARestart(BitmapKind kind) throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(kind, 2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       assertThat(text(mirror)).isEmpty();
@@ -44,7 +44,7 @@ class ArrayNoteTest {
   }
 
   @Test
-  void takenBackItIsGone() throws IOException {
+  void aNoteCanBeRemoved() throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       assertThat(mirror.array().note().write("text")).isPositive();
@@ -57,7 +57,7 @@ class ArrayNoteTest {
   }
 
   @Test
-  void aDiskThatComesLaterHasItToo() throws Exception {
+  void aDiskThatIsAddedLaterGetsTheNote() throws Exception {
     List<SimDisk> disks = ArrayRig.newDisks(2);
     var third = new SimDisk("third", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
@@ -80,7 +80,7 @@ class ArrayNoteTest {
 
   /** This happens when a removed disk returns with its old note. */
   @Test
-  void theNewestCounts() throws IOException {
+  void theNewestNoteWins() throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       assertThat(mirror.array().note().write("old")).isPositive();
@@ -93,16 +93,16 @@ class ArrayNoteTest {
   }
 
   @Test
-  void aTextThatIsTooLongLeavesNone() throws IOException {
+  void aTextThatIsTooLongLeavesNoNote() throws IOException {
     try (LocalMirror mirror = ArrayRig.assemble(ArrayRig.newDisks(2))) {
       assertThat(mirror.array().note().write("text")).isPositive();
-      assertThat(mirror.array().note().write("x".repeat(NoteArea.MOST_BYTES + 1))).isZero();
+      assertThat(mirror.array().note().write("x".repeat(NoteArea.MAX_TEXT_BYTES + 1))).isZero();
       assertThat(text(mirror)).isEmpty();
     }
   }
 
   @Test
-  void aDiskThatCannotTakeItIsFailedAndTheLastOneRefusesIt() throws IOException {
+  void aDiskThatCannotStoreTheNoteIsFailedUnlessItIsTheLast() throws IOException {
     List<SimDisk> disks = ArrayRig.newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       disks.get(0).inject(SimFault.writes(PLACE, IoFailure.MEDIUM));

@@ -14,7 +14,7 @@ import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -214,7 +214,7 @@ public final class ArrayRig {
   }
 
   public static Superblock superblock(SimDisk disk) throws IOException {
-    return ((SuperblockRead.Valid) MemberMetadata.read(disk).superblock()).superblock();
+    return ((SuperblockReadResult.Valid) MemberMetadata.read(disk).superblock()).superblock();
   }
 
   /** Writes a modified superblock to the disk, as if it had always been there. */

@@ -3,8 +3,8 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.member.Candidate;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
@@ -24,12 +24,12 @@ public final class BitmapCoverage {
   /** Throws an error that names the chunk if the invariant is violated. */
   static void check(List<SimDisk> disks) throws IOException {
     AssemblyPlan plan = plan(disks);
-    List<Candidate> inSync =
+    List<CandidateDisk> inSync =
         plan.placed().stream()
             .filter(AssemblyPlan.Placed::isInSync)
             .map(AssemblyPlan.Placed::candidate)
             .toList();
-    for (Candidate one : inSync) {
+    for (CandidateDisk one : inSync) {
       for (AssemblyPlan.Placed other : plan.placed()) {
         if (other.isInSync() || mayComeBackByBitmap(other, inSync)) {
           checkDifferencesAreDirty(one, other.candidate(), inSync);
@@ -40,17 +40,17 @@ public final class BitmapCoverage {
 
   /** Returns the plan of an assembly of the disks with --run. */
   public static AssemblyPlan plan(List<SimDisk> disks) throws IOException {
-    List<Candidate> candidates = new ArrayList<>();
+    List<CandidateDisk> candidates = new ArrayList<>();
     for (SimDisk disk : disks) {
-      candidates.add(Candidate.read(disk));
+      candidates.add(CandidateDisk.read(disk));
     }
     return AssemblyPlan.of(candidates, ArrayOptions.DEFAULT.withRun(true).withForce(true), true);
   }
 
-  private static boolean mayComeBackByBitmap(AssemblyPlan.Placed place, List<Candidate> inSync)
+  private static boolean mayComeBackByBitmap(AssemblyPlan.Placed place, List<CandidateDisk> inSync)
       throws IOException {
     long cleared = 0;
-    for (Candidate candidate : inSync) {
+    for (CandidateDisk candidate : inSync) {
       for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {
         cleared = Math.max(cleared, slot(candidate, slot).header().eventsCleared());
       }
@@ -61,14 +61,14 @@ public final class BitmapCoverage {
     return wasInSync && own.events() >= cleared;
   }
 
-  private static SlotImage slot(Candidate candidate, int slot) throws IOException {
+  private static SlotImage slot(CandidateDisk candidate, int slot) throws IOException {
     assertThat(candidate.metadata().bitmapHeaders().get(slot))
-        .isInstanceOf(BitmapHeaderRead.Valid.class);
+        .isInstanceOf(BitmapHeaderReadResult.Valid.class);
     return candidate.metadata().readSlot(candidate.device(), slot);
   }
 
   private static void checkDifferencesAreDirty(
-      Candidate one, Candidate other, List<Candidate> inSync) throws IOException {
+      CandidateDisk one, CandidateDisk other, List<CandidateDisk> inSync) throws IOException {
     byte[] data = ArrayRig.data((SimDisk) one.device());
     byte[] otherData = ArrayRig.data((SimDisk) other.device());
     int chunk = Math.toIntExact(slot(one, 0).geometry().chunkBytes());
@@ -77,7 +77,7 @@ public final class BitmapCoverage {
       if (Arrays.mismatch(data, at, until, otherData, at, until) < 0) {
         continue;
       }
-      for (Candidate holder : inSync) {
+      for (CandidateDisk holder : inSync) {
         assertThat(isDirty(holder, at / chunk))
             .as(
                 "%s and %s differ in chunk %d; its bit on %s",
@@ -88,7 +88,7 @@ public final class BitmapCoverage {
   }
 
   /** Returns whether the chunk is dirty in any slot. */
-  private static boolean isDirty(Candidate holder, int chunk) throws IOException {
+  private static boolean isDirty(CandidateDisk holder, int chunk) throws IOException {
     for (int slot = 0; slot < holder.metadata().bitmapHeaders().size(); slot++) {
       if (slot(holder, slot).isDirty(chunk)) {
         return true;

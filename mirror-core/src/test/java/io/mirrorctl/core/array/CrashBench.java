@@ -66,7 +66,7 @@ public final class CrashBench {
                 List.of(),
                 List.of(),
                 kind,
-                DiskSharers.SLOTS,
+                InProcessTestCluster.SLOTS,
                 kind == BitmapKind.CLUSTERED ? "c" : "",
                 CHUNK_SECTORS * 512L,
                 0,

@@ -267,7 +267,7 @@ final class CrashRun {
           int[] least = oracle.beforeRead(first, count);
           ByteBuffer data = ByteBuffer.allocate(count * 512);
           device(mirror, random).read(first * 512L, data);
-          oracle.sawAll(first, data.array(), least);
+          oracle.checkRead(first, data.array(), least);
         }
         default -> change(mirror, first + number, false, random);
       }
@@ -287,7 +287,7 @@ final class CrashRun {
       int[] least = oracle.beforeRead(first, 8);
       ByteBuffer data = ByteBuffer.allocate(8 * 512);
       device(mirror, random).read(first * 512L, data);
-      oracle.sawAll(first, data.array(), least);
+      oracle.checkRead(first, data.array(), least);
     }
   }
 
@@ -362,7 +362,7 @@ final class CrashRun {
       if (end == End.POWER) {
         disk.powerCut(random);
       } else {
-        disk.programDies(random);
+        disk.crashProgram(random);
       }
     }
     operationsLeft.set(Integer.MAX_VALUE);
@@ -391,7 +391,7 @@ final class CrashRun {
       }
     }
     disk.close();
-    disk.putBack(older.snapshot());
+    disk.restore(older.snapshot());
     disks.set(older.disk(), disk.reopen());
   }
 

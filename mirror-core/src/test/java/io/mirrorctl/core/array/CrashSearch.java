@@ -14,7 +14,7 @@ import java.util.function.UnaryOperator;
 final class CrashSearch {
   private final List<DiskImage> created;
   private final UnaryOperator<BlockDevice> planted;
-  private final PowerBack powerBack;
+  private final PowerCutRecoveryChecker powerBack;
   private long workloads;
   private long cuts;
 
@@ -28,7 +28,7 @@ final class CrashSearch {
     disks.add(new SimDisk(CrashWorkload.NEW_DISK, CrashBench.DISK_BYTES));
     this.created = disks.stream().map(DiskImage::of).toList();
     this.planted = planted;
-    this.powerBack = new PowerBack(kind);
+    this.powerBack = new PowerCutRecoveryChecker(kind);
   }
 
   /** Returns all workloads with the given number of operations that need no new disk. */

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Trace;
@@ -19,7 +19,7 @@ import org.junit.jupiter.params.provider.EnumSource;
 /**
  * Runs {@link CrashRun} for many seeds, and for arrays with a planted bug, which it must detect.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class CrashTest {
   private static final long DATA_START = 1 << 20;
   private static final long SLOTS_START = 8192;
@@ -63,7 +63,7 @@ class CrashTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void aDiskThatIsPutBackToAnOlderStateOfTheSameLifeIsFilledAgain(BitmapKind kind) {
+  void aDiskRevertedToAnOlderStateOfTheSameRunIsRebuilt(BitmapKind kind) {
     for (CrashRun.End end : CrashRun.End.values()) {
       Seeds.of(60)
           .forEach(seed -> new CrashRun(seed, end, kind, UnaryOperator.identity(), true).run());
@@ -92,7 +92,8 @@ class CrashTest {
   }
 
   private static Optional<String> complaintOfOlderDisk(CrashRun.End end, UnaryOperator<Trace> lie) {
-    return complaint(BitmapKind.INTERNAL, end, 1000, disk -> new TraceLiar(disk, lie), true);
+    return complaint(
+        BitmapKind.INTERNAL, end, 1000, disk -> new TraceCorruptingDevice(disk, lie), true);
   }
 
   @Tag("slow")

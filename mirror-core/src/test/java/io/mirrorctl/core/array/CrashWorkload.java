@@ -4,7 +4,7 @@ import com.google.common.collect.Sets;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -92,7 +92,7 @@ final class CrashWorkload {
   private void start() throws IOException {
     members.clear();
     for (int i = 0; i < disks.size(); i++) {
-      if (MemberMetadata.read(disks.get(i)).superblock() instanceof SuperblockRead.Valid) {
+      if (MemberMetadata.read(disks.get(i)).superblock() instanceof SuperblockReadResult.Valid) {
         members.add(disk(i));
       }
     }
@@ -197,7 +197,7 @@ final class CrashWorkload {
    *
    * @return the number checked
    */
-  long judge(PowerBack powerBack) throws IOException {
+  long judge(PowerCutRecoveryChecker powerBack) throws IOException {
     CrashPoints points =
         new CrashPoints(
             before, (left, promised) -> powerBack.check(left, oracle, promised, !everFailed));

@@ -74,7 +74,7 @@ class CreationTimeTest {
   @Test
   void theNextChangeMigratesARunningCluster() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
-    try (var cluster = new DiskSharers(disks)) {
+    try (var cluster = new InProcessTestCluster(disks)) {
       cluster.joinIdle();
       legacy(disks);
       cluster.joinIdle().array().members().growSize(2048, true, false);

@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Set;
@@ -45,7 +45,7 @@ final class EarlyClearing extends ForwardingDevice {
     if (offset == SUPERBLOCK
         && SuperblockCodec.decode(
                 from.duplicate().rewind(), Superblock.SUPER_OFFSET, sizeBytes() / 512)
-            instanceof SuperblockRead.Valid(Superblock superblock)) {
+            instanceof SuperblockReadResult.Valid(Superblock superblock)) {
       filling.set(!(AssemblyPlan.activeState(superblock) instanceof MemberState.InSync));
     }
   }

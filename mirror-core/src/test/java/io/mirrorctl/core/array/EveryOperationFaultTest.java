@@ -149,7 +149,7 @@ class EveryOperationFaultTest {
     int[] least = oracle.beforeRead(first, count);
     ByteBuffer data = ByteBuffer.allocate(count * 512);
     device.read(first * 512L, data);
-    oracle.sawAll(first, data.array(), least);
+    oracle.checkRead(first, data.array(), least);
   }
 
   private static void checkData(List<SimDisk> disks, SectorOracle oracle, int operation)

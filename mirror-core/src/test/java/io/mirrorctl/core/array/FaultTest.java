@@ -62,7 +62,7 @@ class FaultTest {
   // ---- reads
 
   @Test
-  void aReadErrorIsMendedFromTheOtherMemberAndCounted() throws Exception {
+  void aReadErrorIsRepairedFromTheOtherMemberAndCounted() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
@@ -134,7 +134,7 @@ class FaultTest {
   }
 
   @Test
-  void aMemberThatCannotBeMendedIsFailed() throws Exception {
+  void aMemberThatCannotBeRepairedIsFailed() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 4096);
@@ -147,7 +147,7 @@ class FaultTest {
   }
 
   @Test
-  void aMemberThatCouldNotBeMendedGetsTheSectorWhenItComesBack() throws Exception {
+  void aMemberThatCouldNotBeRepairedGetsTheSectorWhenItReturns() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 4096);
@@ -491,7 +491,7 @@ class FaultTest {
   }
 
   @Test
-  void aMemberThatIsBeingFilledIsNeverFresherThanTheOnlyOneInSync() throws Exception {
+  void aRebuildingMemberIsNeverFresherThanTheOnlyInSyncMember() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.sync().pause();
@@ -502,7 +502,7 @@ class FaultTest {
       SimDisk added = new SimDisk("disk2", ArrayRig.DISK_BYTES);
       assertThatThrownBy(() -> mirror.array().members().add(added, false))
           .isInstanceOf(IOException.class);
-      disks.forEach(disk -> disk.programDies(new Random(1)));
+      disks.forEach(disk -> disk.crashProgram(new Random(1)));
     } catch (IOException e) {
       // The process has died.
     }

@@ -70,7 +70,7 @@ public final class NodeDisk implements VolatileDevice {
   }
 
   @Override
-  public void hurry() {
+  public void cancelRetryExtension() {
     hurried = true;
   }
 
@@ -79,7 +79,7 @@ public final class NodeDisk implements VolatileDevice {
   }
 
   @Override
-  public void admitBy(Admission next) {
+  public void setAdmission(Admission next) {
     admission = next;
   }
 

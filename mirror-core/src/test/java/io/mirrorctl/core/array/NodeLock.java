@@ -6,7 +6,7 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.Optional;
 
-/** A lock that one node of a {@link DiskSharers} has at a time, in the order of asking. */
+/** A lock that one node of a {@link InProcessTestCluster} has at a time, in the order of asking. */
 public final class NodeLock {
   /** A place in the queue; whose is the first has the lock. */
   public static final class Ticket {

@@ -51,7 +51,7 @@ public final class RestartingDisk implements VolatileDevice {
   }
 
   @Override
-  public synchronized void admitBy(Admission next) {
+  public synchronized void setAdmission(Admission next) {
     admission = next;
   }
 

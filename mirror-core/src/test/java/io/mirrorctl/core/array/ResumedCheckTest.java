@@ -5,7 +5,7 @@ import static io.mirrorctl.core.array.ChecksumBench.once;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.LocalMirror;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -15,7 +15,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** The position of a check survives a restart, and never hides a difference. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class ResumedCheckTest {
   private static final long FIRST_BATCH_SECTORS = 8192;
 

@@ -15,7 +15,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.internal.metadata.SlotStorage;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -37,7 +37,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests an array that several healthy nodes use. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedArrayTest {
   /**
@@ -50,7 +50,7 @@ class SharedArrayTest {
     for (SimDisk disk : disks) {
       ArrayRig.rewrite(disk, superblock -> superblock.keepsRedo(true));
     }
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       assertThat(cluster.join().array().isReadOnly()).isFalse();
       for (SimDisk disk : disks) {
         assertThat(ArrayRig.superblock(disk).keepsRedo()).isFalse();
@@ -61,7 +61,7 @@ class SharedArrayTest {
   @Test
   void whatOneNodeWroteAnotherReads() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       var left =
@@ -93,7 +93,7 @@ class SharedArrayTest {
     List<SimDisk> disks =
         List.of(new SimDisk("disk0", 8 << 20, 512), new SimDisk("disk1", 8 << 20, 4096));
     ArrayRig.createArray(BitmapKind.CLUSTERED, disks);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       var device = cluster.join().array().device();
       assertThat(device.blockSizes().minimum()).isEqualTo(4096);
       List<SharedRig.Work> requests =
@@ -116,7 +116,7 @@ class SharedArrayTest {
   @Test
   void aMemberThatFailsOnOneNodeIsFaultyOnAllBeforeTheWriteReturns() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
@@ -145,7 +145,7 @@ class SharedArrayTest {
   void aReadNeverGoesBackWhenAMemberFails() throws Exception {
     for (int round = 0; round < 20; round++) {
       List<SimDisk> disks = clustered(3);
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode one = cluster.joinIdle();
         TestNode two = cluster.joinIdle();
         AtomicBoolean stop = new AtomicBoolean();
@@ -183,7 +183,7 @@ class SharedArrayTest {
   void whenTwoNodesLoseDifferentMembersOneStays() throws Exception {
     for (int round = 0; round < 30; round++) {
       List<SimDisk> disks = clustered(2);
-      DiskSharers cluster = new DiskSharers(disks);
+      InProcessTestCluster cluster = new InProcessTestCluster(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
@@ -238,7 +238,7 @@ class SharedArrayTest {
   @Test
   void aDegradedWriteInFlightIsOverBeforeTheMemberComesBack() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.joinIdle();
       one.fail(1);
@@ -260,13 +260,13 @@ class SharedArrayTest {
   @Test
   void aMemberThatComesBackHasTheSlotsOfAllNodes() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       one.write(90L * CHUNK, 1, CHUNK);
       one.fail(1);
       two.write(4L * CHUNK, 2, CHUNK);
-      for (int slot = 0; slot < DiskSharers.SLOTS; slot++) {
+      for (int slot = 0; slot < InProcessTestCluster.SLOTS; slot++) {
         var area =
             SlotStorage.area(
                 cluster.superblock(1),
@@ -275,7 +275,7 @@ class SharedArrayTest {
         disks.get(1).corrupt(area.pageOffsetBytes(slot, 0) + 512, ArrayRig.bytes(0x55, 512));
       }
       one.reAdd(1);
-      for (int slot = 0; slot < DiskSharers.SLOTS; slot++) {
+      for (int slot = 0; slot < InProcessTestCluster.SLOTS; slot++) {
         assertThat(cluster.slot(1, slot).dirtyRanges())
             .as("slot %d", slot)
             .isEqualTo(cluster.slot(0, slot).dirtyRanges());
@@ -302,7 +302,7 @@ class SharedArrayTest {
   private static void failAndReturn(List<Integer> order) throws Exception {
     List<SimDisk> disks = ArrayRig.smallDisks(3);
     ArrayRig.createArray(BitmapKind.CLUSTERED, disks);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       for (int what : order) {
@@ -345,9 +345,9 @@ class SharedArrayTest {
   }
 
   @Test
-  void whoJoinsBesideALiveNodeTouchesOnlyItsOwnSlot() throws Exception {
+  void aNodeThatJoinsALiveNodeTouchesOnlyItsOwnSlot() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       one.write(4L * CHUNK, 1, CHUNK);
       disks.forEach(SimDisk::clearLog);
@@ -377,7 +377,7 @@ class SharedArrayTest {
   @Test
   void resyncOffsetIsZeroWhileNodesUseTheArrayAndMaxAfterTheLast() throws Exception {
     List<SimDisk> disks = clustered(2);
-    DiskSharers cluster = new DiskSharers(disks);
+    InProcessTestCluster cluster = new InProcessTestCluster(disks);
     assertThat(cluster.superblock(0).resyncOffset()).isEqualTo(Superblock.MAX_SECTOR);
     TestNode one = cluster.joinIdle();
     assertOffset(cluster, 0);
@@ -396,7 +396,7 @@ class SharedArrayTest {
     assertThat(cluster.superblock(0).resyncOffset()).as("not all roles in sync").isZero();
   }
 
-  private static void assertOffset(DiskSharers cluster, long offset) throws Exception {
+  private static void assertOffset(InProcessTestCluster cluster, long offset) throws Exception {
     assertThat(cluster.superblock(0).resyncOffset()).isEqualTo(offset);
     assertThat(cluster.superblock(1).resyncOffset()).isEqualTo(offset);
   }
@@ -405,9 +405,9 @@ class SharedArrayTest {
    * R20: another node may join between the last node's final superblock update and its departure.
    */
   @Test
-  void whoComesBesideTheLastLeaverSetsResyncOffsetBack() throws Exception {
+  void aNodeThatJoinsWhileTheLastOneLeavesResetsResyncOffset() throws Exception {
     List<SimDisk> disks = clustered(2);
-    DiskSharers cluster = new DiskSharers(disks);
+    InProcessTestCluster cluster = new InProcessTestCluster(disks);
     TestNode one = cluster.joinIdle();
     one.write(0, 1, CHUNK);
     one.close();

@@ -37,7 +37,7 @@ class SharedBadBlockLogTest {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     spoil(disks.get(0), 5L * CHUNK, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -71,7 +71,7 @@ class SharedBadBlockLogTest {
     log(bad, BadBlockLog.of(all));
     long last = 2L * entries * PIECE;
     spoil(bad, last - PIECE, 4 * PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(last, 1, PIECE);
@@ -93,7 +93,7 @@ class SharedBadBlockLogTest {
       all.add(ArrayRig.onDisk(bad, 2L * i * PIECE, PIECE));
     }
     log(bad, BadBlockLog.of(all));
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       one.write(PIECE, 1, PIECE);
       long events = ArrayRig.superblock(bad).events();
@@ -121,7 +121,7 @@ class SharedBadBlockLogTest {
     bad.inject(
         SimFault.writes(
             new SectorRange(behindBitmap, ArrayRig.dataStart(bad) / 512 + 8), IoFailure.MEDIUM));
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -136,7 +136,7 @@ class SharedBadBlockLogTest {
     List<SimDisk> disks = withLogs(2);
     SimDisk bad = disks.get(0);
     spoil(bad, 0, 4L << 20);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       for (int i = 0; i < 3; i++) {
         BadBlockLog before = logged(bad);
@@ -160,7 +160,7 @@ class SharedBadBlockLogTest {
   void whatTheOthersLostInTheSameChangeIsNotLogged() throws Exception {
     List<SimDisk> disks = withLogs(2);
     long offset = 3L << 20;
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(offset, 1, CHUNK);
@@ -185,7 +185,7 @@ class SharedBadBlockLogTest {
     SimDisk bad = disks.get(0);
     spoil(bad, 0, PIECE);
     spoil(bad, 2 * PIECE, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, PIECE);
@@ -210,7 +210,7 @@ class SharedBadBlockLogTest {
     for (int unit = 0; unit < 4; unit++) {
       long offset = (long) unit << 20;
       SimDisk bad = disks.get(0);
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode one = cluster.join();
         TestNode two = cluster.join();
         one.write(offset, 1, CHUNK);
@@ -258,7 +258,7 @@ class SharedBadBlockLogTest {
   void withoutALogTheDiskIsFailedAsByLinux() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
     spoil(disks.get(0), 0, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);

@@ -11,7 +11,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -50,7 +50,7 @@ class SharedBadBlocksTest {
   }
 
   static BadBlockLog logged(SimDisk disk) throws IOException {
-    return Candidate.read(disk).badBlocks();
+    return CandidateDisk.read(disk).badBlocks();
   }
 
   static BadBlockLog at(SimDisk disk, long offset, long length) throws IOException {
@@ -64,7 +64,7 @@ class SharedBadBlocksTest {
       List<SimDisk> disks = withLogs(2);
       SimDisk bad = disks.get(0);
       long offset = ((long) unit << 20) + CHUNK;
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode one = cluster.join();
         TestNode two = cluster.join();
         one.write(offset, 1, CHUNK);
@@ -82,7 +82,7 @@ class SharedBadBlocksTest {
             .as("what lies beside it is written")
             .isEqualTo(ArrayRig.bytes(3, PIECE));
       }
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         assertThat(cluster.join().read(offset, CHUNK)).isEqualTo(filled(3));
       }
     }
@@ -99,12 +99,12 @@ class SharedBadBlocksTest {
         "settled 2",
         "resumed 1"
       })
-  void whoDiesWhileItTellsLeavesNobodyWhoReadsOldData(String step) throws Exception {
+  void noNodeReadsOldDataIfTheReportingNodeDies(String step) throws Exception {
     for (int unit = 0; unit < 4; unit++) {
       List<SimDisk> disks = withLogs(2);
       SimDisk bad = disks.get(0);
       long offset = (long) unit << 20;
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode one = cluster.joinIdle();
         TestNode two = cluster.join();
         TestNode three = cluster.join();
@@ -141,7 +141,7 @@ class SharedBadBlocksTest {
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = withLogs(2);
       long offset = (long) (operations % 4) << 20;
-      DiskSharers cluster = new DiskSharers(disks);
+      InProcessTestCluster cluster = new InProcessTestCluster(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       one.write(offset, 1, CHUNK);
@@ -158,7 +158,7 @@ class SharedBadBlocksTest {
         Random random = new Random(operations);
         disks.forEach(disk -> disk.powerCut(random));
         disks = disks.stream().map(SimDisk::reopen).toList();
-        cluster = new DiskSharers(disks);
+        cluster = new InProcessTestCluster(disks);
         two = cluster.join();
       } else if (died) {
         cluster.bury(one);
@@ -184,7 +184,7 @@ class SharedBadBlocksTest {
   @Test
   void aRepairTakesOutWhatTheDiskKeepsAgainAndAllNodesReadItThere() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       spoil(disks.get(0), 0, 2 * PIECE);
@@ -223,7 +223,7 @@ class SharedBadBlocksTest {
   @Test
   void aPlaceThatIsBadOnAllIsAnErrorForItsClientAndFailsNobody() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -252,7 +252,7 @@ class SharedBadBlocksTest {
     for (int unit = 0; unit < 4; unit++) {
       List<SimDisk> disks = withLogs(2);
       long offset = (long) unit << 20;
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode one = cluster.join();
         one.write(offset, 1, CHUNK);
         spoil(disks.get(0), offset, PIECE);
@@ -275,7 +275,7 @@ class SharedBadBlocksTest {
   void wholePiecesAreBad() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), PIECE, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       cluster.join().write(PIECE + 1024, 1, 512);
       assertThat(logged(disks.get(0))).isEqualTo(at(disks.get(0), PIECE, PIECE));
     }
@@ -287,7 +287,7 @@ class SharedBadBlocksTest {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
     spoil(disks.get(1), 5 * PIECE, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -303,7 +303,7 @@ class SharedBadBlocksTest {
   void aNewDiskIsFilledButForWhatNobodyHasAndTheOperatorSaysWhatCountsThere() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -332,7 +332,7 @@ class SharedBadBlocksTest {
   @Test
   void aDiskThatIsBeingFilledIsFailedAndOneThatIsAddedHasALogToo() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -364,7 +364,7 @@ class SharedBadBlocksTest {
   @Test
   void aDiskThatAnotherNodeLosesMeanwhileIsFailedForAll() throws Exception {
     List<SimDisk> disks = withLogs(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       spoil(disks.get(0), 0, PIECE);
@@ -426,7 +426,7 @@ class SharedBadBlocksTest {
   void aRepairComparesWhatLiesBesideABadPlace() throws Exception {
     List<SimDisk> disks = withLogs(2);
     spoil(disks.get(0), 0, PIECE);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       one.write(0, 1, CHUNK);
       one.array().clearIdleBits();

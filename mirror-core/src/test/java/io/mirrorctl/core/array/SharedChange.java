@@ -8,13 +8,15 @@ import java.util.Optional;
 import java.util.OptionalInt;
 import java.util.Set;
 
-/** A change to the member set of all {@link DiskSharers}, performed by one of the nodes. */
+/**
+ * A change to the member set of all {@link InProcessTestCluster}, performed by one of the nodes.
+ */
 final class SharedChange {
-  private final DiskSharers cluster;
+  private final InProcessTestCluster cluster;
   private final TestNode sender;
   private final ClusterPort.SetChange change;
 
-  SharedChange(DiskSharers cluster, TestNode sender, ClusterPort.SetChange change) {
+  SharedChange(InProcessTestCluster cluster, TestNode sender, ClusterPort.SetChange change) {
     this.cluster = cluster;
     this.sender = sender;
     this.change = change;
@@ -58,7 +60,7 @@ final class SharedChange {
       for (TestNode other : cluster.others(sender)) {
         asked.add(other);
         try {
-          other.control().letGo(number);
+          other.control().prepareRemoval(number);
         } catch (IOException e) {
           asked.forEach(node -> node.control().withdraw());
           change.refused(other.slot(), e.getMessage());

@@ -17,7 +17,7 @@ import static io.mirrorctl.core.array.SharedRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -35,7 +35,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests an array that several nodes use, some of which die. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedCrashTest {
   /** Kills the node when its write has reached all disks except the given disk. */
@@ -67,7 +67,7 @@ class SharedCrashTest {
     for (int without = 0; without < 2; without++) {
       for (int unit = 0; unit < 6; unit++) {
         List<SimDisk> disks = clustered(2);
-        try (DiskSharers cluster = DiskSharers.starting(disks)) {
+        try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
           TestNode one = cluster.joinIdle();
           TestNode two = cluster.join();
           long offset = ((long) unit << 20) + CHUNK;
@@ -116,7 +116,7 @@ class SharedCrashTest {
   void oneNodeThatAssemblesCopiesWhatAllTheDeadLeft() throws Exception {
     for (int without = 0; without < 2; without++) {
       List<SimDisk> disks = clustered(2);
-      DiskSharers cluster = DiskSharers.starting(disks);
+      InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
@@ -139,7 +139,7 @@ class SharedCrashTest {
   @Test
   void alsoTheFirstChunkAloneIsTakenOver() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = DiskSharers.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       dieInMidWrite(one, disks, 1, 0, 1);
@@ -160,7 +160,7 @@ class SharedCrashTest {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = clustered(2);
-      DiskSharers cluster = DiskSharers.starting(disks);
+      InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       TestNode three = cluster.join();
@@ -190,7 +190,7 @@ class SharedCrashTest {
   void aTakeoverThatNobodyEndedIsDoneByTheNextNode() throws Exception {
     for (int operations = 1; operations <= 30; operations++) {
       List<SimDisk> disks = clustered(2);
-      DiskSharers cluster = DiskSharers.starting(disks);
+      InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       dieInMidWrite(one, disks, operations % 2, 30L * CHUNK, 1);
@@ -212,7 +212,7 @@ class SharedCrashTest {
   @Test
   void aMemberIsNotActivatedWhenANodeDiedSinceThePassBegan() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = DiskSharers.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode two = cluster.joinIdle();
       TestNode one = cluster.joinIdle();
       TestNode three = cluster.joinIdle();
@@ -237,7 +237,7 @@ class SharedCrashTest {
 
   @Test
   void noRebuildBeginsBeforeTheBitsOfADeadNodeAreKnown() throws Exception {
-    try (DiskSharers cluster = DiskSharers.starting(clustered(2))) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(clustered(2))) {
       TestNode one = cluster.joinIdle();
       TestNode dead = cluster.joinIdle();
       one.fail(1);
@@ -256,7 +256,7 @@ class SharedCrashTest {
 
   @Test
   void aMemberIsNotActivatedWhileAChunkStillNeedsCopying() throws Exception {
-    try (DiskSharers cluster = DiskSharers.starting(clustered(2))) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(clustered(2))) {
       TestNode node = cluster.joinIdle();
       node.fail(1);
       node.write(0, 1, CHUNK);
@@ -269,9 +269,9 @@ class SharedCrashTest {
 
   /** R4: the dead node's bits are not visible yet. */
   @Test
-  void noMemberIsFilledWhileASlotWaitsForItsTakeover() throws Exception {
+  void noMemberIsRebuiltWhileASlotWaitsForItsTakeover() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = DiskSharers.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.joinIdle();
@@ -296,7 +296,7 @@ class SharedCrashTest {
   @Test
   void aMemberThatANodeGaveUpAndThatStaysAllTheSameGetsTheBitsSetMeanwhile() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = DiskSharers.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       var write = new AtomicReference<CompletableFuture<Void>>();
@@ -331,7 +331,7 @@ class SharedCrashTest {
   @Test
   void theWindowOfADeadNodeStaysUntilItsBitsAreTakenOver() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = DiskSharers.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       ClusterPort.Permit permit = one.beginResync();
@@ -346,9 +346,9 @@ class SharedCrashTest {
   }
 
   @Test
-  void aNodeThatDiesWhileItFillsAMemberIsFollowedByAnother() throws Exception {
+  void anotherNodeContinuesTheRebuildOfANodeThatDies() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = DiskSharers.starting(disks)) {
+    try (InProcessTestCluster cluster = InProcessTestCluster.starting(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       one.fail(1);

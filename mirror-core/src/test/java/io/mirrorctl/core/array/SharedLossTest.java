@@ -20,11 +20,11 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedLossTest {
 
-  private static void restart(DiskSharers cluster, int disk) {
+  private static void restart(InProcessTestCluster cluster, int disk) {
     cluster.nodes().forEach(node -> node.disk(disk).breaks(IoFailure.VOLATILE_LOSS));
   }
 
-  private static void assertAllServe(DiskSharers cluster, int nodes) throws Exception {
+  private static void assertAllServe(InProcessTestCluster cluster, int nodes) throws Exception {
     assertThat(cluster.nodes()).hasSize(nodes);
     for (TestNode node : cluster.nodes()) {
       assertThat(node.causeOfDeath()).isNull();
@@ -33,9 +33,9 @@ class SharedLossTest {
   }
 
   @Test
-  void aDiskThatMayHaveLostWritesIsFilledAgainAndNoNodeIsLost() throws Exception {
+  void aDiskThatMayHaveLostWritesIsRebuiltAndNoNodeIsLost() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.write(0, 1, CHUNK);
@@ -51,7 +51,7 @@ class SharedLossTest {
   @Test
   void aChangeThatFindsTheOnlyDiskRestartedIsMadeAllTheSame() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.write(0, 1, CHUNK);
@@ -66,7 +66,7 @@ class SharedLossTest {
   @Test
   void aLossThatOnlyAChangeOfAnotherNodeShowsIsMadeGoodBehindIt() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.write(0, 1, CHUNK);
@@ -84,7 +84,7 @@ class SharedLossTest {
   @Test
   void aFailedDiskWhoseServerWasRestartedComesBackOnAllNodes() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.fail(1);

@@ -43,7 +43,7 @@ class SharedLostSectorsTest {
 
   private SimDisk sick;
   private SimDisk fresh;
-  private DiskSharers cluster;
+  private InProcessTestCluster cluster;
   private TestNode one;
   private TestNode two;
 
@@ -55,7 +55,7 @@ class SharedLostSectorsTest {
   /** Degrades the array to one disk, with a new disk available. */
   private void degrade(List<SimDisk> disks) throws Exception {
     sick = disks.getFirst();
-    cluster = new DiskSharers(disks);
+    cluster = new InProcessTestCluster(disks);
     one = cluster.joinIdle();
     two = cluster.join();
     one.write(0, 7, CHUNK);
@@ -112,13 +112,13 @@ class SharedLostSectorsTest {
     assertHasAllBut(one, FIRST, SECOND);
     assertHasAllBut(two, FIRST, SECOND);
     cluster.close();
-    cluster = new DiskSharers(List.of(sick, fresh));
+    cluster = new InProcessTestCluster(List.of(sick, fresh));
     assertHasAllBut(cluster.join(), FIRST, SECOND);
   }
 
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void aWriteMendsALostSectorForAllNodes(boolean sickOneIsGone) throws Exception {
+  void aWriteRepairsALostSectorForAllNodes(boolean sickOneIsGone) throws Exception {
     rescue();
     if (sickOneIsGone) {
       one.fail(0);
@@ -183,7 +183,7 @@ class SharedLostSectorsTest {
         ArrayRig.assemble(ArrayOptions.DEFAULT.withRun(true).withForce(true), List.of(fresh))) {
       alone.array().changeLogicalBlockSizeAtStop(4096);
     }
-    cluster = new DiskSharers(List.of(fresh.reopen()));
+    cluster = new InProcessTestCluster(List.of(fresh.reopen()));
     two = cluster.join();
     SimDisk large = cluster.bring(new SimDisk("large", ArrayRig.DISK_BYTES, 4096));
     fill(large);
@@ -262,7 +262,7 @@ class SharedLostSectorsTest {
       two.die("no power");
       fresh.powerCut(new Random(operations));
       fresh = fresh.reopen();
-      cluster = new DiskSharers(List.of(fresh));
+      cluster = new InProcessTestCluster(List.of(fresh));
       TestNode three = cluster.join();
       if (died && logged(fresh).equals(both(fresh))) {
         assertHasAllBut(three, FIRST, SECOND);

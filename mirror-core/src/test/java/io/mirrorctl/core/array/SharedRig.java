@@ -173,7 +173,7 @@ public final class SharedRig {
   }
 
   /** Kills the node when it has taken the given step of a member change. */
-  public static void dieAt(DiskSharers cluster, TestNode node, String step) {
+  public static void dieAt(InProcessTestCluster cluster, TestNode node, String step) {
     cluster.steps((sender, at) -> {
       if (sender == node && at.equals(step)) {
         node.die("killed when it had " + at);
@@ -182,7 +182,7 @@ public final class SharedRig {
   }
 
   /** Asserts the state of the disk on all nodes. */
-  public static void assertState(DiskSharers cluster, SimDisk disk, Class<?> state) {
+  public static void assertState(InProcessTestCluster cluster, SimDisk disk, Class<?> state) {
     for (TestNode node : cluster.nodes()) {
       assertThat(node.state(disk.name())).as("on %s", node).isInstanceOf(state);
     }
@@ -192,12 +192,13 @@ public final class SharedRig {
    * Makes every node clear its idle bits, which is possible when all members are identical, and
    * asserts that none remain.
    */
-  public static void assertClean(DiskSharers cluster, List<SimDisk> disks) throws IOException {
+  public static void assertClean(InProcessTestCluster cluster, List<SimDisk> disks)
+      throws IOException {
     for (TestNode node : cluster.nodes()) {
       node.array().clearIdleBits();
     }
     for (int disk = 0; disk < disks.size(); disk++) {
-      for (int slot = 0; slot < DiskSharers.SLOTS; slot++) {
+      for (int slot = 0; slot < InProcessTestCluster.SLOTS; slot++) {
         assertThat(cluster.slot(disk, slot).dirtyRanges())
             .as("bits set in slot %d of disk %d", slot, disk)
             .isEmpty();

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
@@ -43,7 +43,7 @@ final class SharedRun {
   private final Random random;
   private final List<SimDisk> disks;
   private final SectorOracle oracle;
-  private final DiskSharers cluster;
+  private final InProcessTestCluster cluster;
   private final AtomicReference<Throwable> broken = new AtomicReference<>();
   private final AtomicInteger acknowledged = new AtomicInteger();
 
@@ -65,7 +65,7 @@ final class SharedRun {
     this.placesGoBad = !membersFail && places.nextInt(3) > 0;
     this.disks = ArrayRig.smallDisks(2 + random.nextInt(2));
     this.oracle = new SectorOracle((int) ((ArrayRig.SMALL_DISK_BYTES - (1 << 20)) / 512));
-    this.cluster = new DiskSharers(disks);
+    this.cluster = new InProcessTestCluster(disks);
     cluster.looks = membersFail && places.nextBoolean();
   }
 
@@ -87,7 +87,7 @@ final class SharedRun {
                 List.of(),
                 List.of(),
                 BitmapKind.CLUSTERED,
-                DiskSharers.SLOTS,
+                InProcessTestCluster.SLOTS,
                 "c",
                 CHUNK,
                 0,
@@ -177,7 +177,7 @@ final class SharedRun {
       assertExcused(node, e);
       return;
     }
-    oracle.sawAll(first, data, least);
+    oracle.checkRead(first, data, least);
   }
 
   /**
@@ -422,7 +422,7 @@ final class SharedRun {
 
   private boolean isAnyBad() throws IOException {
     for (SimDisk disk : disks) {
-      if (!Candidate.read(disk).badBlocks().isEmpty()) {
+      if (!CandidateDisk.read(disk).badBlocks().isEmpty()) {
         return true;
       }
     }

@@ -1,14 +1,14 @@
 package io.mirrorctl.core.array;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Runs {@link SharedRun} for many seeds. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class SharedRunTest {
   private static void runAll(LongStream seeds) {
     seeds.forEach(seed -> new SharedRun(seed).run());
@@ -22,7 +22,7 @@ class SharedRunTest {
 
   @Tag("nightly")
   @Test
-  void nothingIsLostInThousandsOfLives() {
+  void nothingIsLostInThousandsOfRuns() {
     runAll(LongStream.range(1000, 11_000));
   }
 }

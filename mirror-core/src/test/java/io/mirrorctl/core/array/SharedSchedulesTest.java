@@ -30,7 +30,7 @@ class SharedSchedulesTest {
     for (int unit = 0; unit < 4; unit++) {
       List<SimDisk> disks = clustered(3);
       long offset = (long) unit << 20;
-      try (DiskSharers cluster = new DiskSharers(disks)) {
+      try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
         TestNode writer = cluster.joinIdle();
         TestNode reader = cluster.joinIdle();
         writer.write(offset, 1, CHUNK);

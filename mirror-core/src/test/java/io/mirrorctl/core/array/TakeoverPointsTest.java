@@ -40,7 +40,7 @@ class TakeoverPointsTest {
 
   private static void cutPowerEverywhere(int operations) throws Exception {
     List<DiskImage> created = TakeoverRun.created();
-    PowerBack powerBack = new PowerBack(BitmapKind.CLUSTERED);
+    PowerCutRecoveryChecker powerBack = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
     long cuts = 0;
     for (int length = 1; length <= operations; length++) {
       for (List<Operation> workload : workloads(length)) {
@@ -67,7 +67,7 @@ class TakeoverPointsTest {
   @Tag("slow")
   @Test
   void everyPromiseIsKeptWhenBothLosePowerWhileBothWrite() throws Exception {
-    PowerBack powerBack = new PowerBack(BitmapKind.CLUSTERED);
+    PowerCutRecoveryChecker powerBack = new PowerCutRecoveryChecker(BitmapKind.CLUSTERED);
     long cuts = TakeoverRun.cutPowerWhileBothWrite(TakeoverRun.created(), powerBack);
     System.out.printf(
         "two nodes that write: %d power cuts, %d outcomes, %d of them different%n",

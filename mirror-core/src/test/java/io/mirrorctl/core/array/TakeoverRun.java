@@ -48,7 +48,7 @@ final class TakeoverRun {
   private final List<CutOffDisk> ways = new ArrayList<>();
   private final SectorOracle oracle = new SectorOracle(CrashBench.SECTORS);
   private final DiskLog log = new DiskLog(oracle::promised);
-  private final DiskSharers cluster;
+  private final InProcessTestCluster cluster;
   private final TestNode dying;
   private final TestNode other;
   private int failed = -1;
@@ -61,7 +61,7 @@ final class TakeoverRun {
       disks.add(images.get(i).disk("disk" + i, CrashBench.DISK_BYTES));
     }
     cluster =
-        new DiskSharers(
+        new InProcessTestCluster(
             disks,
             CrashBench.env(log),
             (disk, slot) -> {
@@ -241,7 +241,8 @@ final class TakeoverRun {
    * points.
    */
   static long cutPowerAtEveryPoint(
-      List<DiskImage> images, List<Operation> operations, PowerBack powerBack) throws Exception {
+      List<DiskImage> images, List<Operation> operations, PowerCutRecoveryChecker powerBack)
+      throws Exception {
     TakeoverRun run =
         new TakeoverRun(
             images, List.of(CutOffDisk.End.NEVER, CutOffDisk.End.NEVER), UnaryOperator.identity());
@@ -261,7 +262,8 @@ final class TakeoverRun {
   }
 
   /** Cuts the power while both nodes write, each to a different chunk. */
-  static long cutPowerWhileBothWrite(List<DiskImage> images, PowerBack powerBack) throws Exception {
+  static long cutPowerWhileBothWrite(List<DiskImage> images, PowerCutRecoveryChecker powerBack)
+      throws Exception {
     TakeoverRun run =
         new TakeoverRun(
             images, List.of(CutOffDisk.End.NEVER, CutOffDisk.End.NEVER), UnaryOperator.identity());

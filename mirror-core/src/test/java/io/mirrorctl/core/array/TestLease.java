@@ -30,5 +30,5 @@ public final class TestLease implements IoLease {
   }
 
   @Override
-  public void late(String device, SectorRange range) {}
+  public void reportLateWrite(String device, SectorRange range) {}
 }

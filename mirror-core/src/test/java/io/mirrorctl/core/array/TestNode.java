@@ -16,8 +16,8 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * A node of a {@link DiskSharers} cluster: an array, its cluster port, and the means to simulate
- * the node's death.
+ * A node of a {@link InProcessTestCluster} cluster: an array, its cluster port, and the means to
+ * simulate the node's death.
  */
 public final class TestNode implements ClusterPort {
   public static final SearchTime NO_PATIENCE =
@@ -25,7 +25,7 @@ public final class TestNode implements ClusterPort {
         throw unseen;
       };
 
-  private final DiskSharers cluster;
+  private final InProcessTestCluster cluster;
   private final int slot;
   private final TestLease lease = new TestLease();
   private final List<NodeDisk> disks = new CopyOnWriteArrayList<>();
@@ -53,7 +53,7 @@ public final class TestNode implements ClusterPort {
 
   private volatile String dead;
 
-  public TestNode(DiskSharers cluster, int slot, List<SimDisk> shared) {
+  public TestNode(InProcessTestCluster cluster, int slot, List<SimDisk> shared) {
     this.cluster = cluster;
     this.slot = slot;
     this.ways = new Random(slot);
@@ -71,7 +71,7 @@ public final class TestNode implements ClusterPort {
     sync.start();
   }
 
-  DiskSharers cluster() {
+  InProcessTestCluster cluster() {
     return cluster;
   }
 
@@ -119,7 +119,7 @@ public final class TestNode implements ClusterPort {
 
   /**
    * Ends the node's lease permanently. A test that needs a takeover must call {@link
-   * DiskSharers#bury}.
+   * InProcessTestCluster#bury}.
    */
   public void die(String reason) {
     dead = reason;
@@ -236,7 +236,7 @@ public final class TestNode implements ClusterPort {
       for (TestNode other : cluster.others(this)) {
         if (!other.isDead()
             && other.control().checksums().prepareChange(neededSectors).isPresent()) {
-          throw new RefusedElsewhere(other.slot(), "a member is too small");
+          throw new RefusedByPeerException(other.slot(), "a member is too small");
         }
       }
       cluster.step(this, "proposed checksums");
@@ -286,7 +286,7 @@ public final class TestNode implements ClusterPort {
 
       @Override
       public long windowSectors() {
-        return DiskSharers.WINDOW_SECTORS;
+        return InProcessTestCluster.WINDOW_SECTORS;
       }
 
       @Override

@@ -114,7 +114,7 @@ class ThreeLegsTest {
 
   /** A2: writes made while a member is missing set no bit, because no member is write-mostly. */
   @Test
-  void aSectorWrittenWhileAMemberIsAwayIsDirtyAndCopied() throws Exception {
+  void aSectorWrittenWhileAMemberIsMissingIsDirtyAndCopied() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
@@ -158,7 +158,7 @@ class ThreeLegsTest {
    * (CVE-2024-45023). Corresponds to mdadm's test 06wrmostly.
    */
   @Test
-  void aMemberBeingFilledIsNeverReadEvenIfTheOnlyOtherIsWriteMostly() throws Exception {
+  void aRebuildingMemberIsNeverReadEvenIfTheOnlyOtherIsWriteMostly() throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.NONE, true, disks, List.of(disks.get(0)));
     try (LocalMirror mirror = assemble(disks)) {
@@ -343,7 +343,7 @@ class ThreeLegsTest {
 
   /** R3. */
   @Test
-  void aWriteThatLostAMemberIsNotAcknowledgedBeforeTheOthersSaySo() throws Exception {
+  void aWriteThatLostAMemberIsNotAcknowledgedBeforeTheOthersRecordTheLoss() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       Held superblock = new Held(disks.get(0), SectorRange.ofLength(8, 8));
@@ -363,7 +363,7 @@ class ThreeLegsTest {
   }
 
   @Test
-  void aMemberThatLeftWhileItWasBeingFilledIsNotTakenBackByBitmap() throws Exception {
+  void aMemberThatLeftDuringItsRebuildIsNotReAddedByBitmap() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = new SimDisk("fresh", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = assemble(disks)) {
@@ -387,7 +387,7 @@ class ThreeLegsTest {
 
   /** R19. */
   @Test
-  void aStaleMemberIsFilledWhollyOnceItsBitsAreGone() throws Exception {
+  void aStaleMemberIsFullyRebuiltOnceItsBitsAreCleared() throws Exception {
     List<SimDisk> disks = newDisks(3);
     SimDisk fresh = new SimDisk("fresh", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = assemble(disks)) {

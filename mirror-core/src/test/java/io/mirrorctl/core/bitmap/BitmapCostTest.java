@@ -46,7 +46,7 @@ class BitmapCostTest {
     var geometry = new BitmapGeometry(SECTORS, chunkMib * MIB);
     Env real = Env.system();
     var env = new Env(real.ticker(), real.wallClock(), real.random(), Runnable::run, real.timer());
-    return new WriteIntentBitmap(geometry, SlotOnDisk.headerOf(geometry), storage, env);
+    return new WriteIntentBitmap(geometry, FakeSlotStorage.headerOf(geometry), storage, env);
   }
 
   private static void write(WriteIntentBitmap bitmap, long sector) throws IOException {
@@ -61,7 +61,7 @@ class BitmapCostTest {
 
   @ParameterizedTest
   @ValueSource(longs = {1, 4, 16, 64})
-  void aFirstWriteIsOnePageAndLaterOnesAreNone(long chunkMib) throws IOException {
+  void aFirstWriteCostsOnePageWriteAndLaterWritesCostNone(long chunkMib) throws IOException {
     WriteIntentBitmap bitmap = bitmap(chunkMib);
     long[] places = new Random(1).longs(50, 0, SECTORS / 8).map(block -> block * 8).toArray();
     for (long place : places) {
@@ -85,7 +85,7 @@ class BitmapCostTest {
 
   @ParameterizedTest
   @ValueSource(longs = {1, 4, 16, 64})
-  void aSweepCostsWhatWasWrittenAndNotWhatThereIs(long chunkMib) throws IOException {
+  void theCostOfASweepDependsOnTheWritesAndNotOnTheArraySize(long chunkMib) throws IOException {
     WriteIntentBitmap bitmap = bitmap(chunkMib);
     write(bitmap, SECTORS / 2);
     bitmap.sweep();

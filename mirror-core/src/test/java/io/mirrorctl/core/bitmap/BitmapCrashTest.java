@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.HashMultiset;
 import com.google.common.collect.Multiset;
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.block.SectorRange;
 import java.util.Arrays;
@@ -27,19 +27,19 @@ class BitmapCrashTest {
 
   @Test
   void noPowerCutLeavesMembersThatDifferWithoutABit() {
-    Draw.times(Seeds.count(80), BitmapCrashTest::run);
+    RandomValues.times(Seeds.count(80), BitmapCrashTest::run);
   }
 
   @Test
   @Tag("nightly")
-  void noPowerCutDoesInManyMoreRuns() {
-    Draw.times(5000, BitmapCrashTest::run);
+  void noPowerCutLeavesUnmarkedDifferencesInManyMoreRuns() {
+    RandomValues.times(5000, BitmapCrashTest::run);
   }
 
-  private static void run(Draw draw) {
+  private static void run(RandomValues draw) {
     ModelArray array = new ModelArray(draw.anyLong(), draw.anyBoolean());
     array.run(OPERATIONS);
-    array.comeToRest();
+    array.quiesce();
   }
 
   @Test
@@ -80,7 +80,7 @@ class BitmapCrashTest {
   /** Covers R5. */
   @Tag("slow")
   @Test
-  void aFlushLeftOutBeforeBitsAreClearedIsNoticed() {
+  void aFlushOmittedBeforeBitsAreClearedIsNoticed() {
     assertNoticed(seed ->
         new ModelArray(seed) {
           @Override
@@ -144,7 +144,7 @@ class BitmapCrashTest {
   /** Covers A3. */
   @Tag("slow")
   @Test
-  void aFailedWriteThatEndsAsAGoodOneIsNoticed() {
+  void aFailedWriteThatIsTreatedAsSuccessfulIsNoticed() {
     assertNoticed(seed ->
         new ModelArray(seed) {
           @Override

@@ -44,7 +44,7 @@ class BitmapInterleavingsTest {
               new Random(1),
               task -> io.execute(task),
               null);
-      return new WriteIntentBitmap(geometry, SlotOnDisk.headerOf(geometry), this, env);
+      return new WriteIntentBitmap(geometry, FakeSlotStorage.headerOf(geometry), this, env);
     }
 
     @Override
@@ -139,7 +139,7 @@ class BitmapInterleavingsTest {
     private void begin(WriteIntentBitmap bitmap) throws Exception {
       Batch batch = Batch.withoutFiles();
       var write =
-          new FirstWrite() {
+          new BitmapWaiter() {
             @Override
             public void marked(Batch next) {
               durableAtBeginning = onDisk;
@@ -165,15 +165,15 @@ class BitmapInterleavingsTest {
   }
 
   @Test
-  void theyAreForAWriteThatNoThreadWaitsFor() {
+  void bitsAreDurableForAWriteThatNoThreadWaitsFor() {
     assertThat(Schedules.of(AFirstWriteAndTheSweep.class).explore(1)).isGreaterThan(200);
   }
 
   @Test
-  void aFirstWriteThatBeginsBesideItsBitIsFound() {
+  void aFirstWriteThatStartsConcurrentlyWithItsBitIsFound() {
     var hasty =
         Patch.of(
-            FirstWrites.class,
+            BitmapWaitQueue.class,
             "parked.add(new Parked(durable, write));",
             "ready.add(write::marked);");
     assertThatThrownBy(() -> Schedules.of(AFirstWriteAndTheSweep.class, hasty).explore(1))
@@ -181,12 +181,12 @@ class BitmapInterleavingsTest {
   }
 
   @Test
-  void theyAreWhereBitsAreSetAhead() {
+  void bitsAreDurableWhereTheyAreSetAhead() {
     assertThat(Schedules.of(ASequenceAndTheSweep.class).explore(1)).isGreaterThan(1_000);
   }
 
   @Test
-  void aBitThatCountsBeforeItsPageHasLandedIsFound() {
+  void aBitThatCountsBeforeItsPageIsWrittenIsFound() {
     var early =
         Patch.of(
             SlotBits.class,
@@ -203,14 +203,15 @@ class BitmapInterleavingsTest {
 
   @Test
   @Tag("nightly")
-  void andWithMorePreemptions() {
+  void bitsAreDurableWithMorePreemptions() {
     assertThat(Schedules.of(WritersAndTheSweep.class).explore(2)).isGreaterThan(90_000);
   }
 
   @Test
-  void aWriterThatDoesNotLookAgainAtTheBitsIsFound() {
+  void aWriterThatDoesNotRecheckTheBitsIsFound() {
     var hasty =
-        Patch.of(OpenWrites.class, "counted && slot.bits().areStable(first, last)", "counted");
+        Patch.of(
+            ChunkWriteTracker.class, "counted && slot.bits().areStable(first, last)", "counted");
     assertThatThrownBy(() -> Schedules.of(WritersAndTheSweep.class, hasty).explore(1))
         .hasStackTraceContaining("durable bits when a write begins");
   }

@@ -13,14 +13,14 @@ class BitmapResizeTest {
   private static final BitmapGeometry SMALL = new BitmapGeometry(100 * 8L + 3, 4096);
   private static final BitmapGeometry LARGE = new BitmapGeometry(31000 * 8L, 4096);
 
-  private final SlotOnDisk disk = new SlotOnDisk(LARGE);
+  private final FakeSlotStorage disk = new FakeSlotStorage(LARGE);
 
   private static SectorRange chunk(long chunk) {
     return SectorRange.ofLength(chunk * 8, 8);
   }
 
   @Test
-  void growingKeepsBitsAndNeedsNewChunksAndTheOneThatWasCutShort() throws IOException {
+  void growingKeepsBitsAndMarksTheNewChunksAndThePartialChunkForResync() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(SMALL);
     bitmap.startWrite(chunk(7));
     bitmap.resize(LARGE, false);
@@ -40,7 +40,7 @@ class BitmapResizeTest {
   }
 
   @Test
-  void theHeaderTellsTheNewSizeOnlyWhenAllNewBitsAreDurable() throws IOException {
+  void theHeaderRecordsTheNewSizeOnlyWhenAllNewBitsAreDurable() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(SMALL);
     bitmap.rewriteAll();
     disk.beforeLanding =
@@ -74,7 +74,7 @@ class BitmapResizeTest {
   }
 
   @Test
-  void aResizeThatFailedMayBeTakenBack() throws IOException {
+  void aResizeThatFailedMayBeRolledBack() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(SMALL);
     bitmap.rewriteAll();
     bitmap.startWrite(chunk(3));
@@ -91,7 +91,7 @@ class BitmapResizeTest {
   }
 
   @Test
-  void shrinkingForgetsWhatLiesBehindAndGrowingAgainNeedsIt() throws IOException {
+  void shrinkingDropsChunksBeyondTheEndAndGrowingAgainMarksThemForResync() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(LARGE);
     for (long chunk : new long[] {5, 99, 101, 2050, 30900}) {
       bitmap.startWrite(chunk(chunk));
@@ -112,7 +112,7 @@ class BitmapResizeTest {
   }
 
   @Test
-  void bitsBehindTheNewEndAreZeroOnDisk() throws IOException {
+  void bitsBeyondTheNewEndAreZeroOnDisk() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(LARGE);
     bitmap.markNeeded(chunk(30790));
     bitmap.markNeeded(chunk(30900));
@@ -122,7 +122,7 @@ class BitmapResizeTest {
   }
 
   @Test
-  void chunksThatAreBeingWrittenDoNotGo() throws IOException {
+  void chunksThatAreBeingWrittenAreNotRemoved() throws IOException {
     WriteIntentBitmap bitmap = disk.bitmap(LARGE);
     bitmap.startWrite(chunk(30900));
     assertThatThrownBy(() -> bitmap.resize(SMALL, false)).isInstanceOf(IllegalStateException.class);
@@ -132,7 +132,7 @@ class BitmapResizeTest {
   }
 
   @Test
-  void theChunkCannotChange() {
+  void theChunkSizeCannotChange() {
     WriteIntentBitmap bitmap = disk.bitmap(LARGE);
     assertThatThrownBy(() -> bitmap.resize(new BitmapGeometry(31000 * 8L, 8192), false))
         .isInstanceOf(IllegalArgumentException.class);

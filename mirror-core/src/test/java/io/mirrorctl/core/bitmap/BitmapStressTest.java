@@ -24,7 +24,7 @@ class BitmapStressTest {
 
   private final CheckingStorage storage = new CheckingStorage(GEOMETRY);
   private final WriteIntentBitmap bitmap =
-      new WriteIntentBitmap(GEOMETRY, SlotOnDisk.headerOf(GEOMETRY), storage, Env.system());
+      new WriteIntentBitmap(GEOMETRY, FakeSlotStorage.headerOf(GEOMETRY), storage, Env.system());
   private final AtomicReference<Throwable> failure = new AtomicReference<>();
   private volatile boolean stopping;
 

@@ -84,13 +84,13 @@ final class CheckingStorage implements BitmapStorage {
 
   boolean bit(long chunk) {
     synchronized (slot) {
-      return SlotOnDisk.bitIn(slot, chunk);
+      return FakeSlotStorage.bitIn(slot, chunk);
     }
   }
 
   int bits() {
     synchronized (slot) {
-      return java.util.BitSet.valueOf(SlotOnDisk.bitsIn(slot, geometry)).cardinality();
+      return java.util.BitSet.valueOf(FakeSlotStorage.bitsIn(slot, geometry)).cardinality();
     }
   }
 

@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Timeout;
 class GroupCommitTest {
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(31000 * 8L, 4096);
 
-  private final SlotOnDisk disk = new SlotOnDisk(GEOMETRY);
+  private final FakeSlotStorage disk = new FakeSlotStorage(GEOMETRY);
   private final WriteIntentBitmap bitmap = disk.bitmap(GEOMETRY);
   private final Semaphore mayLand = new Semaphore(0);
   private final List<Writer> writers = new ArrayList<>();
@@ -70,7 +70,7 @@ class GroupCommitTest {
       return this;
     }
 
-    void isThrough() throws InterruptedException {
+    void assertFinished() throws InterruptedException {
       done.await();
       assertThat(failure).hasValue(null);
     }
@@ -85,7 +85,7 @@ class GroupCommitTest {
   }
 
   @AfterEach
-  void letAllGo() throws InterruptedException {
+  void releaseAll() throws InterruptedException {
     disk.beforeLanding = () -> {};
     mayLand.release(1000);
     for (Writer writer : writers) {
@@ -102,13 +102,13 @@ class GroupCommitTest {
       new Writer(chunk).waits();
     }
     mayLand.release();
-    first.isThrough();
+    first.assertFinished();
     awaitWrites(2);
     assertThat(disk.bit(0)).isTrue();
     assertThat(disk.bit(1)).isFalse();
     mayLand.release();
     for (Writer writer : writers) {
-      writer.isThrough();
+      writer.assertFinished();
     }
     assertThat(disk.writes).hasValue(2);
     for (int chunk = 0; chunk < 64; chunk++) {
@@ -118,7 +118,7 @@ class GroupCommitTest {
 
   /** There may not be enough memory for the page. */
   @Test
-  void aPageThatCannotBeMadeFailsWhoWaitsForIt() throws Exception {
+  void aPageThatCannotBeCreatedFailsItsWaiters() throws Exception {
     var broken = new AtomicBoolean(true);
     var source =
         new GroupCommit.Source() {
@@ -130,7 +130,7 @@ class GroupCommitTest {
           }
 
           @Override
-          public void landed(int page, ByteBuffer image) {}
+          public void pageWritten(int page, ByteBuffer image) {}
         };
     var lock = new ReentrantLock();
     var commit = new GroupCommit(lock, 1, disk, Env.system(), source);
@@ -147,14 +147,14 @@ class GroupCommitTest {
   }
 
   @Test
-  void aSecondWriterOfAChunkWaitsForTheBitThatIsOnItsWay() throws InterruptedException {
+  void aSecondWriterOfAChunkWaitsForTheBitThatIsBeingWritten() throws InterruptedException {
     holdWrites();
     Writer first = new Writer(5).waits();
     awaitWrites(1);
     Writer second = new Writer(5).waits();
     mayLand.release();
-    first.isThrough();
-    second.isThrough();
+    first.assertFinished();
+    second.assertFinished();
     assertThat(disk.writes).hasValue(1);
   }
 
@@ -163,11 +163,11 @@ class GroupCommitTest {
     bitmap.startWrite(SectorRange.ofLength(0, 8));
     holdWrites();
     new Writer(5).waits();
-    new Writer(0).isThrough();
+    new Writer(0).assertFinished();
   }
 
   @Test
-  void aBitThatIsSetWhileItsClearingIsOnTheWayIsWrittenBehindIt() throws Exception {
+  void aBitThatIsSetWhileItsClearingIsInFlightIsWrittenAfterwards() throws Exception {
     SectorRange range = SectorRange.ofLength(5 * 8, 8);
     bitmap.startWrite(range);
     bitmap.endWrite(range, true);
@@ -192,12 +192,12 @@ class GroupCommitTest {
     assertThat(disk.bit(5)).isFalse();
     writer.waits();
     mayLand.release();
-    writer.isThrough();
+    writer.assertFinished();
     assertThat(disk.bit(5)).isTrue();
   }
 
   @Test
-  void aHeaderIsNotDurableBecauseAnOlderImageOfItsPageLanded() throws Exception {
+  void writingAnOlderImageOfItsPageDoesNotMakeAHeaderDurable() throws Exception {
     SectorRange onPage1 = SectorRange.ofLength(30725 * 8, 8);
     bitmap.startWrite(onPage1);
     bitmap.endWrite(onPage1, true);
@@ -225,7 +225,7 @@ class GroupCommitTest {
   }
 
   @Test
-  void anInterruptedWriterLeavesUncountedAndItsPageWriteGoesOn() throws InterruptedException {
+  void anInterruptedWriterIsNotCountedAndItsPageWriteContinues() throws InterruptedException {
     holdWrites();
     Writer interrupted = new Writer(5).waits();
     awaitWrites(1);
@@ -235,14 +235,14 @@ class GroupCommitTest {
     assertThat(interrupted.failure.get()).isInstanceOf(InterruptedIOException.class);
     assertThat(interrupted.interruptedAfterwards).isTrue();
     mayLand.release();
-    other.isThrough();
+    other.assertFinished();
     assertThat(disk.writes).hasValue(1);
     bitmap.endWrite(other.range, true);
     assertThatThrownBy(() -> bitmap.endWrite(other.range, true)).isInstanceOf(AssertionError.class);
   }
 
   @Test
-  void onlyThoseFailWhoWaitedBeforeTheFailingWriteBegan() throws InterruptedException {
+  void onlyWritersThatWaitedBeforeTheFailingWriteBeganFail() throws InterruptedException {
     AtomicReference<IOException> failure = new AtomicReference<>(new IOException("no"));
     disk.beforeLanding =
         () -> {
@@ -262,7 +262,7 @@ class GroupCommitTest {
     assertThat(disk.bit(5)).isFalse();
     second.waits();
     mayLand.release();
-    second.isThrough();
+    second.assertFinished();
     assertThat(disk.bit(5)).isTrue();
   }
 
@@ -278,7 +278,7 @@ class GroupCommitTest {
     two.done.await();
     assertThat(two.failure.get()).isInstanceOf(InterruptedIOException.class);
     bitmap.endWrite(range, true);
-    one.isThrough();
+    one.assertFinished();
     bitmap.endWrite(one.range, true);
     for (int i = 0; i < CounterPage.COUNT - 3; i++) {
       bitmap.endWrite(range, true);
@@ -303,19 +303,19 @@ class GroupCommitTest {
   }
 
   @Test
-  void pagesUnderWayAreToldWithThoseWhoWaitForThem() throws InterruptedException {
-    assertThat(bitmap.pagesUnderWay()).isEmpty();
+  void pagesInFlightAreReportedWithTheirWaiters() throws InterruptedException {
+    assertThat(bitmap.pagesInFlight()).isEmpty();
     holdWrites();
     Writer writer = new Writer(1).waits();
 
-    assertThat(bitmap.pagesUnderWay())
+    assertThat(bitmap.pagesInFlight())
         .hasValueSatisfying(pages -> {
           assertThat(pages.waiting()).isEqualTo(1);
           assertThat(pages.millis()).isNotNegative();
         });
     mayLand.release(100);
-    writer.isThrough();
+    writer.assertFinished();
 
-    with().pollInterval(Duration.ofMillis(1)).until(() -> bitmap.pagesUnderWay().isEmpty());
+    with().pollInterval(Duration.ofMillis(1)).until(() -> bitmap.pagesInFlight().isEmpty());
   }
 }

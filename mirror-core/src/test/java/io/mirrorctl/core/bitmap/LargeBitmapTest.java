@@ -46,7 +46,7 @@ class LargeBitmapTest {
 
   private WriteIntentBitmap loaded() {
     var bitmap =
-        new WriteIntentBitmap(GEOMETRY, SlotOnDisk.headerOf(GEOMETRY), storage, Env.system());
+        new WriteIntentBitmap(GEOMETRY, FakeSlotStorage.headerOf(GEOMETRY), storage, Env.system());
     bitmap.load(ByteBuffer.wrap(bits));
     return bitmap;
   }

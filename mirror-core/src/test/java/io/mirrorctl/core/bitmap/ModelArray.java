@@ -104,7 +104,7 @@ class ModelArray implements BitmapStorage {
       State state = members.size() < ROLES ? State.IN_SYNC : State.SPARE;
       members.add(new ModelMember(name, state, BLOCKS, (int) GEOMETRY.strideBytes()));
     }
-    bitmap = assembled(SlotOnDisk.headerOf(GEOMETRY));
+    bitmap = assembled(FakeSlotStorage.headerOf(GEOMETRY));
     members.forEach(member -> member.events = member.state == State.SPARE ? -1 : events);
     plugIn();
   }
@@ -148,7 +148,7 @@ class ModelArray implements BitmapStorage {
   private void check() {
     List<ModelMember> holders = inSyncAfterPowerCut();
     for (ModelMember holder : holders) {
-      long cleared = SlotOnDisk.eventsClearedIn(holder.slot);
+      long cleared = FakeSlotStorage.eventsClearedIn(holder.slot);
       List<ModelMember> comparable =
           members.stream()
               .filter(
@@ -157,7 +157,7 @@ class ModelArray implements BitmapStorage {
       for (int block = 0; block < BLOCKS; block++) {
         List<ModelMember> read = assemblesByAll ? holders : List.of(holder);
         long chunk = CHUNKS[block / 2];
-        if (read.stream().noneMatch(member -> SlotOnDisk.bitIn(member.slot, chunk))) {
+        if (read.stream().noneMatch(member -> FakeSlotStorage.bitIn(member.slot, chunk))) {
           checkEqual(block, comparable, holder);
         }
       }
@@ -524,11 +524,13 @@ class ModelArray implements BitmapStorage {
       eventsDue = false;
       List<ModelMember> inSync = in(State.IN_SYNC);
       byte[] slot = inSync.get(random.nextInt(inSync.size())).slot.clone();
-      bitmap = assembled(slot[0] == 0 ? SlotOnDisk.headerOf(GEOMETRY) : SlotOnDisk.headerIn(slot));
+      bitmap =
+          assembled(
+              slot[0] == 0 ? FakeSlotStorage.headerOf(GEOMETRY) : FakeSlotStorage.headerIn(slot));
       for (ModelMember member : assemblesByAll ? inSync : List.<ModelMember>of()) {
-        bitmap.load(SlotOnDisk.bitsIn(member.slot, GEOMETRY));
+        bitmap.load(FakeSlotStorage.bitsIn(member.slot, GEOMETRY));
       }
-      bitmap.load(SlotOnDisk.bitsIn(slot, GEOMETRY));
+      bitmap.load(FakeSlotStorage.bitsIn(slot, GEOMETRY));
       try {
         check();
         boolean ready = false;
@@ -544,7 +546,7 @@ class ModelArray implements BitmapStorage {
   /**
    * Completes all operations successfully. All bits must then be clear, and all members identical.
    */
-  void comeToRest() {
+  void quiesce() {
     faults = false;
     stepsToPowerCut = Long.MAX_VALUE;
     for (int i = 0; i < 3000; i++) {

@@ -2,7 +2,7 @@ package io.mirrorctl.core.bitmap;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import java.nio.ByteBuffer;
 import java.util.BitSet;
 import java.util.Random;
@@ -18,7 +18,7 @@ class SlotBitsTest {
   }
 
   @Test
-  void chunkIsBitOfByteBehindTheHeader() {
+  void eachChunkMapsToABitAfterTheHeader() {
     SlotBits bits = new SlotBits(100);
     bits.set(0);
     bits.set(11);
@@ -50,7 +50,7 @@ class SlotBitsTest {
   }
 
   @Test
-  void bitsBehindTheLastChunkAreNeverSet() {
+  void bitsBeyondTheLastChunkAreNeverSet() {
     SlotBits bits = new SlotBits(70);
     assertThat(bits.merge(1, -1L)).isEqualTo(0x3f);
     assertThat(bits.count()).isEqualTo(6);
@@ -67,7 +67,7 @@ class SlotBitsTest {
     assertThat(bits.areStable(3, 3)).isFalse();
     ByteBuffer with = encode(bits, 0);
     bits.set(4);
-    bits.landed(0, with);
+    bits.pageWritten(0, with);
     assertThat(bits.areStable(3, 3)).isTrue();
     assertThat(bits.areStable(4, 4)).isFalse();
     assertThat(bits.areStable(3, 4)).isFalse();
@@ -82,21 +82,21 @@ class SlotBitsTest {
     SlotBits bits = new SlotBits(70);
     ByteBuffer without = encode(bits, 0);
     bits.set(3);
-    bits.landed(0, without);
+    bits.pageWritten(0, without);
     assertThat(bits.areStable(3, 3)).isFalse();
   }
 
   @Test
-  void shrinkingForgetsTheBitsBehindForGood() {
+  void shrinkingPermanentlyDiscardsTheBitsBeyondTheEnd() {
     SlotBits bits = new SlotBits(200);
     bits.set(60);
     bits.set(70);
     bits.set(130);
     ByteBuffer old = encode(bits, 0);
-    bits.landed(0, old);
+    bits.pageWritten(0, old);
     bits.resize(66);
     assertThat(bits.count()).isEqualTo(1);
-    bits.landed(0, old);
+    bits.pageWritten(0, old);
     bits.resize(200);
     assertThat(bits.get(60)).isTrue();
     assertThat(bits.areStable(60, 60)).isTrue();
@@ -107,7 +107,8 @@ class SlotBitsTest {
 
   @Test
   void findsSetAndClearBitsLikeABitSet() {
-    Draw.times(200, draw -> findsLikeABitSet(draw.between(1, 400), new Random(draw.anyLong())));
+    RandomValues.times(
+        200, draw -> findsLikeABitSet(draw.between(1, 400), new Random(draw.anyLong())));
   }
 
   private static void findsLikeABitSet(int chunks, Random random) {

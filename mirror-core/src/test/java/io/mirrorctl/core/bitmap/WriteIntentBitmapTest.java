@@ -19,7 +19,7 @@ import org.junit.jupiter.api.Test;
 class WriteIntentBitmapTest {
   private static final BitmapGeometry GEOMETRY = new BitmapGeometry(31000 * 8L, 4096);
 
-  private final SlotOnDisk disk = new SlotOnDisk(GEOMETRY);
+  private final FakeSlotStorage disk = new FakeSlotStorage(GEOMETRY);
   private final WriteIntentBitmap bitmap = disk.bitmap(GEOMETRY);
 
   private static SectorRange chunk(long chunk) {
@@ -104,7 +104,7 @@ class WriteIntentBitmapTest {
    * not be mistaken for the current member.
    */
   @Test
-  void eachSweepLeavesATraceWhileAWriteIsUnderWay() throws IOException {
+  void eachSweepLeavesATraceWhileAWriteIsInFlight() throws IOException {
     bitmap.follow(Trace.NONE, 1);
     bitmap.startWrite(chunk(5));
     bitmap.sweep();
@@ -133,7 +133,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aRangeBehindTheArrayIsRefused() {
+  void aRangeBeyondTheArrayIsRefused() {
     assertThatThrownBy(() -> bitmap.startWrite(chunks(30999, 31000)))
         .isInstanceOf(IllegalArgumentException.class);
     assertThatThrownBy(() -> bitmap.markNeeded(chunk(31000)))
@@ -147,7 +147,7 @@ class WriteIntentBitmapTest {
    * page is written last. Corresponds to mdadm's test 05r1-internalbitmap.
    */
   @Test
-  void theSecondSweepAfterTheLastWriteClearsBehindAFlushAndAHeader() throws IOException {
+  void theSecondSweepAfterTheLastWriteClearsAfterAFlushAndAHeaderWrite() throws IOException {
     disk.clearable = OptionalLong.of(17);
     write(30725);
     bitmap.sweep();
@@ -186,7 +186,7 @@ class WriteIntentBitmapTest {
   }
 
   @Test
-  void aWriteBetweenSweepsStartsTheCountAnew() throws IOException {
+  void aWriteBetweenSweepsRestartsTheCount() throws IOException {
     write(5);
     for (int i = 0; i < 5; i++) {
       bitmap.sweep();
@@ -409,7 +409,7 @@ class WriteIntentBitmapTest {
     byte[] other = new byte[(int) GEOMETRY.strideBytes()];
     other[256] = (byte) 0x81;
     other[256 + 30999 / 8] = (byte) 0xff;
-    ByteBuffer bits = SlotOnDisk.bitsIn(other, GEOMETRY);
+    ByteBuffer bits = FakeSlotStorage.bitsIn(other, GEOMETRY);
     bitmap.load(bits);
     assertThat(bits.remaining()).isEqualTo((int) GEOMETRY.bitmapBytes());
     assertThat(bitmap.dirtyRanges())
@@ -427,7 +427,7 @@ class WriteIntentBitmapTest {
   void aWriteIntoALoadedChunkWaitsUntilItsBitIsDurableHere() throws IOException {
     byte[] other = new byte[(int) GEOMETRY.strideBytes()];
     other[256] = 1;
-    bitmap.load(SlotOnDisk.bitsIn(other, GEOMETRY));
+    bitmap.load(FakeSlotStorage.bitsIn(other, GEOMETRY));
     write(0);
     assertThat(disk.bit(0)).isTrue();
   }
@@ -531,7 +531,7 @@ class WriteIntentBitmapTest {
         };
     var tracking =
         new WriteIntentBitmap(
-            GEOMETRY, SlotOnDisk.headerOf(GEOMETRY), none, io.mirrorctl.core.env.Env.system());
+            GEOMETRY, FakeSlotStorage.headerOf(GEOMETRY), none, io.mirrorctl.core.env.Env.system());
     tracking.startWrite(chunk(1));
     tracking.endWrite(chunk(1), false);
     tracking.startWrite(chunk(2));

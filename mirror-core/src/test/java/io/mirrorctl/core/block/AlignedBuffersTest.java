@@ -79,7 +79,7 @@ class AlignedBuffersTest {
   }
 
   @Test
-  void whatIsReleasedBeyondTheBoundGoesBackToTheSystemAtOnce() {
+  void memoryReleasedBeyondTheBoundIsReturnedToTheSystemImmediately() {
     ByteBuffer used = filled(buffers, 32 << 10);
     ByteBuffer kept = filled(buffers, 64 << 10);
     ByteBuffer beyond = filled(buffers, 64 << 10);
@@ -93,7 +93,7 @@ class AlignedBuffersTest {
   }
 
   @Test
-  void whatNobodyNeedsAnyMoreMakesRoomForOtherSizes() {
+  void idleBuffersAreEvictedForOtherSizes() {
     ByteBuffer old = filled(buffers, 64 << 10);
     buffers.release(old);
     for (int round = 0; round < 3; round++) {
@@ -133,7 +133,7 @@ class AlignedBuffersTest {
   }
 
   @Test
-  void strangersAreNotTaken() {
+  void foreignBuffersAreRejected() {
     assertThatIllegalArgumentException()
         .isThrownBy(() -> buffers.release(ByteBuffer.allocate(4096)));
     assertThatIllegalArgumentException()

@@ -85,7 +85,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void everyKindOfBufferWillDo() throws Exception {
+  void everyKindOfBufferIsAccepted() throws Exception {
     byte[] data = randomBytes(3, 4 * unit);
     ByteBuffer odd = ByteBuffer.allocateDirect(data.length + 4097).position(1);
     odd.put(data).flip().position(1);
@@ -311,7 +311,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void anInterruptedThreadIsTurnedAwayAndTheDeviceLivesOn() throws Exception {
+  void anInterruptedThreadIsRejectedAndTheDeviceKeepsWorking() throws Exception {
     byte[] before = randomBytes(11, unit);
     write(0, before);
     List<ThrowingCallable> requests =
@@ -333,7 +333,7 @@ public abstract class BlockDeviceContract {
   }
 
   @Test
-  void interruptsAtAnyMomentHarmNobodyElse() throws Exception {
+  void interruptsAtAnyMomentDoNotAffectOtherThreads() throws Exception {
     CountDownLatch done = new CountDownLatch(1);
     List<Thread> victims = new ArrayList<>();
     for (int i = 0; i < 2; i++) {

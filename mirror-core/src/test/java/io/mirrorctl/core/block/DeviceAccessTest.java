@@ -103,7 +103,7 @@ class DeviceAccessTest {
   }
 
   @Test
-  void ofManyThatRaceNoTwoGetWhatExcludesTheOther() throws Exception {
+  void racingUsersNeverGetConflictingClaims() throws Exception {
     for (int round = 0; round < 10; round++) {
       Set<DeviceAccess> winners = ConcurrentHashMap.newKeySet();
       AtomicInteger exclusive = new AtomicInteger();
@@ -133,7 +133,7 @@ class DeviceAccessTest {
   // Across processes
 
   @Test
-  void anotherProcessIsKeptOutAndNamedAndItsDeathSetsFree() throws Exception {
+  void anotherProcessIsExcludedAndNamedAndItsDeathReleasesTheClaim() throws Exception {
     try (var other = ClaimHolder.start(file, "")) {
       assertThat(other.answer()).isEqualTo("held");
       assertThatThrownBy(() -> open(EXCLUSIVE))
@@ -161,7 +161,7 @@ class DeviceAccessTest {
   }
 
   @Test
-  void ownUseIsCalledSo() throws Exception {
+  void useByThisProcessIsReportedAsSuch() throws Exception {
     try (var _ = open(EXCLUSIVE)) {
       assertThatThrownBy(() -> open(EXCLUSIVE)).hasMessageContaining("this process itself");
     }
@@ -202,7 +202,7 @@ class DeviceAccessTest {
 
   /** Behaves like QEMU with share-rw=on, which writes and allows others to write. */
   @Test
-  void aQemuThatWouldShareIsNoCompanyEither() throws Exception {
+  void aQemuThatAllowsSharingAlsoConflicts() throws Exception {
     int qemu = Libc.open(file, Libc.O_RDWR);
     try {
       assertThat(Libc.setLock(qemu, Libc.LOCK_READ, 101, 1)).isZero();
@@ -248,7 +248,7 @@ class DeviceAccessTest {
     try (var loop = LoopDevice.over(file, 512)) {
       FileDevice closing = FileDevice.open(loop.path(), EXCLUSIVE);
       int fd =
-          OpenFile.openAlone(
+          OpenFile.openExclusively(
               loop.path(), FileStatus.of(loop.path()), Libc.O_RDONLY, () -> close(closing));
       assertThat(fd).isPositive();
       Libc.close(fd);
@@ -308,9 +308,9 @@ class DeviceAccessTest {
 
   @Test
   void whatLinuxHasStartedIsToBeStoppedThereAndKeptFromIt() {
-    assertThat(Occupants.wayOut(List.of("md127")))
+    assertThat(DeviceUserFinder.releaseAdvice(List.of("md127")))
         .contains("mdadm --stop /dev/md127", "ARRAY <ignore> UUID=");
-    assertThat(Occupants.wayOut(List.of("dm-0"))).startsWith("release it first");
+    assertThat(DeviceUserFinder.releaseAdvice(List.of("dm-0"))).startsWith("release it first");
   }
 
   @Test

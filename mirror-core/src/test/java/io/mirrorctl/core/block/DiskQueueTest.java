@@ -29,7 +29,7 @@ class DiskQueueTest {
   }
 
   @Test
-  void bothCommandsAreNeededToGiveStorageBack() throws IOException {
+  void bothCommandsAreNeededToDeallocateStorage() throws IOException {
     assertThat(DiskQueue.of(disk("vda", 1 << 30, 1 << 30))).isEqualTo(GIVES_BACK);
     assertThat(DiskQueue.of(disk("vdb", 0, 1 << 30)))
         .isEqualTo(new DiskQueue(true, false, false, false));
@@ -39,14 +39,14 @@ class DiskQueueTest {
   }
 
   @Test
-  void aPartitionIsAsItsDisk() throws IOException {
+  void aPartitionBehavesLikeItsDisk() throws IOException {
     Path partition = Files.createDirectories(disk("vda", 4096, 4096).resolve("vda1"));
     Path entry = Files.createSymbolicLink(devices.resolve("254:1"), partition);
     assertThat(DiskQueue.of(entry)).isEqualTo(GIVES_BACK);
   }
 
   @Test
-  void aScsiDiskThatZeroesByWritingGivesNothingBack() throws IOException {
+  void aScsiDiskThatZeroesByWritingDeallocatesNothing() throws IOException {
     Path disk = disk("sda", 4096, 4096);
     tell(disk, "device/scsi_disk/0:0:0:0/zeroing_mode", "writesame");
     assertThat(DiskQueue.of(disk)).isEqualTo(new DiskQueue(true, false, true, true));
@@ -65,7 +65,7 @@ class DiskQueueTest {
   }
 
   @Test
-  void aVolumeIsAsTheDisksBelowIt() throws IOException {
+  void aVolumeBehavesLikeItsUnderlyingDisks() throws IOException {
     Path nvme = disk("nvme0n1", 4096, 4096);
     Path volume = disk("dm-0", 4096, 4096);
     Path slaves = Files.createDirectories(volume.resolve("slaves"));

@@ -2,11 +2,11 @@ package io.mirrorctl.core.block;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.block.Submissions.EndsTogether;
+import io.mirrorctl.core.block.AioEngine.CompletionCoalescer;
 import org.junit.jupiter.api.Test;
 
 class EndsTogetherTest {
-  private final EndsTogether together = new EndsTogether();
+  private final CompletionCoalescer together = new CompletionCoalescer();
 
   /**
    * Runs rounds with the given numbers of requests in flight and of completions that arrive
@@ -19,13 +19,13 @@ class EndsTogetherTest {
       if (wanted > coming) {
         waits++;
       }
-      together.came(wanted, coming);
+      together.recordResult(wanted, coming);
     }
     return waits;
   }
 
   @Test
-  void manyEndsAreWaitedForTogether() {
+  void manyCompletionsAreAwaitedTogether() {
     assertThat(together.wanted(1)).isEqualTo(1);
     assertThat(together.wanted(2)).isEqualTo(2);
     assertThat(together.wanted(32)).isEqualTo(8);
@@ -33,7 +33,7 @@ class EndsTogetherTest {
   }
 
   @Test
-  void aDiskThatHangsDelaysFewEndsOfOthers() {
+  void aHungDiskDelaysFewCompletionsOfOthers() {
     assertThat(inVain(100_000, 40, 2)).isBetween(1, 110);
   }
 
@@ -41,7 +41,7 @@ class EndsTogetherTest {
   void whatCameInTimeIsWaitedForAgain() {
     int _ = inVain(100_000, 40, 2);
     int _ = inVain(20_000, 32, 8);
-    together.came(together.wanted(32), 8);
+    together.recordResult(together.wanted(32), 8);
     assertThat(together.wanted(32)).isEqualTo(8);
   }
 }

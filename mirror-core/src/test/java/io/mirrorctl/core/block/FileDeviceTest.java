@@ -103,7 +103,7 @@ class FileDeviceTest {
   // Read-only access
 
   @Test
-  void aDeviceOpenedToLookCannotBeChanged() throws Exception {
+  void aDeviceOpenedReadOnlyCannotBeChanged() throws Exception {
     Path file = sparseFile(directory, MIB);
     byte[] before = randomBytes(2, 512);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
@@ -121,7 +121,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aFileOnAReadOnlyFileSystemOpensOnlyToLook() throws Exception {
+  void aFileOnAReadOnlyFileSystemOpensOnlyForReading() throws Exception {
     try (var mounted = MountedDirectory.ramfs(Files.createDirectory(directory.resolve("m")))) {
       Path file = sparseFile(mounted.path(), MIB);
       mounted.makeReadOnly();
@@ -135,7 +135,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aReadOnlyBlockDeviceOpensOnlyToLook() throws Exception {
+  void aReadOnlyBlockDeviceOpensOnlyForReading() throws Exception {
     try (var loop = LoopDevice.readOnlyOver(sparseFile(directory, MIB))) {
       refused(IoFailure.READ_ONLY, () -> FileDevice.open(loop.path(), EXCLUSIVE));
       try (var device = FileDevice.open(loop.path(), READ_ONLY)) {
@@ -167,7 +167,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void zeroesAndDiscardsGiveStorageBackUnlessItIsToStay() throws Exception {
+  void zeroesAndDiscardsDeallocateStorageUnlessItMustStayAllocated() throws Exception {
     Path file = sparseFile(directory, 4 * MIB);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
       assertThat(device.features())
@@ -191,7 +191,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aBlockDeviceGivesStorageBackAndReadsAsZeroes() throws Exception {
+  void aBlockDeviceDeallocatesStorageAndReadsAsZeroes() throws Exception {
     Path file = sparseFile(directory, 4 * MIB);
     try (var loop = LoopDevice.over(file, 512);
         var device = FileDevice.open(loop.path(), EXCLUSIVE)) {
@@ -288,7 +288,7 @@ class FileDeviceTest {
   // Errors
 
   @Test
-  void aFullHostFileSystemIsCalledSo() throws Exception {
+  void aFullHostFileSystemIsReportedAsSuch() throws Exception {
     Path image = sparseFile(directory, 16 * MIB);
     try (var mounted = MountedDirectory.ext4(image, Files.createDirectory(directory.resolve("m")));
         var device = FileDevice.open(sparseFile(mounted.path(), 32 * MIB), EXCLUSIVE)) {
@@ -347,7 +347,7 @@ class FileDeviceTest {
 
   /** The kernel reports a lost write only once, and a second flush succeeds. */
   @Test
-  void inThePageCacheAFailedFlushIsRememberedForGood() throws Exception {
+  void withThePageCacheAFailedFlushIsRememberedPermanently() throws Exception {
     Path image = sparseFile(directory, 4 * MIB);
     var bad = new QemuFuseExport.Fault("flush", -1, 5, true);
     try (var export = QemuFuseExport.of(image, directory.resolve("exported"), bad);
@@ -373,7 +373,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aFileThatWasCutOffIsGoneForGood() throws Exception {
+  void aTruncatedFileIsPermanentlyUnavailable() throws Exception {
     Path file = sparseFile(directory, MIB);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
       try (var f = new RandomAccessFile(file.toFile(), "rw")) {
@@ -393,7 +393,7 @@ class FileDeviceTest {
   }
 
   @Test
-  void aWrongRequestIsToldWhatIsWrongWithIt() throws Exception {
+  void anInvalidRequestIsRejectedWithTheReason() throws Exception {
     Path file = sparseFile(directory, MIB);
     try (var device = FileDevice.open(file, EXCLUSIVE)) {
       assertThatThrownBy(() -> read(device, MIB, 512))

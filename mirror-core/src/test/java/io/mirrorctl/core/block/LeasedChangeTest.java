@@ -57,7 +57,7 @@ class LeasedChangeTest {
     }
 
     @Override
-    public void late(String device, SectorRange range) {
+    public void reportLateWrite(String device, SectorRange range) {
       late++;
     }
   }
@@ -142,7 +142,7 @@ class LeasedChangeTest {
    * If a disk has no command for zeroing, a single call would take as long as writing the zeros.
    */
   @Test
-  void zeroesThatTheKernelMayHaveToWriteGoByPartsToo() throws Exception {
+  void zeroesThatTheKernelMayHaveToWriteAreAlsoSplit() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
     var disk = new DiskAllocation(new DiskQueue(false, false, false, false));
     int fd = Libc.open(file, Libc.O_RDWR);
@@ -159,7 +159,7 @@ class LeasedChangeTest {
 
   /** A disk waits in this way when it must fence a dead node first. */
   @Test
-  void theLeaseIsAskedAgainWhenTheDiskHasWaited() throws Exception {
+  void theLeaseIsCheckedAgainWhenTheDiskHasWaited() throws Exception {
     Path file = Files.write(directory.resolve("disk"), filled());
     var lease = new Lease(file, false);
     var waits =

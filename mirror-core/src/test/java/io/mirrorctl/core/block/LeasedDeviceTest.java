@@ -70,11 +70,11 @@ class LeasedDeviceTest {
     }
 
     @Override
-    public synchronized void late(String name, SectorRange range) {
+    public synchronized void reportLateWrite(String name, SectorRange range) {
       late.add(name + " " + range);
     }
 
-    synchronized List<String> late() {
+    synchronized List<String> reportLateWrite() {
       return List.copyOf(late);
     }
   }
@@ -135,7 +135,7 @@ class LeasedDeviceTest {
     }
     assertThatThrownBy(() -> device.extents(0, 512)).isInstanceOf(DeviceException.class);
     assertThat(disk.log()).isEmpty();
-    assertThat(lease.late()).as("nothing was written").isEmpty();
+    assertThat(lease.reportLateWrite()).as("nothing was written").isEmpty();
   }
 
   @Test
@@ -155,7 +155,7 @@ class LeasedDeviceTest {
   }
 
   @Test
-  void noResultIsUsedWhenTheLeaseEndedMeanwhileAndLateWritesAreTold() throws Exception {
+  void noResultIsUsedWhenTheLeaseEndedMeanwhileAndLateWritesAreReported() throws Exception {
     int told = 0;
     for (Request request : all()) {
       lease.state(TestLease.State.VALID);
@@ -175,9 +175,9 @@ class LeasedDeviceTest {
       go.countDown();
       assertClosed(inFlight);
       told = Math.min(changes().size(), told + 1);
-      assertThat(lease.late()).hasSize(told);
+      assertThat(lease.reportLateWrite()).hasSize(told);
     }
-    assertThat(lease.late()).containsOnly("disk 1..2");
+    assertThat(lease.reportLateWrite()).containsOnly("disk 1..2");
   }
 
   /** Covers bug R7. */
@@ -205,10 +205,10 @@ class LeasedDeviceTest {
   }
 
   @Test
-  void aWriteThatFailedAfterTheLeaseEndedIsToldToo() throws Exception {
+  void aWriteThatFailedAfterTheLeaseEndedIsAlsoReported() throws Exception {
     disk.hook(_ -> lease.state(TestLease.State.OVER));
     disk.inject(SimFault.writes(new SectorRange(0, 8), IoFailure.MEDIUM));
     assertClosed(start(changes().getFirst()));
-    assertThat(lease.late()).containsExactly("disk 1..2");
+    assertThat(lease.reportLateWrite()).containsExactly("disk 1..2");
   }
 }

@@ -59,7 +59,7 @@ class LeasedTransferTest {
     }
 
     @Override
-    public void late(String name, SectorRange range) {
+    public void reportLateWrite(String name, SectorRange range) {
       late.add(range);
     }
   }
@@ -112,7 +112,7 @@ class LeasedTransferTest {
 
     assertThat(outcomes).containsExactly(Transfer.Outcome.DONE);
     assertThat(lease.submitted).isZero();
-    assertThat(device.isUnderWay()).isFalse();
+    assertThat(device.hasRequestsInFlight()).isFalse();
   }
 
   @Test
@@ -120,7 +120,7 @@ class LeasedTransferTest {
     lease.valid = false;
     assertThat(startWrite()).isFalse();
     assertThat(started).isEmpty();
-    assertThat(device.isUnderWay()).isFalse();
+    assertThat(device.hasRequestsInFlight()).isFalse();
   }
 
   /** Otherwise, the node would wait for the transfer before it lets other nodes continue. */
@@ -138,7 +138,7 @@ class LeasedTransferTest {
     assertThatThrownBy(() -> leased.start(new NoBatch(), 0, ByteBuffer.allocate(512), read))
         .hasMessage("planted");
     assertThat(lease.submitted).isZero();
-    assertThat(leased.isUnderWay()).isFalse();
+    assertThat(leased.hasRequestsInFlight()).isFalse();
   }
 
   @Test
@@ -167,7 +167,7 @@ class LeasedTransferTest {
   }
 
   @Test
-  void aWriteThatEndsBehindTheLeaseIsLate() {
+  void aWriteThatCompletesAfterTheLeaseIsLate() {
     assertThat(startWrite()).isTrue();
     assertThat(started.getFirst().mayBegin()).isTrue();
     lease.valid = false;
@@ -179,7 +179,7 @@ class LeasedTransferTest {
   }
 
   @Test
-  void aReadThatEndsBehindTheLeaseChangedNothing() {
+  void aReadThatCompletesAfterTheLeaseChangedNothing() {
     assertThat(startRead()).isTrue();
     assertThat(started.getFirst().mayBegin()).isTrue();
     lease.valid = false;
@@ -191,6 +191,6 @@ class LeasedTransferTest {
   }
 
   private Transfer.Result result() {
-    return ((Transfer.Unsure) outcomes.getFirst()).result();
+    return ((Transfer.Deferred) outcomes.getFirst()).result();
   }
 }

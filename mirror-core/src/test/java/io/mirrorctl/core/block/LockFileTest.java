@@ -12,7 +12,7 @@ class LockFileTest {
   @TempDir private Path directory;
 
   @Test
-  void whoHasItKeepsOthersOutUntilItIsClosed() throws Exception {
+  void theHolderExcludesOthersUntilItCloses() throws Exception {
     Path file = directory.resolve("state");
     try (LockFile _ = LockFile.take(file).orElseThrow();
         LockFile _ = LockFile.take(directory.resolve("another")).orElseThrow()) {

@@ -44,7 +44,7 @@ class LockHoldersTest {
   }
 
   @Test
-  void otherProgramsAreLookedAtIfNoneOfTheUsualOnesHasIt() throws IOException {
+  void otherProgramsAreScannedIfNoneOfTheUsualOnesHoldsTheLock() throws IOException {
     process(20, "java", "/disk", CLAIM.replace("1234", "99"));
     process(21, "launcher", "/disk", CLAIM);
     assertThat(found()).containsExactly("process 21 (launcher)");
@@ -54,14 +54,14 @@ class LockHoldersTest {
   }
 
   @Test
-  void socketsAreNotLookedInto() throws IOException {
+  void socketsAreNotInspected() throws IOException {
     process(20, "java", "socket:[77]", CLAIM);
 
     assertThat(found()).isEmpty();
   }
 
   @Test
-  void nobodyIsLookedAtIfTheKernelHasNoSuchLock() throws IOException {
+  void noProcessIsScannedIfTheKernelHasNoSuchLock() throws IOException {
     process(20, "java", "/disk", CLAIM);
     Files.writeString(proc.resolve("locks"), CLAIM.replace("1234", "99") + "\n");
     assertThat(found()).isEmpty();

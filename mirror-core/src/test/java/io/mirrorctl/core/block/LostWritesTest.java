@@ -23,7 +23,7 @@ class LostWritesTest {
   }
 
   @Test
-  void everyFlushUnderWayTellsOfALoss() throws IOException {
+  void everyFlushInFlightReportsALoss() throws IOException {
     disk.hook(_ -> {
       disk.hook(_ -> {});
       loseWrites(IoFailure.OTHER);
@@ -47,12 +47,12 @@ class LostWritesTest {
 
   /** If a caller must repeat its flush, the next flush reports the loss. */
   @Test
-  void aLossIsNotTakenForToldByAFlushThatIsRepeated() throws IOException {
+  void aLossDoesNotCountAsReportedByAFlushThatIsRepeated() throws IOException {
     disk.inject(SimFault.flushes(IoFailure.BUSY));
     failsToFlush(user, IoFailure.BUSY);
     disk.heal();
     failsToFlush(user, IoFailure.VOLATILE_LOSS);
-    assertThat(user.heard()).isEqualTo(1);
+    assertThat(user.reportedLosses()).isEqualTo(1);
     user.flush();
   }
 }

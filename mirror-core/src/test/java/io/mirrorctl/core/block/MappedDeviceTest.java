@@ -3,7 +3,7 @@ package io.mirrorctl.core.block;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.core.block.MappedDevice.Target;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -44,13 +44,13 @@ class MappedDeviceTest {
   }
 
   @Test
-  void aTableThatHadNoRoomIsNone() {
+  void aTruncatedTableIsIgnored() {
     assertThat(MappedDevice.targets(answer(THIN).putInt(28, 1 << 8))).isEmpty();
   }
 
   @Test
   void wrongLengthsAreNeverFollowed() {
-    Draw.times(
+    RandomValues.times(
         5_000,
         draw -> {
           ByteBuffer answer = answer(LINEAR, THIN);

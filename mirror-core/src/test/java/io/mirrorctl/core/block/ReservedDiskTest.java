@@ -99,7 +99,7 @@ class ReservedDiskTest {
   }
 
   @Test
-  void whoLeavesIsForgottenAndTheOthersKeepTheDisk() throws Exception {
+  void aLeavingNodeIsUnregisteredAndTheOthersKeepTheDisk() throws Exception {
     ReservedDisk a = open("a", 1, 5);
     ReservedDisk b = open("b", 2, 6);
     write(a);
@@ -114,7 +114,7 @@ class ReservedDiskTest {
 
   /** The node's key is removed first, and its outstanding commands are aborted afterwards. */
   @Test
-  void aNodeIsNotFencedWhileAnotherOneIsStillPuttingItOut() throws Exception {
+  void aNodeDoesNotCountAsFencedWhileAnotherIsStillPreemptingIt() throws Exception {
     var commands = new AtomicInteger();
     var ends = new AtomicReference<Runnable>(() -> {});
     var busy =
@@ -172,7 +172,7 @@ class ReservedDiskTest {
   }
 
   @Test
-  void aDeadNodeIsPutOutBeforeTheNextRequest() throws Exception {
+  void aDeadNodeIsFencedBeforeTheNextRequest() throws Exception {
     ReservedDisk a = open("a", 1, 5);
     ReservedDisk b = open("b", 2, 6);
     write(a);
@@ -206,7 +206,7 @@ class ReservedDiskTest {
   }
 
   @Test
-  void whatCannotKeepNodesOutIsRefusedWithAnotherWay(@TempDir Path directory) throws Exception {
+  void aDiskThatCannotFenceIsRefusedWithAnAlternative(@TempDir Path directory) throws Exception {
     Path file = Files.write(directory.resolve("disk"), new byte[4096]);
 
     assertThatThrownBy(() -> ReservedDisk.open(file, key(1, 1), Env.system()))
@@ -271,13 +271,14 @@ class ReservedDiskTest {
   }
 
   @Test
-  void keysTellLivesApart() {
+  void keysDistinguishIncarnations() {
     ReservationKey key = key(1024, 0xffff_ffffL);
 
-    assertThat(key.isKin(key.number())).isTrue();
-    assertThat(key.kin(key.busy(true).guarding().number())).isEqualTo(key.busy(true).guarding());
-    assertThat(key.isKin(ReservationKey.of(new UUID(7, 7), 1024, 1).number())).isFalse();
-    assertThat(key.isKin(0)).isFalse();
+    assertThat(key.isSameCluster(key.number())).isTrue();
+    assertThat(key.decodePeerKey(key.busy(true).guarding().number()))
+        .isEqualTo(key.busy(true).guarding());
+    assertThat(key.isSameCluster(ReservationKey.of(new UUID(7, 7), 1024, 1).number())).isFalse();
+    assertThat(key.isSameCluster(0)).isFalse();
     assertThat(key.isUpTo(Map.of(1024, 0xffff_ffffL))).isTrue();
     assertThat(key.isUpTo(Map.of(1024, 0xffff_fffeL, 1, 0xffff_ffffL))).isFalse();
   }

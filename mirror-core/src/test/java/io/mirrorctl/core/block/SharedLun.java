@@ -291,7 +291,7 @@ public final class SharedLun {
       if (outage.after == 0 && outage.executes) {
         int _ = execute(request, argument);
       }
-      if (request == ScsiQuestion.SG_IO) {
+      if (request == ScsiQuery.SG_IO) {
         argument.set(JAVA_SHORT, 68, (short) outage.passthrough);
         return 0;
       }
@@ -300,7 +300,7 @@ public final class SharedLun {
 
     private int execute(long request, MemorySegment argument) {
       if (!nvme) {
-        return request == ScsiQuestion.SG_IO ? reserveIn(argument) : reserveOut(request, argument);
+        return request == ScsiQuery.SG_IO ? reserveIn(argument) : reserveOut(request, argument);
       }
       if (request == NvmeKeys.ID) {
         return 1;

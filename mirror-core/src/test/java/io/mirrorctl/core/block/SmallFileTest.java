@@ -25,7 +25,7 @@ class SmallFileTest {
   }
 
   @Test
-  void whatCannotBeWrittenLeavesTheOldContent() throws IOException {
+  void aFailedWriteLeavesTheOldContent() throws IOException {
     Path file = directory.resolve("state");
     SmallFile.replace(file, "old".getBytes(UTF_8));
     Files.createDirectories(directory.resolve("state.new").resolve("in the way"));

@@ -29,14 +29,14 @@ class ThinVolumeTest {
   }
 
   private boolean isOne(int minor) {
-    return ThinVolume.isOne(
+    return ThinVolume.isZeroingThinVolume(
         new MappedDevice(253, minor), device -> tables.getOrDefault(device, List.of()));
   }
 
   @ParameterizedTest
   @ValueSource(
       strings = {"", "0", "1 no_discard_passdown", "2 no_discard_passdown error_if_no_space"})
-  void aPoolZeroesWhatItGivesOut(String features) {
+  void aPoolZeroesNewlyAllocatedBlocks(String features) {
     table(0, POOL + features);
     table(1, "thin 253:0 1");
     assertThat(isOne(1)).isTrue();
@@ -51,7 +51,7 @@ class ThinVolumeTest {
         "1 read_only",
         "1 something_new"
       })
-  void aPoolMayBeToldNotTo(String features) {
+  void aPoolMayBeConfiguredToSkipZeroing(String features) {
     table(0, POOL + features);
     table(1, "thin 253:0 1");
     assertThat(isOne(1)).isFalse();
@@ -77,7 +77,7 @@ class ThinVolumeTest {
   }
 
   @Test
-  void whatCannotBeToldIsNone() {
+  void aVolumeThatCannotBeIdentifiedIsNotThin() {
     assertThat(isOne(1)).isFalse();
     table(1, "thin 253:0 1"); // The volume's pool does not respond.
     assertThat(isOne(1)).isFalse();

@@ -36,7 +36,7 @@ public abstract class TransferContract {
   @TempDir protected Path directory;
   private final BlockingQueue<Transfer.Outcome> outcomes = new LinkedBlockingQueue<>();
   private final List<Closeable> resources = new ArrayList<>();
-  private Submissions submissions;
+  private AioEngine submissions;
   private Batch batch;
   private BlockDevice device;
 
@@ -45,7 +45,7 @@ public abstract class TransferContract {
 
   @BeforeEach
   void openTheDevice() throws Exception {
-    submissions = Submissions.start(Env.system());
+    submissions = AioEngine.start(Env.system());
     batch = submissions.batch();
     device = open();
     device.write(0, filled(BLOCK * BLOCKS, 1));
@@ -77,7 +77,7 @@ public abstract class TransferContract {
     return device;
   }
 
-  protected final Submissions submissions() {
+  protected final AioEngine submissions() {
     return submissions;
   }
 
@@ -232,9 +232,9 @@ public abstract class TransferContract {
   }
 
   @Test
-  void whatMayNotBeginAnyMoreIsNotHandedOver() throws Exception {
+  void aTransferThatMayNoLongerBeginIsNotSubmitted() throws Exception {
     Transfer forbidden =
-        new Transfer.Passed(write()) {
+        new Transfer.Forwarded(write()) {
           @Override
           public boolean mayBegin() {
             return false;
@@ -259,7 +259,7 @@ public abstract class TransferContract {
   }
 
   @Test
-  void aDeviceClosesBehindWhatWasStarted() throws Exception {
+  void aDeviceClosesAfterItsStartedTransfers() throws Exception {
     assertThat(device.start(batch, 0, filled(BLOCK, 5), write())).isTrue();
     var closed = new CountDownLatch(1);
     Thread closer =
@@ -285,7 +285,7 @@ public abstract class TransferContract {
   }
 
   @Test
-  void whatIsNotRightIsNotStarted() {
+  void anInvalidTransferIsNotStarted() {
     ByteBuffer good = filled(BLOCK, 1);
     for (long offset : List.of(-4096L, 1L, (long) BLOCK * BLOCKS, Long.MAX_VALUE)) {
       assertThat(device.start(batch, offset, good, write())).isFalse();

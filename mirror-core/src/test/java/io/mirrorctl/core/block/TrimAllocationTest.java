@@ -2,7 +2,7 @@ package io.mirrorctl.core.block;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.core.block.TrimAllocation.Trim;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -53,8 +53,8 @@ class TrimAllocationTest {
   }
 
   @Test
-  void whateverTheDiskLeavesOutIsZeroed() {
-    Draw.times(
+  void rangesThatTheDiskSkipsAreZeroed() {
+    RandomValues.times(
         20,
         draw -> {
           int start = SECTOR * draw.between(0, BYTES / SECTOR - 1);
@@ -79,7 +79,7 @@ class TrimAllocationTest {
   }
 
   @Test
-  void nothingIsWrittenWhereTheDiskHasGivenAllBack() throws IOException {
+  void nothingIsWrittenWhereTheDiskHasDeallocatedEverything() throws IOException {
     Libc.truncate(fd, BYTES);
     assertThat(disk((_, _, _) -> 0).discard(fd, 0, BYTES)).isZero();
     assertThat(Libc.lseek(fd, 0, Libc.SEEK_DATA)).matches(Errno.ENXIO::is, "all is a hole");
@@ -111,7 +111,7 @@ class TrimAllocationTest {
   }
 
   @Test
-  void onlyWhoHasTheDiskAloneTrimsIt() {
+  void onlyAnExclusiveUserTrimsTheDisk() {
     var queue = new DiskQueue(false, false, true, false);
     assertThat(DiskAllocation.of(queue, new DeviceAccess.Exclusive(), () -> true))
         .isInstanceOf(TrimAllocation.class);

@@ -35,7 +35,7 @@ public abstract class UpdateContract extends BlockDeviceContract {
   }
 
   @Test
-  void whatARangeHoldsBecomesWhatIsMadeOfIt() throws Exception {
+  void aRangeIsReplacedByTheResultOfTheUpdate() throws Exception {
     byte[] data = randomBytes(1, 5 * cell);
     write(0, data);
     boolean written =
@@ -61,7 +61,7 @@ public abstract class UpdateContract extends BlockDeviceContract {
   }
 
   @Test
-  void whatIsNotToBeWrittenIsNot() throws Exception {
+  void aDeclinedUpdateWritesNothing() throws Exception {
     byte[] data = randomBytes(2, 3 * cell);
     write(0, data);
     boolean written =
@@ -91,7 +91,7 @@ public abstract class UpdateContract extends BlockDeviceContract {
   }
 
   @Test
-  void theLongestIsServedAndWhatIsWrongIsRefused() throws Exception {
+  void theLongestUpdateIsServedAndInvalidOnesAreRefused() throws Exception {
     int longest = device().blockSizes().maximum() / 2;
     var asked = new AtomicInteger();
     boolean written =

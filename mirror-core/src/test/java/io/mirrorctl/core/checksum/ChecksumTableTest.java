@@ -1,6 +1,6 @@
 package io.mirrorctl.core.checksum;
 
-import static io.mirrorctl.core.checksum.BlockValues.NONE;
+import static io.mirrorctl.core.checksum.BlockChecksums.NONE;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 import static org.assertj.core.api.Assertions.assertThat;
@@ -27,15 +27,15 @@ class ChecksumTableTest {
     return SectorRange.coveringBytes(first * BLOCK_BYTES, count * BLOCK_BYTES);
   }
 
-  private static BlockValues values(long first, int... each) {
-    BlockValues values = BlockValues.none(blocks(first, each.length));
+  private static BlockChecksums values(long first, int... each) {
+    BlockChecksums values = BlockChecksums.none(blocks(first, each.length));
     for (int i = 0; i < each.length; i++) {
       values.set(first + i, each[i]);
     }
     return values;
   }
 
-  private static int[] all(BlockValues values) {
+  private static int[] all(BlockChecksums values) {
     return LongStream.range(values.first(), values.end()).mapToInt(values::get).toArray();
   }
 
@@ -97,7 +97,7 @@ class ChecksumTableTest {
   @Test
   void whatIsLearntReplacesNoValue() {
     assertThat(table.learn(values(0, 91, 92), values(0, 11, 12))).isEmpty();
-    assertThat(table.learn(values(0, NONE), BlockValues.EMPTY)).isEmpty();
+    assertThat(table.learn(values(0, NONE), BlockChecksums.EMPTY)).isEmpty();
     assertThat(table.hasMarks()).isFalse();
 
     assertThat(table.learn(values(0, 91, 92), values(0, 11, NONE))).containsExactly(0);
@@ -108,7 +108,7 @@ class ChecksumTableTest {
   void blocksThatGiveNoValueCompleteAnUnknownPageAndKeepTheirNotes() {
     table.forget(blocks(0, 1));
     table.note(values(1, 22));
-    var _ = table.learn(BlockValues.none(AREA.rangeOf(0)), BlockValues.EMPTY);
+    var _ = table.learn(BlockChecksums.none(AREA.rangeOf(0)), BlockChecksums.EMPTY);
     assertThat(table.draft(0, STORED).orElseThrow().page().values().toArray())
         .containsExactly(NONE, 22, NONE, NONE);
   }

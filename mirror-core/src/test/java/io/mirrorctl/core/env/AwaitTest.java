@@ -40,7 +40,7 @@ class AwaitTest {
   }
 
   @Test
-  void doneWaitsOnAfterAnInterruptAndKeepsIt() throws IOException {
+  void doneKeepsWaitingAfterAnInterruptAndPreservesIt() throws IOException {
     var interruptedOnce =
         new CompletableFuture<String>() {
           @Override

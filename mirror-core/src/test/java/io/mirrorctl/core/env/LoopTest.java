@@ -38,7 +38,7 @@ class LoopTest {
   }
 
   @Test
-  void whatATaskThrowsIsToldAndTheNextOneRuns() {
+  void anExceptionFromATaskIsReportedAndTheNextTaskRuns() {
     var bug = new IllegalStateException("bug");
     loop.execute(() -> {
       throw bug;

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.core.block.SectorRange;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
@@ -35,7 +35,7 @@ class BadBlockLogTest {
     return b.flip();
   }
 
-  private static BadBlockLogRead decode(ByteBuffer bytes, int shift) {
+  private static BadBlockLogReadResult decode(ByteBuffer bytes, int shift) {
     return BadBlockLog.decode(bytes, shift, DEVICE_SECTORS);
   }
 
@@ -43,7 +43,7 @@ class BadBlockLogTest {
   void aLogIsReadAndWrittenAsWrittenDownByHand() {
     ByteBuffer vector = GoldenVector.read("bad-blocks", 512);
     BadBlockLog log = log(1000, 1008, 4096, 4609);
-    assertThat(decode(vector, 0)).isEqualTo(new BadBlockLogRead.Valid(log));
+    assertThat(decode(vector, 0)).isEqualTo(new BadBlockLogReadResult.Valid(log));
     ByteBuffer encoded = log.encode(0, 8);
     assertThat(encoded.remaining()).isEqualTo(4096);
     assertThat(encoded.slice(0, 32)).isEqualTo(vector.slice(0, 32));
@@ -56,14 +56,14 @@ class BadBlockLogTest {
   @Test
   void theUnitIsSectorsShiftedLeft() {
     assertThat(decode(entries(100 << 10 | 2), 3))
-        .isEqualTo(new BadBlockLogRead.Valid(log(800, 816)));
+        .isEqualTo(new BadBlockLogReadResult.Valid(log(800, 816)));
     assertThat(log(800, 816).encode(3, 8)).isEqualTo(entries(100 << 10 | 2));
   }
 
   @Test
   void rangesThatDoNotFillAUnitAreWidenedNotLost() {
     assertThat(decode(log(801, 809).encode(3, 8), 3))
-        .isEqualTo(new BadBlockLogRead.Valid(log(800, 816)));
+        .isEqualTo(new BadBlockLogReadResult.Valid(log(800, 816)));
   }
 
   @Test
@@ -72,7 +72,7 @@ class BadBlockLogTest {
     for (int i = 0; i < all.length; i++) {
       all[i] = (i * 2L) << 10 | 1;
     }
-    var read = (BadBlockLogRead.Valid) decode(entries(all), 0);
+    var read = (BadBlockLogReadResult.Valid) decode(entries(all), 0);
     assertThat(read.log().ranges()).hasSize(512);
     assertThat(read.log().encode(0, 8)).isEqualTo(entries(all));
     assertThat(read.log().fits(0, 8)).isTrue();
@@ -87,32 +87,34 @@ class BadBlockLogTest {
   void anEntryThatCannotBeRightIsNamed() {
     assertThat(decode(entries(1000 << 10 | 8, 2000 << 10), 0))
         .isEqualTo(
-            new BadBlockLogRead.Corrupt("bad block entry 1", "a length of at least 1", "2000+0"));
+            new BadBlockLogReadResult.Corrupt(
+                "bad block entry 1", "a length of at least 1", "2000+0"));
     assertThat(decode(entries(((1 << 20) - 4L) << 10 | 5), 0))
         .isEqualTo(
-            new BadBlockLogRead.Corrupt(
+            new BadBlockLogReadResult.Corrupt(
                 "bad block entry 0", "a range within the device", "1048572+5, shift 0"));
     assertThat(decode(entries(((1 << 20) - 4L) << 10 | 4), 0))
-        .isInstanceOf(BadBlockLogRead.Valid.class);
+        .isInstanceOf(BadBlockLogReadResult.Valid.class);
     assertThat(decode(entries(((1 << 17) - 4L) << 10 | 4), 3))
-        .isInstanceOf(BadBlockLogRead.Valid.class);
+        .isInstanceOf(BadBlockLogReadResult.Valid.class);
     assertThat(decode(entries(((1 << 17) - 4L) << 10 | 5), 3))
         .isInstanceOfSatisfying(
-            BadBlockLogRead.Corrupt.class,
+            BadBlockLogReadResult.Corrupt.class,
             c ->
                 assertThat(c.toString())
                     .isEqualTo(
                         "bad-block log is corrupt: bad block entry 0 is 131068+5, shift 3, expected"
                             + " a range within the device"));
-    assertThat(decode(entries(-2), 0)).isInstanceOf(BadBlockLogRead.Corrupt.class);
-    assertThat(decode(entries(1L << 62 | 1), 53)).isInstanceOf(BadBlockLogRead.Corrupt.class);
-    assertThat(decode(entries(), 53)).isEqualTo(new BadBlockLogRead.Valid(BadBlockLog.EMPTY));
+    assertThat(decode(entries(-2), 0)).isInstanceOf(BadBlockLogReadResult.Corrupt.class);
+    assertThat(decode(entries(1L << 62 | 1), 53)).isInstanceOf(BadBlockLogReadResult.Corrupt.class);
+    assertThat(decode(entries(), 53)).isEqualTo(new BadBlockLogReadResult.Valid(BadBlockLog.EMPTY));
     assertThat(decode(entries(), 54))
         .isInstanceOfSatisfying(
-            BadBlockLogRead.Corrupt.class, c -> assertThat(c.field()).isEqualTo("bblog_shift"));
+            BadBlockLogReadResult.Corrupt.class,
+            c -> assertThat(c.field()).isEqualTo("bblog_shift"));
   }
 
-  private static List<SectorRange> ranges(Draw draw, int most, int last, int longest) {
+  private static List<SectorRange> ranges(RandomValues draw, int most, int last, int longest) {
     int length = draw.between(1, longest);
     return Stream.generate(() -> SectorRange.ofLength(draw.between(0, last), length))
         .limit(draw.between(0, most))
@@ -121,17 +123,17 @@ class BadBlockLogTest {
 
   @Test
   void everyLogThatFitsIsDecodedAgain() {
-    Draw.times(
+    RandomValues.times(
         300,
         draw -> {
           var log = BadBlockLog.of(ranges(draw, 40, 50_000, 3000));
-          assertThat(decode(log.encode(0, 8), 0)).isEqualTo(new BadBlockLogRead.Valid(log));
+          assertThat(decode(log.encode(0, 8), 0)).isEqualTo(new BadBlockLogReadResult.Valid(log));
         });
   }
 
   @Test
   void addingAndRemovingIsAsForASetOfSectors() {
-    Draw.times(300, draw -> isAsForASetOfSectors(ranges(draw, 20, 300, 50)));
+    RandomValues.times(300, draw -> isAsForASetOfSectors(ranges(draw, 20, 300, 50)));
   }
 
   private static void isAsForASetOfSectors(List<SectorRange> ranges) {

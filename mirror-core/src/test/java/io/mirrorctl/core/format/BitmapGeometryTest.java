@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.core.block.SectorRange;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -34,10 +34,10 @@ class BitmapGeometryTest {
 
   @Test
   void everySectorLiesInTheChunkItIsSaidToLieIn() {
-    Draw.times(500, BitmapGeometryTest::liesInItsChunk);
+    RandomValues.times(500, BitmapGeometryTest::liesInItsChunk);
   }
 
-  private static void liesInItsChunk(Draw draw) {
+  private static void liesInItsChunk(RandomValues draw) {
     long sectors = draw.between(1, 16 * TIB_SECTORS);
     long sector = draw.between(0, sectors - 1);
     var geometry = new BitmapGeometry(sectors, 1L << draw.between(9, 31));
@@ -89,7 +89,7 @@ class BitmapGeometryTest {
   }
 
   @Test
-  void whatIsNoGeometryIsRefused() {
+  void anInvalidGeometryIsRefused() {
     assertThatIllegalArgumentException().isThrownBy(() -> new BitmapGeometry(0, 4096));
     assertThatIllegalArgumentException().isThrownBy(() -> new BitmapGeometry(1, 256));
     assertThatIllegalArgumentException().isThrownBy(() -> new BitmapGeometry(1, 0));

@@ -3,7 +3,7 @@ package io.mirrorctl.core.format;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.Arrays;
@@ -36,7 +36,7 @@ class BitmapHeaderCodecTest {
             .clusterName("example")
             .build();
     assertThat(BitmapHeaderCodec.decode(golden("bitmap-clustered")))
-        .isEqualTo(new BitmapHeaderRead.Valid(header));
+        .isEqualTo(new BitmapHeaderReadResult.Valid(header));
     assertThat(BitmapHeaderCodec.encode(header)).isEqualTo(golden("bitmap-clustered"));
     assertThat(header.isStale()).isTrue();
     assertThat(header.slots()).isEqualTo(4);
@@ -53,7 +53,7 @@ class BitmapHeaderCodecTest {
             .chunksize(65536)
             .build();
     assertThat(BitmapHeaderCodec.decode(golden("bitmap-internal")))
-        .isEqualTo(new BitmapHeaderRead.Valid(header));
+        .isEqualTo(new BitmapHeaderReadResult.Valid(header));
     assertThat(BitmapHeaderCodec.encode(header)).isEqualTo(golden("bitmap-internal"));
     assertThat(header.isStale()).isFalse();
     assertThat(header.slots()).isEqualTo(1);
@@ -67,7 +67,7 @@ class BitmapHeaderCodecTest {
     BitmapHeaderCodec.encodeInto(buffer, Samples.clusteredHeader(4));
     assertThat(buffer.position()).isEqualTo(100);
     assertThat(BitmapHeaderCodec.decode(buffer))
-        .isEqualTo(new BitmapHeaderRead.Valid(Samples.clusteredHeader(4)));
+        .isEqualTo(new BitmapHeaderReadResult.Valid(Samples.clusteredHeader(4)));
     assertThat(page[99]).isEqualTo((byte) 0x5A);
     assertThat(page[356]).isEqualTo((byte) 0x5A);
   }
@@ -75,7 +75,7 @@ class BitmapHeaderCodecTest {
   @Test
   void zeroesAreNoHeaderAndAreNoDamage() {
     assertThat(BitmapHeaderCodec.decode(ByteBuffer.allocate(256)))
-        .isEqualTo(new BitmapHeaderRead.Absent());
+        .isEqualTo(new BitmapHeaderReadResult.Absent());
   }
 
   @ParameterizedTest
@@ -113,7 +113,7 @@ class BitmapHeaderCodecTest {
     }
     assertThat(BitmapHeaderCodec.decode(b))
         .isInstanceOfSatisfying(
-            BitmapHeaderRead.Corrupt.class, c -> assertThat(c.field()).isEqualTo(field));
+            BitmapHeaderReadResult.Corrupt.class, c -> assertThat(c.field()).isEqualTo(field));
   }
 
   @ParameterizedTest
@@ -131,7 +131,7 @@ class BitmapHeaderCodecTest {
     b.putInt(offset, Integer.decode(value));
     assertThat(BitmapHeaderCodec.decode(b))
         .isInstanceOfSatisfying(
-            BitmapHeaderRead.Unsupported.class,
+            BitmapHeaderReadResult.Unsupported.class,
             u -> {
               assertThat(u.reason()).contains(reason);
               assertThat(u.header().clusterName()).isEqualTo("example");
@@ -144,7 +144,7 @@ class BitmapHeaderCodecTest {
         Samples.internalHeader().toBuilder().syncSize(1L << 40).chunksize(512).build();
     assertThat(BitmapHeaderCodec.decode(BitmapHeaderCodec.encode(header)))
         .isInstanceOfSatisfying(
-            BitmapHeaderRead.Unsupported.class,
+            BitmapHeaderReadResult.Unsupported.class,
             u -> assertThat(u.reason()).contains("a bitmap of 1099511627776 chunks"));
   }
 
@@ -153,15 +153,15 @@ class BitmapHeaderCodecTest {
     ByteBuffer b = BitmapHeaderCodec.encode(Samples.internalHeader()).limit(255);
     assertThat(BitmapHeaderCodec.decode(b))
         .isInstanceOfSatisfying(
-            BitmapHeaderRead.Corrupt.class, c -> assertThat(c.field()).isEqualTo("length"));
+            BitmapHeaderReadResult.Corrupt.class, c -> assertThat(c.field()).isEqualTo("length"));
   }
 
   @Test
   void everyValidHeaderIsDecodedAgain() {
-    Draw.times(500, BitmapHeaderCodecTest::isDecodedAgain);
+    RandomValues.times(500, BitmapHeaderCodecTest::isDecodedAgain);
   }
 
-  private static void isDecodedAgain(Draw draw) {
+  private static void isDecodedAgain(RandomValues draw) {
     long events = draw.between(0, Long.MAX_VALUE);
     long eventsCleared = draw.between(0, Long.MAX_VALUE);
     boolean clustered = draw.anyBoolean();
@@ -181,7 +181,7 @@ class BitmapHeaderCodecTest {
             clustered ? nodes : 0,
             clustered ? "c".repeat(nodes % 64) : "");
     assertThat(BitmapHeaderCodec.decode(BitmapHeaderCodec.encode(header)))
-        .isEqualTo(new BitmapHeaderRead.Valid(header));
+        .isEqualTo(new BitmapHeaderReadResult.Valid(header));
     assertThat(header.toBuilder().build()).isEqualTo(header);
   }
 

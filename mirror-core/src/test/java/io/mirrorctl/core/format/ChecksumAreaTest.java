@@ -1,7 +1,7 @@
 package io.mirrorctl.core.format;
 
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
-import static io.mirrorctl.core.format.ChecksumArea.MOST_VALUES;
+import static io.mirrorctl.core.format.ChecksumArea.MAX_VALUES_PER_PAGE;
 import static io.mirrorctl.core.format.ChecksumArea.largestArray;
 import static org.assertj.core.api.Assertions.assertThat;
 
@@ -14,7 +14,8 @@ class ChecksumAreaTest {
     var random = new Random(1);
     for (int i = 0; i < 2000; i++) {
       int slots = 1 + random.nextInt(32);
-      int values = random.nextBoolean() ? MOST_VALUES : 1 + random.nextInt(MOST_VALUES);
+      int values =
+          random.nextBoolean() ? MAX_VALUES_PER_PAGE : 1 + random.nextInt(MAX_VALUES_PER_PAGE);
       long room = (slots + 3L) * BLOCK_BYTES + 512 * random.nextLong(1L << random.nextInt(31));
       long bytes = largestArray(room, slots, values);
 
@@ -26,15 +27,15 @@ class ChecksumAreaTest {
 
   @Test
   void oneBlockNeedsALabelMarksForEachSlotAndAPage() {
-    assertThat(largestArray(0, 4, MOST_VALUES)).isZero();
-    assertThat(largestArray(7 * BLOCK_BYTES - 1, 4, MOST_VALUES)).isZero();
-    assertThat(largestArray(7 * BLOCK_BYTES, 4, MOST_VALUES)).isEqualTo(BLOCK_BYTES);
+    assertThat(largestArray(0, 4, MAX_VALUES_PER_PAGE)).isZero();
+    assertThat(largestArray(7 * BLOCK_BYTES - 1, 4, MAX_VALUES_PER_PAGE)).isZero();
+    assertThat(largestArray(7 * BLOCK_BYTES, 4, MAX_VALUES_PER_PAGE)).isEqualTo(BLOCK_BYTES);
   }
 
   @Test
   void roomBeyondTheLargestAreaStaysUnused() {
-    long bytes = largestArray(Long.MAX_VALUE, 4, MOST_VALUES);
-    assertThat(ChecksumArea.isPossible(bytes, 4, MOST_VALUES)).isTrue();
-    assertThat(ChecksumArea.isPossible(bytes + BLOCK_BYTES, 4, MOST_VALUES)).isFalse();
+    long bytes = largestArray(Long.MAX_VALUE, 4, MAX_VALUES_PER_PAGE);
+    assertThat(ChecksumArea.isPossible(bytes, 4, MAX_VALUES_PER_PAGE)).isTrue();
+    assertThat(ChecksumArea.isPossible(bytes + BLOCK_BYTES, 4, MAX_VALUES_PER_PAGE)).isFalse();
   }
 }

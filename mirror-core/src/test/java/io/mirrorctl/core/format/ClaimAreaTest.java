@@ -28,7 +28,7 @@ class ClaimAreaTest {
 
   @ParameterizedTest
   @CsvSource({"80, true", "79, false", "48, false", "16, false"})
-  void thereIsRoomOnlyBehindTheBitmap(long dataOffset, boolean room) {
+  void thereIsRoomOnlyAfterTheBitmap(long dataOffset, boolean room) {
     Superblock tight = Samples.clustered().toBuilder().dataOffset(dataOffset).build();
     assertThat(ClaimArea.of(tight, BITMAP).isPresent()).isEqualTo(room);
   }
@@ -62,7 +62,7 @@ class ClaimAreaTest {
         for (long at = area.range().startBytes(); at < area.range().end() * 512; at++) {
           assertThat(bytes[(int) at]).isZero();
         }
-        assertThat(area.read(image)).containsOnly(new ClaimRead.Absent());
+        assertThat(area.read(image)).containsOnly(new ClaimReadResult.Absent());
       }
     }
   }

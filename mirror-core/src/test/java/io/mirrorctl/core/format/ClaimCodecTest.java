@@ -67,7 +67,7 @@ class ClaimCodecTest {
               ENSEMBLE, 255, ClaimOwner.alone(ENSEMBLE, "h"), State.RELEASED, 0, 100, -1, 0)
         }) {
       assertThat(ClaimCodec.decode(encoded(block), block.slot()))
-          .isEqualTo(new ClaimRead.Valid(block));
+          .isEqualTo(new ClaimReadResult.Valid(block));
     }
   }
 
@@ -75,11 +75,12 @@ class ClaimCodecTest {
   void aNameThatIsTooLongIsCutAtACharacter() {
     String longName = "ü".repeat(100);
     var read = ClaimCodec.decode(encoded(block("c".repeat(64), "x" + longName)), 3);
-    assertThat(read).isEqualTo(new ClaimRead.Valid(block("c".repeat(64), "x" + "ü".repeat(63))));
+    assertThat(read)
+        .isEqualTo(new ClaimReadResult.Valid(block("c".repeat(64), "x" + "ü".repeat(63))));
   }
 
   @Test
-  void noChangeOfABlockIsTakenForOne() {
+  void noCorruptedBlockIsAcceptedAsValid() {
     long seed = new SplittableRandom().nextLong();
     var random = new SplittableRandom(seed);
     for (int round = 0; round < 2000; round++) {
@@ -88,22 +89,25 @@ class ClaimCodecTest {
         int at = random.nextInt(ClaimCodec.BYTES);
         bytes.put(at, (byte) (bytes.get(at) ^ 1 << random.nextInt(8)));
       }
-      ClaimRead read = ClaimCodec.decode(bytes, 3);
+      ClaimReadResult read = ClaimCodec.decode(bytes, 3);
       if (!bytes.equals(
           encoded(block("cluster", "node")))) { // Two changes may cancel each other out.
-        assertThat(read).as("seed %d round %d", seed, round).isNotInstanceOf(ClaimRead.Valid.class);
+        assertThat(read)
+            .as("seed %d round %d", seed, round)
+            .isNotInstanceOf(ClaimReadResult.Valid.class);
       }
     }
   }
 
   @Test
-  void whatIsNotOursIsNothing() {
+  void foreignDataIsNotAClaim() {
     assertThat(ClaimCodec.decode(ByteBuffer.allocate(4096), 0))
-        .isInstanceOf(ClaimRead.Absent.class);
-    assertThat(ClaimCodec.decode(ByteBuffer.allocate(100), 0)).isInstanceOf(ClaimRead.Absent.class);
+        .isInstanceOf(ClaimReadResult.Absent.class);
+    assertThat(ClaimCodec.decode(ByteBuffer.allocate(100), 0))
+        .isInstanceOf(ClaimReadResult.Absent.class);
     ByteBuffer noise = ByteBuffer.allocate(4096);
     new java.util.Random(7).nextBytes(noise.array());
-    assertThat(ClaimCodec.decode(noise, 0)).isInstanceOf(ClaimRead.Absent.class);
+    assertThat(ClaimCodec.decode(noise, 0)).isInstanceOf(ClaimReadResult.Absent.class);
   }
 
   @Test
@@ -111,8 +115,8 @@ class ClaimCodecTest {
     ByteBuffer bytes = encoded(block("c", "n"));
     assertThat(ClaimCodec.decode(bytes, 2).toString()).contains("slot is 3, expected 2");
     bytes.putInt(BlockHeader.AT_VERSION, 2);
-    ClaimRead first = ClaimCodec.decode(bytes, 3);
-    assertThat(first).isInstanceOf(ClaimRead.Unsupported.class);
+    ClaimReadResult first = ClaimCodec.decode(bytes, 3);
+    assertThat(first).isInstanceOf(ClaimReadResult.Unsupported.class);
     bytes.putLong(ClaimCodec.AT_COUNTER, 100);
     assertThat(ClaimCodec.decode(bytes, 3)).isNotEqualTo(first);
   }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.format;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
@@ -13,7 +13,7 @@ class FixedTextTest {
 
   @Test
   void anyBytesComeBackUnchanged() {
-    Draw.times(
+    RandomValues.times(
         2000,
         draw -> {
           byte[] bytes = draw.bytes(draw.between(0, 32));

@@ -38,16 +38,16 @@ class FormatFuzzTest {
   }
 
   private static void read(ByteBuffer block) {
-    SuperblockRead read = SuperblockCodec.decode(block, 8, DEVICE_SECTORS);
+    SuperblockReadResult read = SuperblockCodec.decode(block, 8, DEVICE_SECTORS);
     read.examinable().ifPresent(MetadataFuzzTest::use);
-    if (read instanceof SuperblockRead.Valid(Superblock s)) {
+    if (read instanceof SuperblockReadResult.Valid(Superblock s)) {
       MetadataFuzzTest.assertInside(s, DEVICE_SECTORS);
     }
   }
 
   static void bitmapHeader(byte[] input) {
-    BitmapHeaderRead read = BitmapHeaderCodec.decode(ByteBuffer.wrap(input));
-    if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {
+    BitmapHeaderReadResult read = BitmapHeaderCodec.decode(ByteBuffer.wrap(input));
+    if (read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)) {
       assertThat(BitmapHeaderCodec.decode(BitmapHeaderCodec.encode(header))).isEqualTo(read);
       assertThat(header.slots()).isBetween(1, BitmapHeaderCodec.MAX_NODES);
       assertThat(header.geometry().chunks() * header.chunksize() / SectorRange.SECTOR_BYTES)
@@ -63,12 +63,12 @@ class FormatFuzzTest {
     int shift = input[0];
     ByteBuffer log = ByteBuffer.wrap(input, 1, Math.min(input.length - 1, PAGE));
     if (BadBlockLog.decode(log, shift, DEVICE_SECTORS)
-        instanceof BadBlockLogRead.Valid(BadBlockLog bad)) {
+        instanceof BadBlockLogReadResult.Valid(BadBlockLog bad)) {
       assertThat(bad.ranges()).allMatch(range -> range.end() <= DEVICE_SECTORS);
       int sectors = 2 * PAGE / SectorRange.SECTOR_BYTES;
       assertThat(bad.fits(shift, sectors)).as("no longer than twice as it was").isTrue();
       assertThat(BadBlockLog.decode(bad.encode(shift, sectors), shift, DEVICE_SECTORS))
-          .isEqualTo(new BadBlockLogRead.Valid(bad));
+          .isEqualTo(new BadBlockLogReadResult.Valid(bad));
     }
   }
 
@@ -82,8 +82,8 @@ class FormatFuzzTest {
   }
 
   private static void readClaim(ByteBuffer block) {
-    ClaimRead read = ClaimCodec.decode(block, 1);
-    if (read instanceof ClaimRead.Valid(ClaimBlock claim)) {
+    ClaimReadResult read = ClaimCodec.decode(block, 1);
+    if (read instanceof ClaimReadResult.Valid(ClaimBlock claim)) {
       ByteBuffer written = ByteBuffer.allocate(PAGE);
       ClaimCodec.encodeInto(written, claim);
       assertThat(ClaimCodec.decode(written, 1)).isEqualTo(read);

@@ -38,7 +38,7 @@ class KernelImageTest {
   void everySuperblockFieldIsAsTheFactsSay(Member member) throws IOException {
     JsonNode facts = member.facts();
     var metadata = MemberMetadata.read(new MemoryImage(member.image()));
-    assertThat(metadata.superblock()).isInstanceOf(SuperblockRead.Valid.class);
+    assertThat(metadata.superblock()).isInstanceOf(SuperblockReadResult.Valid.class);
     Superblock s = metadata.superblock().examinable().orElseThrow();
     var found = new TreeMap<String, Object>();
     found.put("magic", hex(SuperblockCodec.MAGIC));
@@ -122,7 +122,7 @@ class KernelImageTest {
     assertThat(SuperblockCodec.encode(s)).isEqualTo(ByteBuffer.wrap(image, 4096, 4096));
     BitmapArea area = metadata.bitmapArea().orElseThrow();
     for (int slot = 0; slot < area.slots(); slot++) {
-      var read = (BitmapHeaderRead.Valid) metadata.bitmapHeaders().get(slot);
+      var read = (BitmapHeaderReadResult.Valid) metadata.bitmapHeaders().get(slot);
       assertThat(BitmapHeaderCodec.encode(read.header()))
           .isEqualTo(ByteBuffer.wrap(image, (int) area.slotOffsetBytes(slot), 256));
     }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.format;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import java.util.HexFormat;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
@@ -58,7 +58,7 @@ class MdUuidTest {
 
   @Test
   void everyUuidComesBackFromTextAndFromBytes() {
-    Draw.times(
+    RandomValues.times(
         200,
         draw -> {
           UUID uuid = new UUID(draw.anyLong(), draw.anyLong());

@@ -2,7 +2,7 @@ package io.mirrorctl.core.format;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import io.mirrorctl.core.format.MemberLayout.Outcome;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -101,7 +101,7 @@ class MemberLayoutTest {
   }
 
   @Test
-  void aFineBitmapOfALargeArrayHasRoomAndItsLogBehindIt() {
+  void aFineBitmapOfALargeArrayFitsWithItsLogAfterIt() {
     MemberLayout layout = plan(15 * TIB, 0, BitmapKind.INTERNAL, 0, 1 << 20);
     assertThat(layout.dataOffset()).isEqualTo(264192);
     assertThat(layout.bblogOffset()).isEqualTo(8 + 1970176 / 512);
@@ -158,8 +158,8 @@ class MemberLayoutTest {
   }
 
   @Test
-  void whateverFitsHasEverythingAtAPlaceOfItsOwn() {
-    Draw.times(
+  void noAreasOverlapInALayoutThatFits() {
+    RandomValues.times(
         1000,
         draw ->
             hasEverythingAtAPlaceOfItsOwn(
@@ -194,7 +194,7 @@ class MemberLayoutTest {
         s.with(Feature.BAD_BLOCKS);
       }
       assertThat(SuperblockCodec.decode(SuperblockCodec.encode(s.build()), 8, deviceSectors))
-          .isEqualTo(new SuperblockRead.Valid(s.build()));
+          .isEqualTo(new SuperblockReadResult.Valid(s.build()));
     }
   }
 }

@@ -33,22 +33,24 @@ class MemberMetadataTest {
     return Samples.head().put(Samples.clustered(), Samples.clusteredHeader(nodes));
   }
 
-  private static BitmapHeaderRead.Corrupt corrupt(MemberMetadata metadata, int slot) {
-    assertThat(metadata.bitmapHeaders().get(slot)).isInstanceOf(BitmapHeaderRead.Corrupt.class);
-    return (BitmapHeaderRead.Corrupt) metadata.bitmapHeaders().get(slot);
+  private static BitmapHeaderReadResult.Corrupt corrupt(MemberMetadata metadata, int slot) {
+    assertThat(metadata.bitmapHeaders().get(slot))
+        .isInstanceOf(BitmapHeaderReadResult.Corrupt.class);
+    return (BitmapHeaderReadResult.Corrupt) metadata.bitmapHeaders().get(slot);
   }
 
   @Test
   void allOfAClusteredMemberIsFound() throws IOException {
     MemberMetadata metadata = read(clusteredHead(4));
-    assertThat(metadata.superblock()).isEqualTo(new SuperblockRead.Valid(Samples.clustered()));
+    assertThat(metadata.superblock())
+        .isEqualTo(new SuperblockReadResult.Valid(Samples.clustered()));
     assertThat(metadata.bitmapKind()).isEqualTo(BitmapKind.CLUSTERED);
     assertThat(metadata.bitmapHeaders())
         .hasSize(4)
-        .containsOnly(new BitmapHeaderRead.Valid(Samples.clusteredHeader(4)));
+        .containsOnly(new BitmapHeaderReadResult.Valid(Samples.clusteredHeader(4)));
     assertThat(metadata.bitmapArea())
         .contains(new BitmapArea(16, new BitmapGeometry(Samples.SIZE, 65536), 4));
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogRead.Absent());
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Absent());
     assertThat(metadata.deviceSectors()).isEqualTo(Samples.DEVICE_SECTORS);
     assertThat(metadata.deviceName()).isEqualTo("image");
   }
@@ -58,11 +60,11 @@ class MemberMetadataTest {
     Superblock s = Samples.withBadBlockLog(Samples.internal());
     MemberMetadata metadata =
         read(Samples.head().put(s, Samples.internalHeader()).put(s, SOME_BAD));
-    assertThat(metadata.superblock()).isEqualTo(new SuperblockRead.Valid(s));
+    assertThat(metadata.superblock()).isEqualTo(new SuperblockReadResult.Valid(s));
     assertThat(metadata.bitmapKind()).isEqualTo(BitmapKind.INTERNAL);
     assertThat(metadata.bitmapHeaders())
-        .containsExactly(new BitmapHeaderRead.Valid(Samples.internalHeader()));
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogRead.Valid(SOME_BAD));
+        .containsExactly(new BitmapHeaderReadResult.Valid(Samples.internalHeader()));
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Valid(SOME_BAD));
     assertThat(metadata.badBlockArea()).contains(new SectorRange(24, 32));
   }
 
@@ -77,7 +79,7 @@ class MemberMetadataTest {
   @Test
   void anEmptyDeviceHasNoSuperblock() throws IOException {
     assertThat(read(Samples.head()).superblock())
-        .isEqualTo(new SuperblockRead.Absent("no md superblock at sector 8"));
+        .isEqualTo(new SuperblockReadResult.Absent("no md superblock at sector 8"));
   }
 
   @ParameterizedTest
@@ -88,11 +90,11 @@ class MemberMetadataTest {
         new MemoryImage(Arrays.copyOf(head, (int) Math.min(head.length, bytes)), bytes, 512);
     MemberMetadata metadata = MemberMetadata.read(device);
     if (bytes < 4608) {
-      assertThat(metadata.superblock()).isInstanceOf(SuperblockRead.Absent.class);
+      assertThat(metadata.superblock()).isInstanceOf(SuperblockReadResult.Absent.class);
     } else {
       assertThat(metadata.superblock())
           .isInstanceOfSatisfying(
-              SuperblockRead.Unsupported.class,
+              SuperblockReadResult.Unsupported.class,
               u -> assertThat(u.reason()).contains("the device was truncated"));
     }
     assertThat(metadata.bitmapArea().isPresent()).isEqualTo(bytes >= 24576);
@@ -104,7 +106,7 @@ class MemberMetadataTest {
     MemberMetadata metadata = MemberMetadata.read(device);
     assertThat(metadata.superblock())
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             u ->
                 assertThat(u.reason())
                     .isEqualTo(
@@ -132,8 +134,8 @@ class MemberMetadataTest {
     MemberMetadata metadata = MemberMetadata.read(device);
     assertThat(corrupt(metadata, 2).toString())
         .isEqualTo("bitmap header is corrupt: magic is 55555555, expected 6d746962");
-    assertThat(metadata.bitmapHeaders().get(1)).isInstanceOf(BitmapHeaderRead.Valid.class);
-    assertThat(metadata.bitmapHeaders().get(3)).isInstanceOf(BitmapHeaderRead.Valid.class);
+    assertThat(metadata.bitmapHeaders().get(1)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
+    assertThat(metadata.bitmapHeaders().get(3)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
     assertThat(metadata.readSlot(device, 3).dirtyChunks()).isZero();
     assertThatIllegalArgumentException()
         .isThrownBy(() -> metadata.readSlot(device, 2))
@@ -155,31 +157,33 @@ class MemberMetadataTest {
   @Test
   void slotsThatWereNeverWrittenAreAbsent() throws IOException {
     MemberMetadata metadata = read(clusteredHead(4).fill(8192 + 2 * 4096, 8192, 0));
-    assertThat(metadata.bitmapHeaders().subList(2, 4)).containsOnly(new BitmapHeaderRead.Absent());
-    assertThat(metadata.bitmapHeaders().get(1)).isInstanceOf(BitmapHeaderRead.Valid.class);
+    assertThat(metadata.bitmapHeaders().subList(2, 4))
+        .containsOnly(new BitmapHeaderReadResult.Absent());
+    assertThat(metadata.bitmapHeaders().get(1)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
   }
 
   @Test
-  void aBitmapOfAnotherArrayIsNoneOfOurs() throws IOException {
+  void aBitmapOfAnotherArrayIsNotUsed() throws IOException {
     BitmapHeader foreign = Samples.clusteredHeader(4).toBuilder().uuid(new UUID(1, 2)).build();
     MemberMetadata metadata = read(Samples.head().put(Samples.clustered(), foreign));
     assertThat(corrupt(metadata, 0))
         .isEqualTo(
-            new BitmapHeaderRead.Corrupt(
+            new BitmapHeaderReadResult.Corrupt(
                 "uuid",
                 "447f425b:21f8c7b7:7413fd5d:9af5dfdb",
                 "00000000:00000001:00000000:00000002"));
   }
 
   @Test
-  void aBitmapForAnotherSizeIsBelievedOnlyIfItsSlotsLieInTheSamePlaces() throws IOException {
+  void aBitmapForAnotherSizeIsTrustedOnlyIfItsSlotsHaveTheSameOffsets() throws IOException {
     BitmapHeader other = Samples.clusteredHeader(4).toBuilder().syncSize(63486).build();
     MemberMetadata metadata = read(Samples.head().put(Samples.clustered(), other));
-    assertThat(metadata.bitmapHeaders().getFirst()).isEqualTo(new BitmapHeaderRead.Valid(other));
+    assertThat(metadata.bitmapHeaders().getFirst())
+        .isEqualTo(new BitmapHeaderReadResult.Valid(other));
     long far = BITS_IN_A_PAGE * other.chunksize() / 512 + 1;
     BitmapHeader larger = other.toBuilder().syncSize(far).build();
     assertThat(corrupt(read(Samples.head().put(Samples.clustered(), larger)), 0))
-        .isEqualTo(new BitmapHeaderRead.Corrupt("sync_size", "63488", Long.toString(far)));
+        .isEqualTo(new BitmapHeaderReadResult.Corrupt("sync_size", "63488", Long.toString(far)));
   }
 
   @Test
@@ -203,7 +207,7 @@ class MemberMetadataTest {
     "40, 2147483647, sync_size",
     "4, 4, version"
   })
-  void aSlotThatDisagreesWithSlot0IsNotBelieved(int offset, int value, String field)
+  void aSlotThatDisagreesWithSlot0IsNotTrusted(int offset, int value, String field)
       throws IOException {
     ByteBuffer other = BitmapHeaderCodec.encode(Samples.clusteredHeader(4)).putInt(offset, value);
     if (field.equals("version")) {
@@ -211,11 +215,11 @@ class MemberMetadataTest {
     }
     MemberMetadata metadata = read(clusteredHead(4).put(8192 + 4096, other));
     assertThat(corrupt(metadata, 1).field()).isEqualTo(field);
-    assertThat(metadata.bitmapHeaders().get(2)).isInstanceOf(BitmapHeaderRead.Valid.class);
+    assertThat(metadata.bitmapHeaders().get(2)).isInstanceOf(BitmapHeaderReadResult.Valid.class);
   }
 
   @Test
-  void aSlotThatDisagreesWithSlot0IsNotBelievedWhereTheSuperblockDoesNotTell() throws IOException {
+  void aSlotThatDisagreesWithSlot0IsNotTrustedWhereTheSuperblockDoesNotDecide() throws IOException {
     ByteBuffer internal = BitmapHeaderCodec.encode(Samples.internalHeader());
     MemberMetadata metadata =
         read(
@@ -223,7 +227,7 @@ class MemberMetadataTest {
                 .put(Samples.internal(), Samples.clusteredHeader(3))
                 .put(8192 + 4096, internal));
     assertThat(corrupt(metadata, 1))
-        .isEqualTo(new BitmapHeaderRead.Corrupt("version", "5 as in slot 0", "4"));
+        .isEqualTo(new BitmapHeaderReadResult.Corrupt("version", "5 as in slot 0", "4"));
     Superblock level10 = Samples.clustered().toBuilder().level(10).build();
     ByteBuffer longer =
         BitmapHeaderCodec.encode(
@@ -231,11 +235,12 @@ class MemberMetadataTest {
     BitmapHeader first = Samples.clusteredHeader(3).toBuilder().syncSize(126_976).build();
     metadata = read(Samples.head().put(level10, first).put(8192 + 4096, longer));
     assertThat(corrupt(metadata, 1))
-        .isEqualTo(new BitmapHeaderRead.Corrupt("sync_size", "126976 as in slot 0", "10000000"));
+        .isEqualTo(
+            new BitmapHeaderReadResult.Corrupt("sync_size", "126976 as in slot 0", "10000000"));
   }
 
   @Test
-  void aSlotOfAnotherFormatIsStillOfACluster() throws IOException {
+  void aSlotOfAnotherFormatStillCountsAsClustered() throws IOException {
     ByteBuffer padded =
         BitmapHeaderCodec.encode(Samples.clusteredHeader(3)).putInt(BitmapHeaderCodec.AT_PAD, 1);
     MemberMetadata metadata = read(Samples.head().put(Samples.internal()).put(8192, padded));
@@ -249,7 +254,7 @@ class MemberMetadataTest {
 
   /** Linux puts the bad-block log of such an array where larger arrays have their bitmap states. */
   @Test
-  void aBadBlockLogBelowTheStatesOfALocklessBitmapIsNotBelieved() throws IOException {
+  void aBadBlockLogThatOverlapsALocklessBitmapIsNotTrusted() throws IOException {
     ByteBuffer lockless =
         BitmapHeaderCodec.encode(Samples.internalHeader().toBuilder().chunksize(128).build())
             .putInt(BitmapHeaderCodec.AT_VERSION, 6);
@@ -262,14 +267,14 @@ class MemberMetadataTest {
                 .put(logged.size(3072 * 128).build())
                 .put(8192, lockless)
                 .put(12288, log.duplicate()));
-    assertThat(small.badBlockLog()).isInstanceOf(BadBlockLogRead.Valid.class);
+    assertThat(small.badBlockLog()).isInstanceOf(BadBlockLogReadResult.Valid.class);
     MemberMetadata large =
         read(
             Samples.head()
                 .put(logged.size(3073 * 128).build())
                 .put(8192, lockless)
                 .put(12288, log.duplicate()));
-    assertThat(large.badBlockLog()).isInstanceOf(BadBlockLogRead.Corrupt.class);
+    assertThat(large.badBlockLog()).isInstanceOf(BadBlockLogReadResult.Corrupt.class);
   }
 
   @Test
@@ -307,7 +312,7 @@ class MemberMetadataTest {
     Superblock s = Samples.internal().toBuilder().bblogOffset(16).bblogSize(8).build();
     MemberMetadata metadata =
         read(Samples.head().put(s, Samples.internalHeader()).put(s, SOME_BAD));
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogRead.Absent());
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Absent());
     assertThat(metadata.badBlockArea()).contains(new SectorRange(24, 32));
   }
 
@@ -317,7 +322,7 @@ class MemberMetadataTest {
     MemberMetadata metadata = read(Samples.head().put(s, Samples.internalHeader()));
     assertThat(metadata.badBlockLog())
         .isEqualTo(
-            new BadBlockLogRead.Corrupt(
+            new BadBlockLogReadResult.Corrupt(
                 "bblog_offset and bblog_size",
                 "1 to 8 sectors between superblock, bitmap and data",
                 "15 and 8"));
@@ -328,12 +333,12 @@ class MemberMetadataTest {
   void withoutABitmapTheLogMayBeginRightBehindTheSuperblock() throws IOException {
     Superblock s = Samples.withBadBlockLog(Samples.plain()).toBuilder().bblogOffset(8).build();
     MemberMetadata metadata = read(Samples.head().put(s).put(s, SOME_BAD));
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogRead.Valid(SOME_BAD));
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Valid(SOME_BAD));
     assertThat(metadata.badBlockArea()).contains(new SectorRange(16, 24));
   }
 
   @Test
-  void whereTheBitmapEndsUnknownNoLogIsWritten() throws IOException {
+  void noLogIsWrittenIfTheEndOfTheBitmapIsUnknown() throws IOException {
     Superblock s = Samples.internal().toBuilder().bblogOffset(16).bblogSize(8).build();
     MemberMetadata metadata =
         read(Samples.head().put(s, Samples.internalHeader()).fill(8192, 1, 0));
@@ -346,8 +351,8 @@ class MemberMetadataTest {
   void theLogALaterMemberOfAClusterHasInsideSlot1IsNeverWritten() throws IOException {
     Superblock s = Samples.clustered().toBuilder().bblogOffset(16).bblogSize(8).build();
     MemberMetadata metadata = read(Samples.head().put(s, Samples.clusteredHeader(4)));
-    assertThat(metadata.superblock()).isInstanceOf(SuperblockRead.Valid.class);
-    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogRead.Absent());
+    assertThat(metadata.superblock()).isInstanceOf(SuperblockReadResult.Valid.class);
+    assertThat(metadata.badBlockLog()).isEqualTo(new BadBlockLogReadResult.Absent());
     assertThat(metadata.badBlockArea()).isEmpty();
   }
 
@@ -399,7 +404,7 @@ class MemberMetadataTest {
   }
 
   @Test
-  void bitsBehindTheLastChunkMeanNothing() throws IOException {
+  void bitsAfterTheLastChunkAreIgnored() throws IOException {
     BitmapHeader header = Samples.internalHeader().toBuilder().chunksize(1 << 20).build();
     Superblock s = Samples.internal();
     var device = Samples.head().put(s, header).fill(8192 + 256, 3840, 0xFF).device();
@@ -436,7 +441,7 @@ class MemberMetadataTest {
     assertThat(metadata.bitmapKind()).isEqualTo(BitmapKind.NONE);
     assertThat(metadata.superblock())
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             u -> {
               assertThat(u.superblock()).isEqualTo(s);
               assertThat(u.reason()).contains("metadata version 1.1; only version 1.2");
@@ -449,7 +454,7 @@ class MemberMetadataTest {
     var device = new MemoryImage(Samples.head().put(s).bytes(), 65536 + 512, 512);
     assertThat(MemberMetadata.read(device).superblock())
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             u -> assertThat(u.reason()).contains("metadata version 1.0;"));
   }
 
@@ -465,17 +470,17 @@ class MemberMetadataTest {
     byte[] head = new Head(1 << 17).put(1 << 16, old).bytes();
     assertThat(MemberMetadata.read(new MemoryImage(head)).superblock())
         .isEqualTo(
-            new SuperblockRead.Absent(
+            new SuperblockReadResult.Absent(
                 "metadata version 0.90 at sector 128; only version 1.2 is supported"));
   }
 
   @Test
-  void aDamagedSuperblockIsReportedAsSuchAndNothingElseIsLookedAt() throws IOException {
+  void aDamagedSuperblockIsReportedAndNothingElseIsRead() throws IOException {
     Head head = clusteredHead(4).fill(4096 + SuperblockCodec.AT_EVENTS, 1, 77);
     MemberMetadata metadata = read(head);
     assertThat(metadata.superblock())
         .isInstanceOfSatisfying(
-            SuperblockRead.Corrupt.class,
+            SuperblockReadResult.Corrupt.class,
             c ->
                 assertThat(c.toString())
                     .startsWith("superblock is corrupt: sb_csum is ")

@@ -6,8 +6,8 @@ import com.google.common.primitives.ImmutableIntArray;
 import com.sun.management.ThreadMXBean;
 import io.mirrorctl.core.Seeds;
 import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ForeignData;
-import io.mirrorctl.core.format.content.LaterOwner;
 import java.io.IOException;
 import java.lang.management.BufferPoolMXBean;
 import java.lang.management.ManagementFactory;
@@ -28,13 +28,13 @@ import org.junit.jupiter.api.Timeout;
  */
 class MetadataFuzzTest {
   /** The allocation limit, which is enough to read the headers of the maximum number of slots. */
-  private static final long MOST_ALLOCATED = 1 << 20;
+  private static final long MAX_ALLOCATED = 1 << 20;
 
   /**
    * The maximum number of bitmap bytes that are read from one image. The remaining bytes are
    * handled in the same way.
    */
-  private static final long MOST_BITS = 1 << 16;
+  private static final long MAX_BITMAP_BYTES = 1 << 16;
 
   private static final BufferPoolMXBean DIRECT_MEMORY =
       ManagementFactory.getPlatformMXBeans(BufferPoolMXBean.class).stream()
@@ -83,14 +83,14 @@ class MetadataFuzzTest {
   /** Covers bug A9. */
   @Test
   @Timeout(value = 5, unit = TimeUnit.MINUTES, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-  void mutatedMembersEndInAValue() {
+  void mutatedMembersAreReadWithoutAnException() {
     run(Seeds.count(20_000));
   }
 
   @Test
   @Tag("nightly")
   @Timeout(value = 60, unit = TimeUnit.MINUTES, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
-  void aMillionMutatedMembersEndInAValue() {
+  void aMillionMutatedMembersAreReadWithoutAnException() {
     run(1_200_000);
   }
 
@@ -134,37 +134,37 @@ class MetadataFuzzTest {
     assertThat(again).isEqualTo(metadata);
     // The garbage collector may free memory in the meantime, so one run can miss an allocation, but
     // many runs do not.
-    assertThat(DIRECT_MEMORY.getMemoryUsed() - directBefore).isLessThan(MOST_ALLOCATED);
-    assertThat(allocated).isLessThan(MOST_ALLOCATED);
+    assertThat(DIRECT_MEMORY.getMemoryUsed() - directBefore).isLessThan(MAX_ALLOCATED);
+    assertThat(allocated).isLessThan(MAX_ALLOCATED);
     assertThat(device.bytesRead()).isLessThan(64 << 20);
     count(metadata.superblock());
     metadata.superblock().examinable().ifPresent(MetadataFuzzTest::use);
-    if (metadata.superblock() instanceof SuperblockRead.Valid(Superblock s)) {
+    if (metadata.superblock() instanceof SuperblockReadResult.Valid(Superblock s)) {
       assertInside(s, metadata.deviceSectors());
       assertAreasInside(s, metadata);
     }
     assertThat(metadata.bitmapHeaders()).hasSizeLessThanOrEqualTo(BitmapHeaderCodec.MAX_NODES);
     long bits = 0;
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
-      BitmapHeaderRead read = metadata.bitmapHeaders().get(slot);
+      BitmapHeaderReadResult read = metadata.bitmapHeaders().get(slot);
       count(read);
-      if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {
+      if (read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)) {
         assertThat(BitmapHeaderCodec.decode(BitmapHeaderCodec.encode(header))).isEqualTo(read);
         bits += header.geometry().bitmapBytes();
-        if (metadata.bitmapArea().isPresent() && bits <= MOST_BITS) {
+        if (metadata.bitmapArea().isPresent() && bits <= MAX_BITMAP_BYTES) {
           readBits(metadata, device, slot);
         }
       }
     }
     count(metadata.badBlockLog());
-    if (metadata.badBlockLog() instanceof BadBlockLogRead.Valid(BadBlockLog log)) {
+    if (metadata.badBlockLog() instanceof BadBlockLogReadResult.Valid(BadBlockLog log)) {
       for (SectorRange range : log.ranges()) {
         assertThat(range.end()).isLessThanOrEqualTo(metadata.deviceSectors());
       }
     }
     assertThat(ForeignData.find(device).orElse("something")).isNotEmpty();
     if (examined++ % 16 == 0) { // This check copies 1 MiB.
-      assertThat(LaterOwner.find(device, metadata).orElse("somebody")).isNotEmpty();
+      assertThat(DiskReuseDetector.find(device, metadata).orElse("somebody")).isNotEmpty();
     }
     assertThat(metadata.toString()).isNotEmpty();
     return allocated;

@@ -20,13 +20,13 @@ class NoteAreaTest {
   private final SimDisk disk = new SimDisk("a", 4 << 20);
 
   @Test
-  void theNoteLiesBeforeTheRoomOfAllClaims() {
+  void theNoteIsStoredBeforeTheAreaOfAllOwnershipRecords() {
     // The data begins at sector 2048.
     assertThat(AREA.range()).isEqualTo(new SectorRange(1024, 1536));
   }
 
   @Test
-  void whereSomethingElseLiesOrMayLieThereIsNone() {
+  void thereIsNoAreaWhereOtherDataMayBeStored() {
     Superblock member = Samples.clustered();
     assertThat(NoteArea.of(member, List.of(new SectorRange(16, 1025)))).isEmpty();
     assertThat(NoteArea.of(member, List.of(new SectorRange(1535, 2048)))).isEmpty();
@@ -48,7 +48,7 @@ class NoteAreaTest {
 
   /** This also holds where longer texts were stored before. */
   @Test
-  void whatAPowerCutLeavesHalfWrittenIsTheNoteBefore() throws IOException {
+  void aTornWriteLeavesThePreviousNote() throws IOException {
     var random = new SplittableRandom(7);
     var before = new Note(1, "a".repeat(9000));
     AREA.write(disk, ARRAY, before);
@@ -78,16 +78,16 @@ class NoteAreaTest {
 
   @Test
   void aTextAsLongAsThePlaceIsKept() throws IOException {
-    var longest = new Note(1, "x".repeat(NoteArea.MOST_BYTES));
+    var longest = new Note(1, "x".repeat(NoteArea.MAX_TEXT_BYTES));
     AREA.write(disk, ARRAY, longest);
-    AREA.write(disk, ARRAY, new Note(2, "x".repeat(NoteArea.MOST_BYTES)));
+    AREA.write(disk, ARRAY, new Note(2, "x".repeat(NoteArea.MAX_TEXT_BYTES)));
     assertThat(AREA.read(disk, ARRAY).orElseThrow().number()).isEqualTo(2);
     disk.corrupt(AREA.range().startBytes(), new byte[512]);
     assertThat(AREA.read(disk, ARRAY)).contains(longest);
   }
 
   @Test
-  void bytesThatWereChangedAreNoNote() throws IOException {
+  void aCorruptNoteIsIgnored() throws IOException {
     var random = new SplittableRandom(3);
     AREA.write(disk, ARRAY, new Note(2, "text"));
     byte[] good = disk.peek(AREA.range().startBytes(), 512);

@@ -78,7 +78,7 @@ class RedoCodecTest {
   }
 
   @Test
-  void placesFollowOneAnother() {
+  void slotsAreContiguous() {
     assertThat(AREA.place(0)).isEqualTo(AREA.start());
     assertThat(AREA.place(1)).isEqualTo(AREA.start() + 4096 + (1 << 20));
     assertThat(AREA.label()).isEqualTo(RedoArea.labelAt(ARRAY_BYTES));
@@ -93,7 +93,7 @@ class RedoCodecTest {
 
   /** An array that has been resized has no redo area until one is created at its new end. */
   @Test
-  void whatBelongsElsewhereIsNothing() {
+  void aRecordThatBelongsElsewhereIsIgnored() {
     var other = new UUID(1, 2);
 
     assertThat(RedoCodec.area(label(), other, ARRAY_BYTES)).isEmpty();
@@ -105,7 +105,7 @@ class RedoCodecTest {
   }
 
   @Test
-  void anyChangedByteMakesItNothing() {
+  void anyChangedByteInvalidatesARecord() {
     for (int i = 0; i < RedoCodec.BYTES; i++) {
       ByteBuffer label = label();
       label.put(i, (byte) (label.get(i) ^ 0x10));

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException;
 
 import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.Draw;
+import io.mirrorctl.core.RandomValues;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.time.Instant;
@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Test;
 class SuperblockCodecTest {
   private static final long DEVICE_SECTORS = 65552;
 
-  private static SuperblockRead decode(ByteBuffer block) {
+  private static SuperblockReadResult decode(ByteBuffer block) {
     return SuperblockCodec.decode(block, 8, DEVICE_SECTORS);
   }
 
@@ -86,7 +86,7 @@ class SuperblockCodecTest {
   @Test
   void aClusteredSuperblockIsReadAndWrittenAsWrittenDownByHand() {
     ByteBuffer vector = golden("superblock-clustered");
-    assertThat(decode(vector)).isEqualTo(new SuperblockRead.Valid(clustered()));
+    assertThat(decode(vector)).isEqualTo(new SuperblockReadResult.Valid(clustered()));
     assertThat(SuperblockCodec.encode(clustered())).isEqualTo(vector);
   }
 
@@ -95,7 +95,7 @@ class SuperblockCodecTest {
     ByteBuffer vector = golden("superblock-every-field");
     assertThat(decode(vector))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             read -> assertThat(read.superblock()).isEqualTo(everyField()));
     assertThat(SuperblockCodec.encode(everyField())).isEqualTo(vector);
   }
@@ -126,7 +126,8 @@ class SuperblockCodecTest {
   @Test
   void theLargestSuperblockIsReadBack() {
     Superblock large = clustered().toBuilder().devRoles(roles(Superblock.MAX_DEV)).build();
-    assertThat(decode(SuperblockCodec.encode(large))).isEqualTo(new SuperblockRead.Valid(large));
+    assertThat(decode(SuperblockCodec.encode(large)))
+        .isEqualTo(new SuperblockReadResult.Valid(large));
   }
 
   @Test
@@ -134,7 +135,7 @@ class SuperblockCodecTest {
     ByteBuffer block = ByteBuffer.allocate(5000).position(100);
     block.duplicate().put(golden("superblock-clustered"));
     block.limit(4196);
-    assertThat(decode(block)).isInstanceOf(SuperblockRead.Valid.class);
+    assertThat(decode(block)).isInstanceOf(SuperblockReadResult.Valid.class);
     assertThat(block.position()).isEqualTo(100);
     assertThat(block.limit()).isEqualTo(4196);
     assertThat(block.order()).isEqualTo(ByteOrder.BIG_ENDIAN);
@@ -143,33 +144,36 @@ class SuperblockCodecTest {
   @Test
   void withoutTheMagicThereIsNoSuperblock() {
     assertThat(decode(ByteBuffer.allocate(4096)))
-        .isEqualTo(new SuperblockRead.Absent("no md superblock at sector 8"));
-    assertThat(decode(ByteBuffer.allocate(100))).isInstanceOf(SuperblockRead.Absent.class);
-    assertThat(decode(ByteBuffer.allocate(0))).isInstanceOf(SuperblockRead.Absent.class);
+        .isEqualTo(new SuperblockReadResult.Absent("no md superblock at sector 8"));
+    assertThat(decode(ByteBuffer.allocate(100))).isInstanceOf(SuperblockReadResult.Absent.class);
+    assertThat(decode(ByteBuffer.allocate(0))).isInstanceOf(SuperblockReadResult.Absent.class);
   }
 
   @Test
   void anotherMajorVersionIsNotRead() {
     ByteBuffer block = golden("superblock-clustered").putInt(SuperblockCodec.AT_MAJOR_VERSION, 2);
-    assertThat(decode(block)).isEqualTo(new SuperblockRead.Corrupt("major_version", "1", "2"));
+    assertThat(decode(block))
+        .isEqualTo(new SuperblockReadResult.Corrupt("major_version", "1", "2"));
   }
 
   @Test
   void moreRolesThanThereIsRoomForAreNotRead() {
     ByteBuffer block = golden("superblock-clustered").putInt(SuperblockCodec.AT_MAX_DEV, 1921);
-    assertThat(decode(block)).isEqualTo(new SuperblockRead.Corrupt("max_dev", "0..1920", "1921"));
+    assertThat(decode(block))
+        .isEqualTo(new SuperblockReadResult.Corrupt("max_dev", "0..1920", "1921"));
     block.putInt(SuperblockCodec.AT_MAX_DEV, -1);
     assertThat(decode(block))
-        .isEqualTo(new SuperblockRead.Corrupt("max_dev", "0..1920", "4294967295"));
+        .isEqualTo(new SuperblockReadResult.Corrupt("max_dev", "0..1920", "4294967295"));
   }
 
   @Test
-  void aBlockCutByTheEndOfTheDeviceIsNotReadBehindIt() {
+  void aTruncatedBlockIsNotReadPastTheEndOfTheDevice() {
     ByteBuffer block = golden("superblock-clustered").limit(263);
     assertThat(decode(block))
         .isEqualTo(
-            new SuperblockRead.Corrupt("max_dev", "room for 4 roles", "the end of the device"));
-    assertThat(decode(block.limit(264))).isInstanceOf(SuperblockRead.Valid.class);
+            new SuperblockReadResult.Corrupt(
+                "max_dev", "room for 4 roles", "the end of the device"));
+    assertThat(decode(block.limit(264))).isInstanceOf(SuperblockReadResult.Valid.class);
   }
 
   @Test
@@ -184,22 +188,23 @@ class SuperblockCodecTest {
       assertThat(decode(block))
           .as("byte %s", i)
           .isInstanceOfSatisfying(
-              SuperblockRead.Corrupt.class, c -> assertThat(c.field()).isEqualTo("sb_csum"));
+              SuperblockReadResult.Corrupt.class, c -> assertThat(c.field()).isEqualTo("sb_csum"));
     }
   }
 
   @Test
   void aSuperblockWithoutRolesNeedsNoMoreThanItsHeader() {
     Superblock s = clustered().toBuilder().devRoles(ImmutableIntArray.of()).build();
-    assertThat(decode(SuperblockCodec.encode(s).limit(256))).isEqualTo(new SuperblockRead.Valid(s));
+    assertThat(decode(SuperblockCodec.encode(s).limit(256)))
+        .isEqualTo(new SuperblockReadResult.Valid(s));
     assertThat(decode(SuperblockCodec.encode(s).limit(255)))
-        .isEqualTo(new SuperblockRead.Absent("the device ends 255 bytes after sector 8"));
+        .isEqualTo(new SuperblockReadResult.Absent("the device ends 255 bytes after sector 8"));
   }
 
   @Test
-  void whatLiesBehindTheRolesIsOfNoImportance() {
+  void bytesAfterTheRolesAreIgnored() {
     ByteBuffer block = golden("superblock-clustered").put(264, (byte) 1).put(4095, (byte) 1);
-    assertThat(decode(block)).isInstanceOf(SuperblockRead.Valid.class);
+    assertThat(decode(block)).isInstanceOf(SuperblockReadResult.Valid.class);
   }
 
   @Test
@@ -219,17 +224,17 @@ class SuperblockCodecTest {
   }
 
   @Test
-  void aSuperblockFoundElsewhereThanItSaysIsNotRead() {
+  void aSuperblockAtAnotherOffsetThanItRecordsIsNotRead() {
     assertThat(SuperblockCodec.decode(golden("superblock-clustered"), 16, DEVICE_SECTORS))
-        .isEqualTo(new SuperblockRead.Corrupt("super_offset", "16", "8"));
+        .isEqualTo(new SuperblockReadResult.Corrupt("super_offset", "16", "8"));
   }
 
   @Test
   void whateverIsEncodedIsDecodedAgain() {
-    Draw.times(500, SuperblockCodecTest::isDecodedAgain);
+    RandomValues.times(500, SuperblockCodecTest::isDecodedAgain);
   }
 
-  private static void isDecodedAgain(Draw draw) {
+  private static void isDecodedAgain(RandomValues draw) {
     long[] longs = LongStream.generate(draw::anyLong).limit(8).toArray();
     int[] ints = IntStream.generate(draw::anyInt).limit(11).toArray();
     int[] roles =
@@ -322,7 +327,7 @@ class SuperblockCodecTest {
   }
 
   @Test
-  void flagsAreToldApart() {
+  void flagsAreDistinguished() {
     Superblock s = clustered();
     assertThat(s.isWriteMostly() || s.isFailfast()).isFalse();
     assertThat(s.toBuilder().devflags(1).build().isWriteMostly()).isTrue();

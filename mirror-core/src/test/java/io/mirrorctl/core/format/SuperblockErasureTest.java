@@ -38,7 +38,7 @@ class SuperblockErasureTest {
   }
 
   @Test
-  void whatLooksLikeOneInsideAMembersDataIsData() throws IOException {
+  void aSuperblockMagicInsideAMembersDataIsIgnored() throws IOException {
     putMember(BYTES / 512 - 2048);
     putMagic(SECTOR_OF_1_0, 1);
     putMagic(SECTOR_OF_0_90, 0);
@@ -47,7 +47,7 @@ class SuperblockErasureTest {
   }
 
   @Test
-  void behindAMembersDataItIsASuperblock() throws IOException {
+  void aSuperblockMagicAfterAMembersDataIsASuperblock() throws IOException {
     putMember(1024);
     putMagic(SECTOR_OF_1_0, 1);
 
@@ -55,13 +55,13 @@ class SuperblockErasureTest {
   }
 
   @Test
-  void erasingTakesThePlaceAndNothingBesideIt() throws IOException {
+  void erasingChangesOnlyTheSuperblockArea() throws IOException {
     for (int i = 0; i < BYTES; i++) {
       image.put(i, (byte) 'x');
     }
     Path file = write();
     try (var device = FileDevice.open(file, new DeviceAccess.Exclusive())) {
-      SuperblockErasure.erase(device, SuperblockErasure.usualPlace());
+      SuperblockErasure.erase(device, SuperblockErasure.defaultLocation());
     }
     for (int i = 4096; i < 8192; i++) {
       image.put(i, (byte) 0);

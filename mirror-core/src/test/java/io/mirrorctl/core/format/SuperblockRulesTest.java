@@ -83,7 +83,7 @@ class SuperblockRulesTest {
     return ImmutableIntArray.copyOf(new int[count]);
   }
 
-  private static SuperblockRead read(Superblock s) {
+  private static SuperblockReadResult read(Superblock s) {
     return SuperblockCodec.decode(
         SuperblockCodec.encode(s), s.superOffset(), Samples.DEVICE_SECTORS);
   }
@@ -93,7 +93,7 @@ class SuperblockRulesTest {
   void aBrokenRuleIsNamed(String reason, Superblock broken) {
     assertThat(read(broken))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             unsupported -> {
               assertThat(unsupported.superblock()).isEqualTo(broken);
               assertThat(unsupported.reason()).contains(reason);
@@ -139,15 +139,15 @@ class SuperblockRulesTest {
   @ParameterizedTest
   @MethodSource("valid")
   void whatLinuxMayWriteIsValid(Superblock s) {
-    assertThat(read(s)).isEqualTo(new SuperblockRead.Valid(s));
+    assertThat(read(s)).isEqualTo(new SuperblockReadResult.Valid(s));
   }
 
   @Test
-  void everythingThatStandsAgainstASuperblockIsSaidAtOnce() {
+  void allViolationsOfASuperblockAreReportedTogether() {
     Superblock s = Samples.plain().toBuilder().level(5).raidDisks(0).build();
     assertThat(read(s))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             unsupported ->
                 assertThat(unsupported.reason())
                     .contains("level 5 is not RAID1")
@@ -163,7 +163,7 @@ class SuperblockRulesTest {
         (int) SuperblockCodec.checksum(block, Samples.plain().devRoles().length()));
     assertThat(SuperblockCodec.decode(block, 8, Samples.DEVICE_SECTORS))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             unsupported ->
                 assertThat(unsupported.reason()).startsWith(at < 0x10 ? "pad0" : "pad3"));
   }
@@ -172,7 +172,7 @@ class SuperblockRulesTest {
   @ValueSource(ints = {0, 512, 1024, 2048, 4096})
   void logicalBlocksOfLinuxAreAssembled(int bytes) {
     Superblock s = Samples.plain().toBuilder().logicalBlockSize(bytes).build();
-    assertThat(read(s)).isEqualTo(new SuperblockRead.Valid(s));
+    assertThat(read(s)).isEqualTo(new SuperblockReadResult.Valid(s));
   }
 
   @ParameterizedTest
@@ -180,7 +180,7 @@ class SuperblockRulesTest {
   void otherLogicalBlocksAreNot(int bytes) {
     assertThat(read(Samples.plain().toBuilder().logicalBlockSize(bytes).build()))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             unsupported -> assertThat(unsupported.reason()).startsWith("logical_block_size"));
   }
 
@@ -189,11 +189,11 @@ class SuperblockRulesTest {
     Superblock s = Samples.plain();
     assertThat(read(s.toBuilder().superOffset(0).build()))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             u -> assertThat(u.reason()).contains("metadata version 1.1;"));
     assertThat(read(s.toBuilder().superOffset(65520).dataOffset(0).build()))
         .isInstanceOfSatisfying(
-            SuperblockRead.Unsupported.class,
+            SuperblockReadResult.Unsupported.class,
             u -> assertThat(u.reason()).contains("metadata version 1.0;"));
   }
 }

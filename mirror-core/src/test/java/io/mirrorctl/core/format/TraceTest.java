@@ -11,7 +11,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 class TraceTest {
 
   @Test
-  void liesAtTheEndOfThePageAndIsReadFromThere() {
+  void isStoredAtTheEndOfThePageAndIsReadFromThere() {
     ByteBuffer page = ByteBuffer.allocate(4096);
     new Trace(0x0102030405060708L, 0x0102030405060707L, 5).encodeInto(page);
     assertThat(Arrays.copyOfRange(page.array(), 4064, 4096))
@@ -24,7 +24,7 @@ class TraceTest {
   }
 
   @Test
-  void whatLinuxLeavesBehindTheBitsIsNone() {
+  void bytesThatLinuxLeavesAfterTheBitsAreNotATrace() {
     byte[] ones = new byte[4096];
     Arrays.fill(ones, (byte) 0xFF);
     assertThat(Trace.ofPage(ByteBuffer.wrap(ones))).isEqualTo(Trace.NONE);
@@ -33,7 +33,7 @@ class TraceTest {
 
   @ParameterizedTest
   @CsvSource({"5, 5, 0", "5, 6, 0", "5, -1, 0", "-5, -6, 0", "5, 4, 5", "5, 4, -1"})
-  void whatNoSlotWritesIsNone(long number, long before, long cleared) {
+  void impossibleValuesAreNotATrace(long number, long before, long cleared) {
     ByteBuffer page = ByteBuffer.allocate(4096);
     new Trace(number, before, cleared).encodeInto(page);
     assertThat(Trace.ofPage(page)).isEqualTo(Trace.NONE);
@@ -49,7 +49,7 @@ class TraceTest {
     "63232, true",
     "63233, false"
   })
-  void hasRoomBehindTheBitsOrIsNotThere(long chunks, boolean hasRoom) {
+  void existsOnlyIfThereIsRoomAfterTheBits(long chunks, boolean hasRoom) {
     assertThat(Trace.hasRoom(chunks)).isEqualTo(hasRoom);
   }
 

@@ -18,7 +18,7 @@ import java.util.List;
  */
 public final class FuzzTarget {
   /** The maximum memory that a target may allocate for any input: 16 MiB. */
-  private static final long MOST_ALLOCATED = 16 << 20;
+  private static final long MAX_ALLOCATED = 16 << 20;
 
   private static final ThreadMXBean THREADS = (ThreadMXBean) ManagementFactory.getThreadMXBean();
 
@@ -58,11 +58,11 @@ public final class FuzzTarget {
    */
   void check(byte[] input) {
     long allocated = run(input);
-    if (allocated > MOST_ALLOCATED) {
+    if (allocated > MAX_ALLOCATED) {
       // The first run may have loaded classes.
       allocated = run(input);
     }
-    if (allocated > MOST_ALLOCATED) {
+    if (allocated > MAX_ALLOCATED) {
       throw new AssertionError("%d bytes of memory for %d".formatted(allocated, input.length));
     }
   }

@@ -14,7 +14,7 @@ import org.junit.jupiter.api.DynamicTest;
  */
 public final class FuzzTests {
   /** The time spent on new inputs for one target. */
-  private static final Duration MOMENT = Duration.ofMillis(500);
+  private static final Duration MUTATION_TIME = Duration.ofMillis(500);
 
   private FuzzTests() {}
 
@@ -39,7 +39,7 @@ public final class FuzzTests {
 
   private static void newInputs(FuzzTarget target, List<byte[]> known) {
     var random = new Random(target.name().hashCode()); // The inputs are the same in every build.
-    long end = System.nanoTime() + MOMENT.toNanos();
+    long end = System.nanoTime() + MUTATION_TIME.toNanos();
     while (System.nanoTime() < end) {
       check(target, Mutation.of(known.get(random.nextInt(known.size())), random));
     }

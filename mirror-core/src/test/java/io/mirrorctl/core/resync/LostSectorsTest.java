@@ -31,7 +31,7 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
 /** Tests a rebuild from the last in-sync disk when that disk has unreadable sectors. */
-class LostSectorsTest extends SyncSetup {
+class LostSectorsTest extends SyncTestBase {
   /** The offsets of two bad sectors, of which the first is in the middle of a 4 KiB piece. */
   private static final List<Long> BAD = List.of(3L * MIB + 512, 5L * MIB);
 
@@ -75,7 +75,7 @@ class LostSectorsTest extends SyncSetup {
   }
 
   @Test
-  void allThatCanBeReadIsCopiedAndTheRestIsKnownAfterARestart() throws Exception {
+  void allReadableDataIsCopiedAndTheLostSectorsAreKnownAfterARestart() throws Exception {
     try (LocalMirror mirror = assemble(List.of(sick))) {
       List<ArrayEvent> events = record(mirror);
       breakSectors(sick, IoFailure.MEDIUM);
@@ -96,7 +96,7 @@ class LostSectorsTest extends SyncSetup {
   }
 
   @Test
-  void anErrorThatSaysNothingOfTheMediumLosesNothing() throws Exception {
+  void anErrorOtherThanAMediumErrorLosesNoSectors() throws Exception {
     breakSectors(sick, IoFailure.OTHER);
     try (LocalMirror mirror = assemble(List.of(sick))) {
       mirror.array().members().add(fresh, false);
@@ -106,7 +106,7 @@ class LostSectorsTest extends SyncSetup {
   }
 
   @Test
-  void aDiskWithLostSectorsFillsTheNextOne() throws Exception {
+  void aDiskWithLostSectorsCanRebuildAnotherOne() throws Exception {
     SimDisk next = new SimDisk("next", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = filled()) {
       // This sector is valid again, unlike the others in its piece.
@@ -127,7 +127,7 @@ class LostSectorsTest extends SyncSetup {
     mirror.flush();
     write(mirror, 5 * MIB + 8192, 7, 512);
     List<SimDisk> disks = List.of(sick, fresh);
-    disks.forEach(disk -> disk.programDies(new Random(1)));
+    disks.forEach(disk -> disk.crashProgram(new Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     List<SimDisk> after = reopen(disks);
     after.get(1).corrupt(dataStart(after.get(1)) + 5 * MIB + 8192, bytes(9, 512));
@@ -141,11 +141,11 @@ class LostSectorsTest extends SyncSetup {
 
   /** The on-disk log must not mark sectors as bad that a client has written and flushed. */
   @Test
-  void whatWasWrittenOverALostSectorIsThereAfterACrash() throws Exception {
+  void aWriteToALostSectorSurvivesACrash() throws Exception {
     LocalMirror mirror = filled();
     write(mirror, BAD.getFirst(), 7, 512);
     List<SimDisk> disks = List.of(sick, fresh);
-    disks.forEach(disk -> disk.programDies(new Random(1)));
+    disks.forEach(disk -> disk.crashProgram(new Random(1)));
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     try (LocalMirror again = assemble(reopen(disks))) {
       awaitInSync(again);
@@ -155,7 +155,7 @@ class LostSectorsTest extends SyncSetup {
   }
 
   @Test
-  void aRepairBringsBackWhatCanBeReadAgain() throws Exception {
+  void aRepairRecoversSectorsThatAreReadableAgain() throws Exception {
     try (LocalMirror mirror = filled()) {
       assertThat(mirror.sync().scrub(new Scrubbing.Correction.Off()).get().mismatches()).isEmpty();
       assertThat(member(mirror, fresh).badSectors()).isEqualTo(2);

@@ -38,7 +38,7 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
 /** Tests checks and repairs. */
-class ScrubTest extends SyncSetup {
+class ScrubTest extends SyncTestBase {
   @Test
   void aCheckListsEveryDifferingRangeWithTheMembersAndChangesNothing() throws Exception {
     List<SimDisk> disks = newDisks(3);
@@ -98,7 +98,7 @@ class ScrubTest extends SyncSetup {
   }
 
   @Test
-  void aMemberThatCannotReadDuringACheckIsMendedAndNotCalledDifferent() throws Exception {
+  void aReadErrorDuringACheckIsRepairedAndNotReportedAsAMismatch() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 7, 4 * MIB);
@@ -130,7 +130,7 @@ class ScrubTest extends SyncSetup {
   }
 
   @Test
-  void aCheckCanBeEndedAndOneThatWasNotGoingOnLeavesTheNextAlone() throws Exception {
+  void aCheckCanBeCancelledAndCancellingWhenIdleDoesNotAffectTheNext() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.sync().cancelScrub();
@@ -146,7 +146,7 @@ class ScrubTest extends SyncSetup {
   }
 
   @Test
-  void aCheckMakesWayForARecoveryAndGoesOnAfterIt() throws Exception {
+  void aCheckYieldsToARebuildAndContinuesAfterIt() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
@@ -184,7 +184,7 @@ class ScrubTest extends SyncSetup {
   }
 
   @Test
-  void aCheckWhoseTurnNeverComesFailsAndIsNotTriedForEver() throws Exception {
+  void aCheckThatNeverGetsAPermitFailsAndIsNotRetriedForever() throws Exception {
     ClusterPort alone = ClusterPort.singleNode();
     var asked = new AtomicInteger();
     ClusterPort leaving =

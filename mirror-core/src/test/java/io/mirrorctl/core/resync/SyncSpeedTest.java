@@ -14,7 +14,7 @@ class SyncSpeedTest {
   }
 
   @Test
-  void besideClientsTheMinimumIsKeptUpAndNoMore() {
+  void withActiveClientsOnlyTheMinimumIsMaintained() {
     assertThat(new SyncSpeed(1000, 5000).limit(true)).isEqualTo(1000);
     assertThat(new SyncSpeed(1000, 0).limit(true)).isEqualTo(1000);
     assertThat(new SyncSpeed(1000, 0).limit(false)).isZero();

@@ -49,7 +49,7 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
 /** Tests resyncs and rebuilds. */
-class SyncThreadTest extends SyncSetup {
+class SyncThreadTest extends SyncTestBase {
   /** An array whose events are recorded from before its first pass. */
   private record Watched(MirrorArray array, SyncThread sync, List<ArrayEvent> events)
       implements AutoCloseable {
@@ -81,7 +81,7 @@ class SyncThreadTest extends SyncSetup {
   }
 
   @Test
-  void aPassThatAShortageOfMemoryEndedIsMadeAgain() throws Exception {
+  void aPassThatRanOutOfMemoryIsRetried() throws Exception {
     List<SimDisk> disks = leftDirty(newDisks(2), 0, 4096);
     ClusterPort alone = ClusterPort.singleNode();
     var asked = new AtomicInteger();
@@ -105,7 +105,7 @@ class SyncThreadTest extends SyncSetup {
 
   /** Covers T7: a node's own writes overlap with its copying. */
   @Test
-  void aWriteToWhatIsBeingCopiedWaitsUntilTheOldDataIsThere() throws Exception {
+  void aWriteToARangeBeingCopiedWaitsUntilTheOldDataIsCopied() throws Exception {
     List<SimDisk> disks = leftDirty(newDisks(2), 0, 4096);
     var copying = new CountDownLatch(1);
     var go = new CountDownLatch(1);
@@ -145,7 +145,7 @@ class SyncThreadTest extends SyncSetup {
   // ---- Chunks that cannot be copied
 
   @Test
-  void aChunkThatNobodyCanReadDoesNotKeepTheOthersFromBeingCopied() throws Exception {
+  void anUnreadableChunkDoesNotKeepTheOthersFromBeingCopied() throws Exception {
     List<SimDisk> disks = leftDirty(newDisks(2), 0, 20 * (int) CHUNK);
     disks.get(1).corrupt(dataStart(disks.get(1)) + 19 * CHUNK, bytes(5, 512));
     for (SimDisk disk : disks) {
@@ -167,7 +167,7 @@ class SyncThreadTest extends SyncSetup {
   }
 
   @Test
-  void nothingIsCopiedNorTriedAllTheTimeWhileALossCannotBeRecorded() throws Exception {
+  void nothingIsCopiedOrConstantlyRetriedWhileALossCannotBeRecorded() throws Exception {
     List<SimDisk> disks = leftDirty(newDisks(3), 0, 4 * (int) CHUNK);
     LocalMirror mirror = assemble(disks);
     awaitInSync(mirror);
@@ -237,7 +237,7 @@ class SyncThreadTest extends SyncSetup {
   // ---- Throttling
 
   @Test
-  void aPassRestsToKeepTheSpeedAndNoLongerWhenTheSpeedIsRaised() throws Exception {
+  void aPassIsThrottledUntilTheSpeedIsRaised() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = new SimDisk("fresh", ArrayRig.DISK_BYTES);
     try (LocalMirror mirror = assemble(disks)) {
@@ -256,7 +256,7 @@ class SyncThreadTest extends SyncSetup {
   }
 
   @Test
-  void whatIsPausedIsNotCopiedAndGoesOnAfterwards() throws Exception {
+  void aPausedPassCopiesNothingAndContinuesAfterResuming() throws Exception {
     List<SimDisk> disks = leftDirty(newDisks(2), 0, 4 * MIB);
     CountDownLatch copying = new CountDownLatch(1);
     disks.forEach(disk ->
@@ -282,7 +282,7 @@ class SyncThreadTest extends SyncSetup {
   }
 
   @Test
-  void anArrayWithoutBitmapIsStoppedWithACheckpointAndGoesOnFromThere() throws Exception {
+  void anArrayWithoutBitmapIsStoppedWithACheckpointAndResumesFromThere() throws Exception {
     long secondChunk = 64L * MIB; // This is the second chunk of the in-memory bitmap.
     List<SimDisk> disks =
         List.of(new SimDisk("disk0", 200L * MIB), new SimDisk("disk1", 200L * MIB));

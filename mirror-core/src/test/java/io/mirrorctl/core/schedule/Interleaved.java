@@ -80,7 +80,7 @@ final class Interleaved extends ClassLoader {
             .collect(Collectors.toSet());
     CodeTransform points =
         (code, element) -> {
-          if (tellsOthers(element, volatiles)) {
+          if (isVisibleToOtherThreads(element, volatiles)) {
             code.invokestatic(THREADS, "point", ConstantDescs.MTD_void);
           }
           code.with(element);
@@ -96,7 +96,7 @@ final class Interleaved extends ClassLoader {
    * Returns whether an instruction is visible to other threads. A plain read is not, because
    * whatever it sees, the next step of its thread is preceded by a scheduling point.
    */
-  private static boolean tellsOthers(CodeElement element, Set<String> volatiles) {
+  private static boolean isVisibleToOtherThreads(CodeElement element, Set<String> volatiles) {
     return switch (element) {
       case FieldInstruction field ->
           field.opcode() == Opcode.PUTFIELD && volatiles.contains(field.name().stringValue());

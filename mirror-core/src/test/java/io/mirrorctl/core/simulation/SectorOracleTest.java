@@ -17,21 +17,21 @@ class SectorOracleTest {
   }
 
   @Test
-  void whatWasFlushedHasToBeThereUnlessADiskHasLostItAllTheSame() {
+  void flushedDataMustBePresentUnlessADiskLostItDespiteTheFlush() {
     byte[] first = write();
     byte[] second = write();
     oracle.lostPower();
     assertThatThrownBy(() -> oracle.checkAfterPowerCut(first)).hasMessageContaining("version 1");
-    oracle.lostAllTheSame(0, first);
+    oracle.lostDespiteFlush(0, first);
     assertThatCode(() -> oracle.checkAfterPowerCut(first)).doesNotThrowAnyException();
     assertThatCode(() -> oracle.checkAfterPowerCut(second)).doesNotThrowAnyException();
   }
 
   @Test
-  void onlyWhatAMemberHadAloneMayBeGoneWithIt() {
+  void onlyDataThatNoOtherMemberHadMayBeLostWithAMember() {
     byte[] first = write();
     byte[] second = oracle.issue(0, 1, false).array();
-    oracle.sawAll(0, second, oracle.beforeRead(0, 1));
+    oracle.checkRead(0, second, oracle.beforeRead(0, 1));
     oracle.memberLost(second, second);
     assertThatThrownBy(() -> oracle.checkAfterProgramDied(first)).hasMessageContaining("version 1");
     oracle.memberLost(first, second);

@@ -99,7 +99,7 @@ class SimDiskTest {
   }
 
   @Test
-  void aSeedSaysWhatAPowerCutLeaves() throws Exception {
+  void theSeedDeterminesWhatAPowerCutLeaves() throws Exception {
     byte[][] left = new byte[2][];
     for (int run = 0; run < 2; run++) {
       SimDisk fresh = new SimDisk("sim", MIB);
@@ -112,7 +112,7 @@ class SimDiskTest {
   }
 
   @Test
-  void aHeldWriteIsTornByThePowerCutAndItsThreadIsToldNothingGood() throws Exception {
+  void aHeldWriteIsTornByThePowerCutAndDoesNotSucceed() throws Exception {
     Set<Integer> sectorsWritten = new HashSet<>();
     for (int seed = 0; seed < 30; seed++) {
       SimDisk fresh = new SimDisk("sim", MIB);
@@ -156,7 +156,7 @@ class SimDiskTest {
   }
 
   @Test
-  void theOldHandleIsDeadAfterAPowerCutAndTheNewOneLives() throws Exception {
+  void theOldHandleFailsAfterAPowerCutAndANewOneWorks() throws Exception {
     disk.powerCut(new Random(1));
     refused(IoFailure.CLOSED, () -> read(disk, 0, 512));
     refused(IoFailure.CLOSED, disk::flush);
@@ -254,7 +254,7 @@ class SimDiskTest {
   }
 
   @Test
-  void aDiskThatIsGoneAnswersNothing() throws Exception {
+  void anOfflineDiskServesNoRequests() throws Exception {
     disk.inject(SimFault.everything(IoFailure.GONE));
     refused(IoFailure.GONE, () -> read(disk, 0, 512));
     refused(IoFailure.GONE, () -> write(disk, 0, new byte[512]));

@@ -61,7 +61,7 @@ final class ArrayFence {
     boolean told = false;
     try {
       awaitView();
-      fence(disk, allGone(), "every node that is not in the cluster");
+      fence(disk, endedIncarnations(), "every node that is not in the cluster");
       told = true;
     } catch (CompletionException e) {
       throw new IOException(e.getCause().getMessage(), e.getCause());
@@ -110,12 +110,12 @@ final class ArrayFence {
    * Fences every incarnation that has ended. A disk may have been unreachable when an incarnation
    * was fenced, and the node that still had to fence it there may have left since.
    */
-  void fenceAllGone() throws IOException {
+  void fenceEndedIncarnations() throws IOException {
     awaitView();
-    fence(allGone(), "every node that is not in the cluster");
+    fence(endedIncarnations(), "every node that is not in the cluster");
   }
 
-  private Map<Integer, Long> allGone() throws IOException {
+  private Map<Integer, Long> endedIncarnations() throws IOException {
     Standing standing = membership.standing();
     long next = standing.nextIncarnation();
     var gone = new TreeMap<Integer, Long>();

@@ -73,7 +73,7 @@ final class ArrayJoin {
   private final List<LeasedDevice> devices;
 
   /** The same devices, for read-only probing. A probe that hangs must not delay a regroup. */
-  private final List<LeasedDevice> looked;
+  private final List<LeasedDevice> probeDevices;
 
   private final ArrayLease lease;
   private final ArrayOptions options;
@@ -82,8 +82,8 @@ final class ArrayJoin {
   private final TakeoverCount deaths = new TakeoverCount();
   private final DiskPaths paths;
   private final IncomingDisks incoming;
-  private final Inbox inbox;
-  private final ArrayEvents events;
+  private final ArrayMessageHandler inbox;
+  private final ArrayLockspaceListener events;
   private LockspaceChannel channel;
 
   private boolean assembling;
@@ -113,23 +113,23 @@ final class ArrayJoin {
     this.paths = new DiskPaths(node.paths(), node.env());
     this.incoming = new IncomingDisks(name, lease, finder, node.env());
     this.devices = devices.stream().map(incoming::leased).toList();
-    this.looked =
-        devices.stream().map(device -> new LeasedDevice(device, lease.ofLooks())).toList();
-    this.inbox = new Inbox(paths, incoming, node.env(), node::halt);
-    this.events = new ArrayEvents(deaths, inbox);
+    this.probeDevices =
+        devices.stream().map(device -> new LeasedDevice(device, lease.readOnly())).toList();
+    this.inbox = new ArrayMessageHandler(paths, incoming, node.env(), node::halt);
+    this.events = new ArrayLockspaceListener(deaths, inbox);
   }
 
   /** Joins the array. Returns when the array is assembled, although its I/O may still be held. */
   ClusterArray run() throws IOException {
     boolean joined = false;
     try {
-      ArrayIdentity identity = ArrayIdentity.read(looked);
+      ArrayIdentity identity = ArrayIdentity.read(probeDevices);
       if (identity.kind() != BitmapKind.CLUSTERED) {
         throw new IOException(
             "%s: the array's bitmap is %s; only an array with a clustered bitmap can be used by several nodes"
                 .formatted(name, identity.kind().name().toLowerCase(Locale.ROOT)));
       }
-      lease.about(identity.uuid(), claims());
+      lease.setArray(identity.uuid(), claims());
       joinLockspace(identity);
       List<LateRange> late = node.late().of(identity.uuid());
       ClusterArray array = assemble(identity.uuid(), rangesOf(identity), late);
@@ -138,7 +138,7 @@ final class ArrayJoin {
       return array;
     } finally {
       if (!joined) {
-        giveUp();
+        cleanUpFailedJoin();
       }
     }
   }
@@ -146,7 +146,7 @@ final class ArrayJoin {
   /** Returns the location of the ownership records on each disk. */
   private Map<String, SectorRange> claims() throws IOException {
     var places = new HashMap<String, SectorRange>();
-    for (BlockDevice device : looked) {
+    for (BlockDevice device : probeDevices) {
       MemberMetadata.read(device)
           .claimArea()
           .ifPresent(area -> places.put(device.name(), area.range()));
@@ -154,7 +154,7 @@ final class ArrayJoin {
     return places;
   }
 
-  private void giveUp() {
+  private void cleanUpFailedJoin() {
     guarded.ifPresent(node::unguard);
     assembled.ifPresent(ArrayJoin::abandon);
     for (BlockDevice device : devices) {
@@ -222,8 +222,8 @@ final class ArrayJoin {
       // Nodes without reservations could not write.
       parameters.put("--fence reservations", "in use");
     }
-    ArrayPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
-        .ifPresent(text -> parameters.put(ArrayPort.REDO, text));
+    ArrayClusterPort.text(identity.keepsRedo() ? RedoUse.KEPT : RedoUse.NONE)
+        .ifPresent(text -> parameters.put(ArrayClusterPort.REDO, text));
     boolean checksums = identity.keepsChecksums();
     for (int attempt = 1; channel == null; attempt++) {
       parameters.remove(ChecksumAgreement.SETTING);
@@ -234,23 +234,23 @@ final class ArrayJoin {
       switch (join(lockspace, settings)) {
         case JoinOutcome.Joined _ -> {}
         case JoinOutcome.Full(int members, int needTakeover) -> {
-          boolean mayChange = needTakeover > 0 || isSomebodyAway();
+          boolean mayChange = needTakeover > 0 || isAnyNodeUnreachable();
           if (!mayChange || !mayRetry) {
             throw new IOException(
                 "%s has %d slots, and none is free: %d nodes have it in use, %d slots wait for a takeover"
                     .formatted(name, identity.slots(), members, needTakeover));
           }
-          rest();
+          sleepBeforeRetry();
         }
         case JoinOutcome.Mismatch mismatch
             when mismatch.parameter().equals(ChecksumAgreement.SETTING) && mayRetry -> {
-          rest(); // Another node is changing the checksums, or has just done so.
-          checksums = ArrayIdentity.read(looked).keepsChecksums();
+          sleepBeforeRetry(); // Another node is changing the checksums, or has just done so.
+          checksums = ArrayIdentity.read(probeDevices).keepsChecksums();
         }
         case JoinOutcome.Mismatch(var parameter, var ours, var theirs) -> {
           String message =
               "%s: %s is \"%s\" on this node and \"%s\" on the nodes that are using the array"
-                  .formatted(name, parameter, said(ours), said(theirs));
+                  .formatted(name, parameter, displayValue(ours), displayValue(theirs));
           throw parameter.equals("coherent") && coherence == Coherence.CLIENTS
               ? new CoherenceRequiredException(message)
               : new IOException(message);
@@ -260,12 +260,12 @@ final class ArrayJoin {
     }
   }
 
-  private static String said(String setting) {
+  private static String displayValue(String setting) {
     return setting.isEmpty() ? "not set" : setting;
   }
 
   /** Returns whether a node of the cluster is unreachable but has not been declared dead yet. */
-  private boolean isSomebodyAway() throws IOException {
+  private boolean isAnyNodeUnreachable() throws IOException {
     ClusterInfo cluster =
         Await.done(node.membership().clusterInfo(), "querying the cluster membership");
     for (Incarnation member : cluster.active()) {
@@ -276,7 +276,7 @@ final class ArrayJoin {
     return false;
   }
 
-  private void rest() throws IOException {
+  private void sleepBeforeRetry() throws IOException {
     try {
       node.env().sleep(FULL_RETRY);
     } catch (InterruptedException e) {
@@ -322,20 +322,21 @@ final class ArrayJoin {
   private ClusterArray assemble(UUID uuid, Optional<Long> rangeBytes, List<LateRange> late)
       throws IOException {
     Lockspace lockspace = channel.lockspace();
-    var slots = new Slots(lockspace);
+    var slots = new SlotLocks(lockspace);
     slots.takeOwn();
-    var token = new Token(channel.channel(), slots);
+    var token = new ArrayToken(channel.channel(), slots);
     var registry = new InSyncRegistry(node.lockspaces(), uuid, start);
-    var changes = new Changes(token, inbox, paths, registry, node.env(), node::halt);
-    var looks = new PathLooks(slots, token, inbox, paths, node.env());
-    var turns = new ResyncTurns(lockspace, slots, channel.channel());
+    var changes =
+        new MemberChangeCoordinator(token, inbox, paths, registry, node.env(), node::halt);
+    var looks = new PathDiagnosis(slots, token, inbox, paths, node.env());
+    var turns = new ResyncPermits(lockspace, slots, channel.channel());
     var fence =
         new ArrayFence(devices, node.membership(), node.settings().maxNodes(), node.env().io());
     var checksums = new ChecksumAgreement(lockspace, slots, token, changes, inbox, node.env());
     var takeover =
         new Takeover(lockspace, slots, token, changes, inbox, fence, checksums, node.env());
     var port =
-        new ArrayPort(
+        new ArrayClusterPort(
             lockspace,
             slots,
             token,
@@ -345,7 +346,8 @@ final class ArrayJoin {
             registry,
             paths,
             looks,
-            new LostWays(slots, token, inbox, paths, node.membership().store(), node.env()),
+            new LostConnectionHandler(
+                slots, token, inbox, paths, node.membership().store(), node.env()),
             turns,
             checksums,
             node.claimant(),
@@ -355,15 +357,15 @@ final class ArrayJoin {
     incoming.fencedBy(fence);
     node.guard(fence);
     ClusterArray array;
-    try (Token.Held held = token.join()) {
-      Slots.Seen seen = slots.seen();
-      fence.fenceAllGone();
+    try (ArrayToken.Held held = token.join()) {
+      SlotLocks.Snapshot seen = slots.seen();
+      fence.fenceEndedIncarnations();
       if (!late.isEmpty()) {
         boolean takenOver =
             slots.waiting().values().stream()
                 .noneMatch(gone -> gone.node() == node.settings().node());
         port.late(LateWriteAnalysis.effectsOf(late, devices, takenOver));
-        putRight(port, seen, held);
+        repairMetadata(port, seen, held);
       }
       MirrorArray mirror = open(port, seen);
       slots.tell(new SlotBlock(true, List.of()));
@@ -396,13 +398,13 @@ final class ArrayJoin {
                           lockspace,
                           mirror.device()::sizeBytes,
                           bytes,
-                          () -> mirror.redo().isThere() && deaths.answer() < 0,
+                          () -> mirror.redo().isReserved() && deaths.answer() < 0,
                           node::halt))),
               node.settings().ioMargin(),
               node.env(),
               node::halt);
       node.add(array, fence);
-      paths.listen(array::giveUp);
+      paths.listen(array::abandon);
     }
     array.sync().start();
     events.begin(takeover, array::takenOver);
@@ -414,7 +416,8 @@ final class ArrayJoin {
    * node may have overwritten newer data about their slots and the set of members, and their state
    * is authoritative.
    */
-  private void putRight(ArrayPort port, Slots.Seen seen, Token.Held held) throws IOException {
+  private void repairMetadata(ArrayClusterPort port, SlotLocks.Snapshot seen, ArrayToken.Held held)
+      throws IOException {
     boolean metadata = port.late().filter(LateEffects::metadata).isPresent();
     Optional<Integer> first = seen.active().stream().findFirst();
     if (!metadata || first.isEmpty()) {
@@ -422,7 +425,7 @@ final class ArrayJoin {
     }
     if (held
         .interrupted()) { // No node may write until the interrupted change is recovered, which the
-                          // other nodes are doing now.
+      // other nodes are doing now.
       throw new IOException(
           name
               + ": a change of the members is being recovered after the death of a node; try again");
@@ -438,7 +441,7 @@ final class ArrayJoin {
    * Assembles the array, and suspends writes to the ranges that other nodes are copying or may have
    * been copying when they died.
    */
-  private MirrorArray open(ClusterPort port, Slots.Seen seen) throws IOException {
+  private MirrorArray open(ClusterPort port, SlotLocks.Snapshot seen) throws IOException {
     assembling = true;
     MirrorArray mirror;
     try {

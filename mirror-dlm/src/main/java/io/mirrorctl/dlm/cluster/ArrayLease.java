@@ -27,7 +27,7 @@ final class ArrayLease implements IoLease {
    * @param claims the location of the ownership records on each disk; late writes there are
    *     harmless, because a node that reads such a record knows how far to trust it
    */
-  void about(UUID uuid, Map<String, SectorRange> claims) {
+  void setArray(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
     harmless = Map.copyOf(claims);
   }
@@ -36,7 +36,7 @@ final class ArrayLease implements IoLease {
    * Returns a lease for callers that only read. Nothing waits for their reads to complete, because
    * reads change nothing.
    */
-  IoLease ofLooks() {
+  IoLease readOnly() {
     return new IoLease() {
       @Override
       public void await() throws DeviceException {
@@ -49,7 +49,7 @@ final class ArrayLease implements IoLease {
       }
 
       @Override
-      public void late(String device, SectorRange range) {
+      public void reportLateWrite(String device, SectorRange range) {
         throw new IllegalStateException("a write to " + device + " under a read-only lease");
       }
     };
@@ -81,22 +81,22 @@ final class ArrayLease implements IoLease {
   }
 
   @Override
-  public void leftBehind(int requests) {
-    gate.leftBehind(requests);
+  public void abandoned(int requests) {
+    gate.abandoned(requests);
   }
 
   @Override
-  public void leftReturned() {
-    gate.leftReturned();
+  public void abandonedReturned() {
+    gate.abandonedReturned();
   }
 
   @Override
-  public void late(String device, SectorRange range) {
+  public void reportLateWrite(String device, SectorRange range) {
     SectorRange claims = harmless.get(device);
     if (claims != null && claims.contains(range)) {
       return;
     }
-    gate.late(device, range);
+    gate.reportLateWrite(device, range);
     UUID known = array;
     if (known != null) {
       late.add(known, device, range);

@@ -4,7 +4,7 @@ import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.ClusterPort.RedoUse;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -35,10 +35,10 @@ final class ChecksumAgreement {
   private static final int MAX_ATTEMPTS = 80;
 
   private final Lockspace lockspace;
-  private final Slots slots;
-  private final Token token;
-  private final Changes changes;
-  private final Inbox inbox;
+  private final SlotLocks slots;
+  private final ArrayToken token;
+  private final MemberChangeCoordinator changes;
+  private final ArrayMessageHandler inbox;
   private final Env env;
 
   /** Orders the updates of the setting by threads that share the token. */
@@ -48,7 +48,12 @@ final class ChecksumAgreement {
   private boolean changing;
 
   ChecksumAgreement(
-      Lockspace lockspace, Slots slots, Token token, Changes changes, Inbox inbox, Env env) {
+      Lockspace lockspace,
+      SlotLocks slots,
+      ArrayToken token,
+      MemberChangeCoordinator changes,
+      ArrayMessageHandler inbox,
+      Env env) {
     this.lockspace = lockspace;
     this.slots = slots;
     this.token = token;
@@ -59,7 +64,7 @@ final class ChecksumAgreement {
 
   /** Returns the text of the setting while no change is in progress. */
   static Optional<String> setting(boolean enabled) {
-    return ArrayPort.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
+    return ArrayClusterPort.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
   }
 
   /** Implements {@link ClusterPort#keepsChecksums}. */
@@ -72,7 +77,7 @@ final class ChecksumAgreement {
 
   /** Implements {@link ClusterPort#writtenBlocks}. */
   Optional<BitSet> writtenBlocks(int slot, long first, int count) throws IOException {
-    try (Token.Held held = token.take()) {
+    try (ArrayToken.Held held = token.take()) {
       var written = new BitSet();
       for (int at = 0; at < count; ) {
         int asked = Math.min(count - at, ChecksumMessages.MAX_BLOCKS);
@@ -110,14 +115,14 @@ final class ChecksumAgreement {
   }
 
   private boolean tryChange(long neededSectors, ClusterPort.Work work) throws IOException {
-    try (Token.Held held = token.take()) {
+    try (ArrayToken.Held held = token.take()) {
       changes.settleIfInterrupted(held);
       if (!allMembersListen(held)) {
         return false;
       }
       Optional<Delivery.Refused> refused = held.propose(ChecksumMessages.change(neededSectors));
       if (refused.isPresent()) {
-        throw new RefusedElsewhere(refused.get().slot(), explain(refused.get().reason()));
+        throw new RefusedByPeerException(refused.get().slot(), explain(refused.get().reason()));
       }
       ArrayControl array =
           inbox.control().orElseThrow(() -> new IOException("the array is closed on this node"));
@@ -133,7 +138,7 @@ final class ChecksumAgreement {
   }
 
   /** A node that has joined the lockspace receives no proposals until it has had the token. */
-  private boolean allMembersListen(Token.Held held) throws IOException {
+  private boolean allMembersListen(ArrayToken.Held held) throws IOException {
     var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
     return held.others().containsAll(slots.members());
   }
@@ -168,7 +173,9 @@ final class ChecksumAgreement {
       changing = isChanging;
 
       Optional<String> text =
-          changing ? ArrayPort.text(RedoUse.CHANGING) : setting(array.checksums().isEnabled());
+          changing
+              ? ArrayClusterPort.text(RedoUse.CHANGING)
+              : setting(array.checksums().isEnabled());
       if (!Await.done(lockspace.redefine(SETTING, text), "updating the checksum setting")) {
         throw new IOException("this node has left the array");
       }

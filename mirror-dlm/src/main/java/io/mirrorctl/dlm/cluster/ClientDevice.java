@@ -5,14 +5,14 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
-import io.mirrorctl.core.block.ElsewhereException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import io.mirrorctl.core.block.SharedRanges;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Background;
-import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
+import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
 import io.mirrorctl.dlm.lock.LockMode;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -36,7 +36,7 @@ final class ClientDevice implements BlockDevice {
   private final Supplier<CompletableFuture<Outlook>> outlook;
   private final ReentrantLock lock = new ReentrantLock();
   private final Condition ended = lock.newCondition();
-  private int underWay;
+  private int inFlight;
 
   /** The reason why requests fail. It is set once, under the lock. */
   private volatile Optional<String> closed = Optional.empty();
@@ -71,7 +71,7 @@ final class ClientDevice implements BlockDevice {
 
   private void counted(CoherentRanges.Request request) throws IOException {
     Void _ =
-        asked(
+        runRequest(
             () -> {
               request.run();
               return null;
@@ -79,7 +79,7 @@ final class ClientDevice implements BlockDevice {
             false);
   }
 
-  private <T> T asked(Request<T> request, boolean flushes) throws IOException {
+  private <T> T runRequest(Request<T> request, boolean flushes) throws IOException {
     if (!begin()) {
       throw new DeviceException(IoFailure.CLOSED, name() + " " + closed.orElseThrow());
     }
@@ -92,7 +92,7 @@ final class ClientDevice implements BlockDevice {
       end();
     }
     Outlook found = Await.done(outlookOf(failure), "determining why a request has failed");
-    throw found == Outlook.NOBODY ? failure : told(failure, found, flushes);
+    throw found == Outlook.NOBODY ? failure : clientException(failure, found, flushes);
   }
 
   private CompletableFuture<Outlook> outlookOf(IOException failure) {
@@ -111,13 +111,14 @@ final class ClientDevice implements BlockDevice {
    * @param flushes whether the request is a flush; an array reports lost writes in only one flush,
    *     so that flush must not be retried
    */
-  private static DeviceException told(IOException failure, Outlook outlook, boolean flushes) {
+  private static DeviceException clientException(
+      IOException failure, Outlook outlook, boolean flushes) {
     return switch (outlook) {
-      case ELSEWHERE -> new ElsewhereException(IoFailure.GONE, failure);
+      case ELSEWHERE -> new RetryElsewhereException(IoFailure.GONE, failure);
       case AGAIN ->
           flushes
               ? of(IoFailure.VOLATILE_LOSS, failure)
-              : new ElsewhereException(IoFailure.BUSY, failure);
+              : new RetryElsewhereException(IoFailure.BUSY, failure);
       case NOBODY, LATER -> of(flushes ? IoFailure.VOLATILE_LOSS : IoFailure.GONE, failure);
     };
   }
@@ -133,7 +134,7 @@ final class ClientDevice implements BlockDevice {
       if (closed.isPresent()) {
         return false;
       }
-      underWay++;
+      inFlight++;
       return true;
     } finally {
       lock.unlock();
@@ -143,7 +144,7 @@ final class ClientDevice implements BlockDevice {
   private void end() {
     lock.lock();
     try {
-      if (--underWay == 0) {
+      if (--inFlight == 0) {
         ended.signalAll();
       }
     } finally {
@@ -159,7 +160,7 @@ final class ClientDevice implements BlockDevice {
     lock.lock();
     try {
       closed = Optional.of(reason);
-      while (underWay > 0) {
+      while (inFlight > 0) {
         ended.awaitUninterruptibly();
       }
     } finally {
@@ -221,7 +222,7 @@ final class ClientDevice implements BlockDevice {
   }
 
   private Transfer counted(Transfer transfer, Runnable exit) {
-    return new Transfer.Passed(transfer) {
+    return new Transfer.Forwarded(transfer) {
       @Override
       public void ended(Outcome outcome) {
         exit.run();
@@ -231,7 +232,9 @@ final class ClientDevice implements BlockDevice {
               outlookOf(cause),
               found ->
                   passed.ended(
-                      found == Outlook.NOBODY ? outcome : new Failed(told(cause, found, false))));
+                      found == Outlook.NOBODY
+                          ? outcome
+                          : new Failed(clientException(cause, found, false))));
         } else {
           passed.ended(outcome);
         }
@@ -264,7 +267,7 @@ final class ClientDevice implements BlockDevice {
   @Override
   public void flush() throws IOException {
     Void _ =
-        asked(
+        runRequest(
             () -> {
               device.flush();
               return null;
@@ -293,7 +296,7 @@ final class ClientDevice implements BlockDevice {
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    return asked(() -> device.extents(offset, length), false);
+    return runRequest(() -> device.extents(offset, length), false);
   }
 
   /** Does nothing, because the array is stopped by its node. */

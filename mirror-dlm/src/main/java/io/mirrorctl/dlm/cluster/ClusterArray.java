@@ -13,7 +13,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.readd.DiskLocator;
 import io.mirrorctl.core.readd.FailureStore;
 import io.mirrorctl.core.resync.SyncThread;
-import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
+import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -52,7 +52,7 @@ public final class ClusterArray implements Mirror {
   /** How long a stopping node waits for the permit to store its checksums. */
   private static final Duration PERMIT_TIMEOUT = Duration.ofSeconds(10);
 
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /** The components of a clustered array; see {@link ArrayJoin}. */
   record Parts(
@@ -61,13 +61,13 @@ public final class ClusterArray implements Mirror {
       ClusterPort port,
       SyncThread sync,
       LockspaceChannel channel,
-      Slots slots,
-      Token token,
-      Changes changes,
-      PathLooks looks,
-      ResyncTurns turns,
+      SlotLocks slots,
+      ArrayToken token,
+      MemberChangeCoordinator changes,
+      PathDiagnosis looks,
+      ResyncPermits turns,
       Takeover takeover,
-      Inbox inbox,
+      ArrayMessageHandler inbox,
       IncomingDisks incoming,
       FailureStore failures,
       Optional<CoherentRanges> ranges) {}
@@ -80,7 +80,7 @@ public final class ClusterArray implements Mirror {
   private Runnable onStop = () -> {};
   private final ReentrantLock stopping = new ReentrantLock();
   private boolean stopped;
-  private volatile Optional<String> owing = Optional.empty();
+  private volatile Optional<String> diskWithOutstandingWrites = Optional.empty();
   private volatile Optional<String> halted = Optional.empty();
 
   /**
@@ -111,7 +111,7 @@ public final class ClusterArray implements Mirror {
    * result is known once all member I/O has returned or the node halts.
    */
   private CompletableFuture<Outlook> outlook() {
-    CompletableFuture<Outlook> looked = halted.isPresent() ? out : parts.looks().look();
+    CompletableFuture<Outlook> looked = halted.isPresent() ? out : parts.looks().diagnose();
     return looked.thenCompose(found ->
         halted.isPresent() || parts.looks().isLost()
             ? out
@@ -159,7 +159,7 @@ public final class ClusterArray implements Mirror {
    * ZooKeeper.
    */
   public CompletableFuture<Optional<Copier>> copier() {
-    return lockspace().table(ResyncTurns.RESOURCE).thenApply(Copier::in);
+    return lockspace().table(ResyncPermits.RESOURCE).thenApply(Copier::in);
   }
 
   /**
@@ -230,8 +230,8 @@ public final class ClusterArray implements Mirror {
    * Returns the reason why this node's last attempt to take over from a dead node failed, if it
    * failed.
    */
-  public Optional<String> takeoverTrouble() {
-    return parts.takeover().trouble();
+  public Optional<String> takeoverFailure() {
+    return parts.takeover().lastFailure();
   }
 
   /**
@@ -302,7 +302,7 @@ public final class ClusterArray implements Mirror {
     quiesce("is stopped");
     IOException failure;
     boolean clean;
-    try (Token.Held held = parts.token().take()) {
+    try (ArrayToken.Held held = parts.token().take()) {
       parts.changes().settleIfInterrupted(held);
       failure = closeArray();
       clean =
@@ -358,8 +358,8 @@ public final class ClusterArray implements Mirror {
    * is used again. The interrupt status is preserved.
    */
   private void awaitWrites() {
-    owing = parts.control().stillOut();
-    owing.ifPresent(disk ->
+    diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
+    diskWithOutstandingWrites.ifPresent(disk ->
         LOG.log(
             Level.WARNING,
             "{0}: slot {1} is kept until {2} has answered all writes",
@@ -367,13 +367,13 @@ public final class ClusterArray implements Mirror {
             slot(),
             disk));
     boolean interrupted = false;
-    while (owing.isPresent() && !parts.inbox().isHalted()) {
+    while (diskWithOutstandingWrites.isPresent() && !parts.inbox().isHalted()) {
       try {
-        env.sleep(LOOK_AGAIN);
+        env.sleep(POLL_INTERVAL);
       } catch (InterruptedException e) {
         interrupted = true;
       }
-      owing = parts.control().stillOut();
+      diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
     }
     if (interrupted) {
       Thread.currentThread().interrupt();
@@ -384,8 +384,8 @@ public final class ClusterArray implements Mirror {
    * Returns the failed disk, if any, whose outstanding writes {@link #stop} is currently waiting
    * for.
    */
-  public Optional<String> owing() {
-    return owing;
+  public Optional<String> diskWithOutstandingWrites() {
+    return diskWithOutstandingWrites;
   }
 
   private void checkLeft(LeaveOutcome outcome) throws IOException {
@@ -400,7 +400,7 @@ public final class ClusterArray implements Mirror {
    * returns. The caller must hold the token, or I/O must be held for another node, so that the
    * other nodes can neither miss this event nor wait for it.
    */
-  void giveUp(DiskPaths.Loss loss) {
+  void abandon(DiskPaths.Loss loss) {
     Optional<String> disk =
         loss.number()
             .flatMap(number ->
@@ -426,10 +426,10 @@ public final class ClusterArray implements Mirror {
     Future<?> limit =
         env.after(
             ArrayJoin.ANSWER_LIMIT, () -> halt.accept(name() + ": member I/O does not complete"));
-    parts.control().rest();
+    parts.control().quiesce();
     parts.control().flush(); // Flush the disks that are still reachable.
     limit.cancel(false);
-    if (!parts.control().withLeftWrites().isEmpty()) {
+    if (!parts.control().withAbandonedWrites().isEmpty()) {
       halt.accept(
           name() + ": old writes could still reach a disk that the other nodes continue to use");
     }

@@ -6,9 +6,9 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -44,7 +44,9 @@ final class ClusterId {
       Bytes made = encode(env.randomUuid());
       try {
         var _ =
-            Await.done(store.commit(List.of(new Op.Create(PATH, made, Op.Life.PERSISTENT))), WHAT);
+            Await.done(
+                store.commit(List.of(new StoreOp.Create(PATH, made, StoreOp.Lifetime.PERSISTENT))),
+                WHAT);
       } catch (IOException e) {
         if (!(e.getCause() instanceof OutcomeUnknownException)) {
           throw e;

@@ -25,7 +25,7 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.member.PastLives;
+import io.mirrorctl.dlm.member.PastIncarnations;
 import io.mirrorctl.dlm.member.ServiceResult;
 import io.mirrorctl.dlm.member.StoreConnector;
 import java.io.IOException;
@@ -100,11 +100,11 @@ public final class ClusterNode implements AutoCloseable {
    * @param late the late writes of earlier incarnations
    * @param past the times after which earlier incarnations could no longer write
    */
-  public record Self(String cluster, String node, LateWrites late, PastLives past) {
+  public record Self(String cluster, String node, LateWrites late, PastIncarnations past) {
 
     /** Creates the state of a node that cannot vouch for its earlier incarnations. */
     public Self(String cluster, String node, LateWrites late) {
-      this(cluster, node, late, new PastLives());
+      this(cluster, node, late, new PastIncarnations());
     }
   }
 
@@ -137,7 +137,7 @@ public final class ClusterNode implements AutoCloseable {
   private final Self self;
   private final Membership membership;
   private final LeaseGate gate;
-  private final DisksFirst disksFirst;
+  private final StorageFenceAgent disksFirst;
 
   /** The fences of the arrays that are in use. */
   private final Set<ArrayFence> fences = new CopyOnWriteArraySet<>();
@@ -175,7 +175,7 @@ public final class ClusterNode implements AutoCloseable {
                     halt("a task of the node's loop failed: " + e);
                   }
                 });
-    this.disksFirst = new DisksFirst(fences, judges.fence(), env.io());
+    this.disksFirst = new StorageFenceAgent(fences, judges.fence(), env.io());
     this.membership =
         Membership.of(
             settings,
@@ -183,7 +183,7 @@ public final class ClusterNode implements AutoCloseable {
                 loop,
                 env,
                 servers.apply(loop),
-                new Above(),
+                new MembershipEventHandler(),
                 judges.arbiter(),
                 disksFirst,
                 self.past()));
@@ -311,7 +311,7 @@ public final class ClusterNode implements AutoCloseable {
    * take effect any more, even on disks that did not respond.
    */
   public CompletableFuture<Void> silent() {
-    return gate.silent().copy();
+    return gate.quiescent().copy();
   }
 
   /**
@@ -525,7 +525,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /** Receives the membership's events on the loop. */
-  private final class Above implements MembershipListener {
+  private final class MembershipEventHandler implements MembershipListener {
     @Override
     public void nodeUp(Incarnation node, long told) {
       epoch = told;
@@ -574,7 +574,7 @@ public final class ClusterNode implements AutoCloseable {
     public CompletionStage<Void> halted(HaltCode code, String text) {
       List<ClusterArray> all = end(text);
       listener.halted(code, text);
-      return all(all, ClusterArray::ended).thenCombine(gate.silent(), (_, _) -> null);
+      return all(all, ClusterArray::ended).thenCombine(gate.quiescent(), (_, _) -> null);
     }
   }
 }

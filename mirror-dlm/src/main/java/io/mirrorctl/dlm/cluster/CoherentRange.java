@@ -44,7 +44,7 @@ import java.util.function.Function;
  */
 final class CoherentRange {
   /** The cost of handing a range over, measured in small requests executed for another node. */
-  private static final int MOST_POINTS = 64;
+  private static final int MAX_POINTS = 64;
 
   /** The number of bytes whose transfer to another node costs as much as one more request. */
   private static final int BYTES_PER_POINT = 16 << 10;
@@ -60,7 +60,7 @@ final class CoherentRange {
   private LockMode held = LockMode.NL;
 
   /** Whether the range may contain a partially completed atomic write. */
-  private boolean half;
+  private boolean mayBeTorn;
 
   /** The mode of the lock request in progress. */
   private Optional<LockMode> requested = Optional.empty();
@@ -179,7 +179,7 @@ final class CoherentRange {
       }
       // Half of these points are deducted when the request is admitted.
       points += 2 * pointsOf(bytes);
-      return points > MOST_POINTS ? Visit.LAST : Visit.SERVED;
+      return points > MAX_POINTS ? Visit.LAST : Visit.SERVED;
     } finally {
       guard.unlock();
     }
@@ -197,7 +197,11 @@ final class CoherentRange {
 
   /** Returns whether a request can enter immediately. The caller must hold the guard. */
   private boolean isOpenFor(LockMode mode) {
-    return requested.isEmpty() && asked.isEmpty() && waiters.isEmpty() && covers(mode) && !half;
+    return requested.isEmpty()
+        && asked.isEmpty()
+        && waiters.isEmpty()
+        && covers(mode)
+        && !mayBeTorn;
   }
 
   private void await(Waiter waiter) throws DeviceException, InterruptedIOException {
@@ -260,7 +264,7 @@ final class CoherentRange {
   void takenOver() {
     guard.lock();
     try {
-      half = half && unfinished.getAsBoolean();
+      mayBeTorn = mayBeTorn && unfinished.getAsBoolean();
       next();
     } finally {
       guard.unlock();
@@ -311,7 +315,7 @@ final class CoherentRange {
   }
 
   private void admit() {
-    for (Iterator<Waiter> each = waiters.iterator(); !half && each.hasNext(); ) {
+    for (Iterator<Waiter> each = waiters.iterator(); !mayBeTorn && each.hasNext(); ) {
       Waiter waiter = each.next();
       if (covers(waiter.mode)) {
         waiter.admitted = true;
@@ -344,7 +348,7 @@ final class CoherentRange {
       held = mode;
       points = 0;
       takesNext = false;
-      half = mode != LockMode.NL && unfinished.getAsBoolean();
+      mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();
       asked = asked.filter(wanted -> !held.isCompatibleWith(wanted));
       admit();
       next();

@@ -29,9 +29,9 @@ final class CoherentRanges implements SharedRanges {
   /**
    * The maximum number of ranges for any array size, because each range needs a persistent record.
    */
-  private static final int MOST = 1024;
+  private static final int MAX_RANGES = 1024;
 
-  private static final long LEAST_BYTES = 1 << 20;
+  private static final long MIN_RANGE_BYTES = 1 << 20;
 
   private final Lockspace lockspace;
   private final LongSupplier arrayBytes;
@@ -71,8 +71,8 @@ final class CoherentRanges implements SharedRanges {
    * Returns the range size in bytes for an array of the given size. The result is a power of two.
    */
   static long rangeBytes(long arrayBytes) {
-    long bytes = LEAST_BYTES;
-    while (bytes * MOST < arrayBytes) {
+    long bytes = MIN_RANGE_BYTES;
+    while (bytes * MAX_RANGES < arrayBytes) {
       bytes *= 2;
     }
     return bytes;

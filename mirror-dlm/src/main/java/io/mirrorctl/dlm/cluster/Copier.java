@@ -32,11 +32,11 @@ public record Copier(int slot, Work work) {
    * Finds the copying node from the lock that it holds. Repairs of read errors do not count, and a
    * node that computes checksums counts only if no other work is waiting.
    *
-   * @param table a lock table that contains {@link ResyncTurns#RESOURCE}
+   * @param table a lock table that contains {@link ResyncPermits#RESOURCE}
    */
   static Optional<Copier> in(LockTable table) {
     return table.resources().stream()
-        .filter(lock -> lock.name().equals(ResyncTurns.RESOURCE))
+        .filter(lock -> lock.name().equals(ResyncPermits.RESOURCE))
         .flatMap(lock -> inTurns(lock).map(owner -> new Copier(owner.slot(), work(lock, owner))))
         .sorted(Comparator.comparing(copier -> copier.work() == Work.FILL))
         .findFirst();

@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.dlm.cluster.Probes.Reach;
+import io.mirrorctl.dlm.cluster.MemberProber.Reachability;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.message.ClusterMessage;
 import io.mirrorctl.dlm.message.Delivery;
@@ -59,7 +59,7 @@ final class DiskPaths {
   record Loss(Optional<Integer> number, Optional<Integer> reachedBy, String cause) {}
 
   private final PathPolicy policy;
-  private final Probes probes;
+  private final MemberProber probes;
 
   /**
    * The members that this node has just failed to reach, with the causes. They are kept while a
@@ -73,7 +73,7 @@ final class DiskPaths {
 
   DiskPaths(PathPolicy policy, Env env) {
     this.policy = policy;
-    this.probes = new Probes(policy.limit(), env);
+    this.probes = new MemberProber(policy.limit(), env);
   }
 
   /** Returns whether paths are checked at all. */
@@ -92,7 +92,7 @@ final class DiskPaths {
   }
 
   /** Probes which of the given members this node can reach, before it acquires the token. */
-  void look(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
+  void probeSuspects(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
     if (array.isEmpty() || suspects.isEmpty()) {
       return;
     }
@@ -101,13 +101,13 @@ final class DiskPaths {
   }
 
   /** Probes whether this node can reach each member that receives writes. */
-  Map<Integer, Reach> reach(ArrayControl array) throws IOException {
+  Map<Integer, Reachability> reach(ArrayControl array) throws IOException {
     return reach(array, array.receiving());
   }
 
   /**
-   * Returns the members that {@link #look} found unreachable and for which no change has been made
-   * yet.
+   * Returns the members that {@link #probeSuspects} found unreachable and for which no change has
+   * been made yet.
    */
   Set<Integer> unreached() {
     return Set.copyOf(unreached.keySet());
@@ -127,7 +127,7 @@ final class DiskPaths {
     }
   }
 
-  /** Discards the results of {@link #look} for the given members. */
+  /** Discards the results of {@link #probeSuspects} for the given members. */
   void forget(Set<Integer> suspects) {
     unreached.keySet().removeAll(suspects);
   }
@@ -139,7 +139,7 @@ final class DiskPaths {
     }
     try {
       return Await.done(probes.reach(array, number), "reaching member " + number)
-          instanceof Reach.Reached;
+          instanceof Reachability.Reached;
     } catch (IOException e) {
       throw new IllegalStateException(e); // A probe always produces a result.
     }
@@ -154,7 +154,7 @@ final class DiskPaths {
    *     the array
    */
   @CanIgnoreReturnValue
-  Set<Integer> check(Token.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
+  Set<Integer> check(ArrayToken.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
       throws IOException {
     if (!policy.leaves() || held.others().isEmpty()) {
       return Set.of();
@@ -168,7 +168,7 @@ final class DiskPaths {
     var unknown = new TreeSet<>(suspects);
     unknown.addAll(array.get().receiving());
     unknown.removeAll(unreached.keySet());
-    Map<Integer, Reach> found = reach(array.get(), unknown);
+    Map<Integer, Reachability> found = reach(array.get(), unknown);
     boolean none = !array.get().canDoWithout(unreached(found));
     var lost = new TreeMap<Integer, String>();
     found.forEach((number, reach) ->
@@ -182,7 +182,7 @@ final class DiskPaths {
     var reachedByNobody = new TreeSet<Integer>();
     for (Map.Entry<Integer, String> member : lost.entrySet()) {
       int number = member.getKey();
-      if (!ask(held, array.get(), number, member.getValue(), suspects.contains(number))) {
+      if (!askOtherNodes(held, array.get(), number, member.getValue(), suspects.contains(number))) {
         reachedByNobody.add(number);
       }
     }
@@ -195,19 +195,19 @@ final class DiskPaths {
    */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
     return array.sessions(number).flatMap(RemoteSessions::lost).isPresent()
-        && array.isSilent(number);
+        && array.isUnresponsive(number);
   }
 
-  static Set<Integer> unreached(Map<Integer, Reach> found) {
+  static Set<Integer> unreached(Map<Integer, Reachability> found) {
     return found.entrySet().stream()
-        .filter(one -> !(one.getValue() instanceof Reach.Reached))
+        .filter(one -> !(one.getValue() instanceof Reachability.Reached))
         .map(Map.Entry::getKey)
         .collect(toImmutableSet());
   }
 
   /** Asks the other nodes about a member, and returns whether any node can reach it. */
-  private boolean ask(
-      Token.Held held, ArrayControl array, int number, String cause, boolean suspect)
+  private boolean askOtherNodes(
+      ArrayToken.Held held, ArrayControl array, int number, String cause, boolean suspect)
       throws IOException {
     LOG.log(
         Level.WARNING,
@@ -216,7 +216,7 @@ final class DiskPaths {
         cause);
     Optional<Delivery.Refused> refused = held.propose(new ClusterMessage.Probe(number));
     if (refused.isPresent() && refused.get().reason().equals(REACHED)) {
-      if (!suspect && reach(array, Set.of(number)).get(number) instanceof Reach.Reached) {
+      if (!suspect && reach(array, Set.of(number)).get(number) instanceof Reachability.Reached) {
         LOG.log(Level.INFO, "member {0} is reachable again after a brief outage", number);
         return true;
       }
@@ -227,7 +227,7 @@ final class DiskPaths {
         LOG.log(Level.INFO, "member {0} responds again after an outage", number);
         return true;
       }
-      if (array.withLeftWrites().contains(number) && array.canDoWithout(Set.of(number))) {
+      if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {
         LOG.log(
             Level.WARNING,
             "this node cannot leave member {0} to the other nodes: its own writes to"
@@ -261,21 +261,22 @@ final class DiskPaths {
    * Returns why a member counts as unreachable, if it does. A disk that is merely slow can time
    * out, so a timeout counts only if there is other evidence against the disk.
    */
-  private static Optional<String> cause(Reach reach, boolean doubtful) {
+  private static Optional<String> cause(Reachability reach, boolean doubtful) {
     return switch (reach) {
-      case Reach.Reached _ -> Optional.empty();
-      case Reach.Failed(var cause) -> Optional.of(cause);
-      case Reach.Silent _ -> doubtful ? Optional.of("it does not answer") : Optional.empty();
+      case Reachability.Reached _ -> Optional.empty();
+      case Reachability.Failed(var cause) -> Optional.of(cause);
+      case Reachability.Silent _ -> doubtful ? Optional.of("it does not answer") : Optional.empty();
     };
   }
 
-  private Map<Integer, Reach> reach(ArrayControl array, Set<Integer> numbers) throws IOException {
-    var asked = new TreeMap<Integer, CompletableFuture<Reach>>();
+  private Map<Integer, Reachability> reach(ArrayControl array, Set<Integer> numbers)
+      throws IOException {
+    var asked = new TreeMap<Integer, CompletableFuture<Reachability>>();
     for (int number : numbers) {
       asked.put(number, probes.reach(array, number));
     }
-    var found = new TreeMap<Integer, Reach>();
-    for (Map.Entry<Integer, CompletableFuture<Reach>> one : asked.entrySet()) {
+    var found = new TreeMap<Integer, Reachability>();
+    for (Map.Entry<Integer, CompletableFuture<Reachability>> one : asked.entrySet()) {
       found.put(one.getKey(), Await.done(one.getValue(), "reaching member " + one.getKey()));
     }
     return found;

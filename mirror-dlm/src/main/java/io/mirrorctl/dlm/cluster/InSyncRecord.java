@@ -6,7 +6,7 @@ import com.google.common.base.CharMatcher;
 import com.google.common.collect.ImmutableMap;
 import io.mirrorctl.core.array.ClusterPort.AvailableDisks;
 import io.mirrorctl.core.array.ClusterPort.InSyncMembers;
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.core.format.Superblock;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -123,7 +123,7 @@ record InSyncRecord(
   }
 
   String encode() {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("events", members.events());
     members.disks().forEach((device, name) -> text.line("member", device, printable(name)));
     dropped.forEach((device, events) -> text.line("dropped", device, events));
@@ -147,10 +147,10 @@ record InSyncRecord(
    * @throws IllegalArgumentException if the text is damaged or has an unknown version
    */
   static InSyncRecord decode(String text) {
-    return Lines.read(text, KIND, VERSION, InSyncRecord::read);
+    return TextRecordReader.read(text, KIND, VERSION, InSyncRecord::read);
   }
 
-  private static InSyncRecord read(Lines lines) {
+  private static InSyncRecord read(TextRecordReader lines) {
     long events = lines.number("events", 0, Long.MAX_VALUE);
     var disks = ImmutableMap.<UUID, String>builder();
     do {

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 import io.mirrorctl.core.array.ArrayControl;
-import io.mirrorctl.core.array.WritesOutException;
+import io.mirrorctl.core.array.WritesInFlightException;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.IoLease;
 import io.mirrorctl.core.block.LeasedDevice;
@@ -29,13 +29,13 @@ final class IncomingDisks {
   private static final System.Logger LOG = DlmLogger.of(IncomingDisks.class);
 
   /** The reason why a disk to which a node has written cannot be re-added yet. */
-  static final String STILL_OUT = "old writes to it have not returned";
+  static final String WRITES_IN_FLIGHT = "old writes to it have not returned";
 
   /** How long the whole array waits for a disk search. */
-  private static final Duration LIMIT = Duration.ofSeconds(1);
+  private static final Duration SEARCH_TIMEOUT = Duration.ofSeconds(1);
 
   /** How long the result of a search is kept, so that the adding node can ask again. */
-  private static final Duration KEPT = Duration.ofMinutes(1);
+  private static final Duration RESULT_RETENTION = Duration.ofMinutes(1);
 
   private final String array;
   private final Env env;
@@ -43,7 +43,7 @@ final class IncomingDisks {
   private final DiskFinder finder;
 
   /** The searches that have exceeded the timeout, by the UUID of the disk that they look for. */
-  private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> underWay =
+  private final ConcurrentMap<UUID, CompletableFuture<DiskFinder.Result>> searches =
       new ConcurrentHashMap<>();
 
   private volatile ArrayFence fence;
@@ -81,12 +81,12 @@ final class IncomingDisks {
   }
 
   /** An action that takes over a disk. The disk belongs to the array when the action returns. */
-  interface Taker {
+  interface DiskConsumer {
     void take(LeasedDevice disk) throws IOException;
   }
 
   /** Hands a disk over to the array. If the action throws, the disk still belongs to the caller. */
-  void admit(BlockDevice disk, Taker taker) throws IOException {
+  void admit(BlockDevice disk, DiskConsumer taker) throws IOException {
     LeasedDevice leased = leased(disk);
     fence.admit(leased);
     boolean taken = false;
@@ -120,7 +120,9 @@ final class IncomingDisks {
     } catch (IOException e) {
       LOG.log(Level.WARNING, "{0}: member {1} cannot be added: {2}", array, number, e.getMessage());
       return Answer.refused(
-          e.getCause() instanceof WritesOutException ? STILL_OUT : "cannot use member " + number);
+          e.getCause() instanceof WritesInFlightException
+              ? WRITES_IN_FLIGHT
+              : "cannot use member " + number);
     }
   }
 
@@ -131,31 +133,32 @@ final class IncomingDisks {
   private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
     UUID device = announcement.device();
     CompletableFuture<DiskFinder.Result> search =
-        underWay.computeIfAbsent(
+        searches.computeIfAbsent(
             device, _ -> Await.start(env.io(), () -> finder.find(announcement)));
     CompletableFuture<DiskFinder.Result> inTime = search.copy();
-    Future<?> end = env.after(LIMIT, () -> inTime.complete(new DiskFinder.NotFound()));
+    Future<?> end = env.after(SEARCH_TIMEOUT, () -> inTime.complete(new DiskFinder.NotFound()));
     DiskFinder.Result found;
     try {
       found = Await.done(inTime, "looking for " + announcement.disk());
     } finally {
       end.cancel(false);
       if (search.isCompletedExceptionally()) {
-        underWay.remove(device, search);
+        searches.remove(device, search);
       }
     }
     if (search.isDone()) { // The thread that removes the search from the map owns its result.
-      return underWay.remove(device, search)
+      return searches.remove(device, search)
           ? Await.done(search, "looking for " + announcement.disk())
           : new DiskFinder.NotFound();
     }
-    Future<?> _ = env.after(KEPT, () -> env.ioOrHere().execute(() -> drop(device, search)));
+    Future<?> _ =
+        env.after(RESULT_RETENTION, () -> env.ioOrHere().execute(() -> drop(device, search)));
     return found;
   }
 
   /** Discards a search for which the adding node has not asked again. */
   private void drop(UUID device, CompletableFuture<DiskFinder.Result> search) {
-    if (underWay.remove(device, search)) {
+    if (searches.remove(device, search)) {
       Background.onSuccess(search, this::close);
     }
   }

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.cluster;
 
 import com.google.common.primitives.Ints;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.record.PutOutcome;
@@ -37,7 +37,7 @@ final class JoinLedger {
     static final Account EMPTY = new Account(0, 0, false);
 
     String encode() {
-      var text = new Lines.Writer(KIND, 1);
+      var text = new TextRecordReader.Writer(KIND, 1);
       text.line("joins", joins);
       text.line("incarnation", incarnation);
       text.line("ejected", ejected ? "yes" : "no");
@@ -47,7 +47,7 @@ final class JoinLedger {
     /** Treats a damaged account as empty, which attributes its joins to an earlier release. */
     static Account decode(SharedRecord stored) {
       try {
-        return Lines.read(
+        return TextRecordReader.read(
             stored.text(),
             KIND,
             1,

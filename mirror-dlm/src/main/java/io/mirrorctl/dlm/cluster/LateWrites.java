@@ -31,14 +31,14 @@ import java.util.UUID;
  * <p>Threading: safe to call from any thread.
  */
 public final class LateWrites {
-  private static final int MOST = 1000;
+  private static final int MAX_RANGES = 1000;
 
   private final Map<UUID, List<LateRange>> byArray = new HashMap<>();
 
   synchronized void add(UUID array, String disk, SectorRange sectors) {
     List<LateRange> late = byArray.computeIfAbsent(array, _ -> new ArrayList<>());
     var range = new LateRange(disk, sectors);
-    if (late.size() == MOST) { // There are too many ranges to track individually.
+    if (late.size() == MAX_RANGES) { // There are too many ranges to track individually.
       late.clear();
       late.add(LateRange.EVERYTHING);
     }

@@ -29,9 +29,9 @@ final class LeaseGate implements IoLease {
   /**
    * A renewal wakes the waiting threads. If that wakeup is ever missed, this timeout wakes them.
    */
-  private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
+  private static final long RECHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
-  private static final int MOST_LATE = 100;
+  private static final int MAX_LATE_WRITES = 100;
 
   private final BooleanSupplier isValid;
   private final Env env;
@@ -40,12 +40,12 @@ final class LeaseGate implements IoLease {
   private final List<LateRange> late = new ArrayList<>();
 
   /** The number of requests, across all arrays, that have been submitted and have not completed. */
-  private final AtomicInteger underWay = new AtomicInteger();
+  private final AtomicInteger inFlight = new AtomicInteger();
 
   /** The number of abandoned requests to unresponsive disks, which may still take effect. */
   private final AtomicInteger leftBehind = new AtomicInteger();
 
-  private final CompletableFuture<Void> silent = new CompletableFuture<>();
+  private final CompletableFuture<Void> quiescent = new CompletableFuture<>();
 
   /**
    * The futures that wait for the requests to drain. The thread that finds no request in flight
@@ -76,17 +76,17 @@ final class LeaseGate implements IoLease {
 
   @Override
   public void submit() throws DeviceException {
-    underWay.incrementAndGet();
+    inFlight.incrementAndGet();
     while (held || ended != null || !isValid.getAsBoolean()) {
       returned(); // A waiting request must not be counted as in flight.
       awaitOpen();
-      underWay.incrementAndGet();
+      inFlight.incrementAndGet();
     }
   }
 
   @Override
   public boolean trySubmit() {
-    underWay.incrementAndGet();
+    inFlight.incrementAndGet();
     if (held || !isValid()) {
       returned();
       return false;
@@ -101,20 +101,20 @@ final class LeaseGate implements IoLease {
 
   @Override
   public void returned() {
-    if (underWay.decrementAndGet() == 0 && (held || ended != null)) {
-      tellDrained();
+    if (inFlight.decrementAndGet() == 0 && (held || ended != null)) {
+      completeDrained();
     }
   }
 
   @Override
-  public void leftBehind(int requests) {
+  public void abandoned(int requests) {
     leftBehind.addAndGet(requests);
   }
 
   @Override
-  public void leftReturned() {
+  public void abandonedReturned() {
     if (leftBehind.decrementAndGet() == 0) {
-      tellSilent();
+      completeIfQuiescent();
     }
   }
 
@@ -123,15 +123,15 @@ final class LeaseGate implements IoLease {
    * still take effect. This includes requests to unresponsive disks, because those disks may
    * recover.
    */
-  CompletableFuture<Void> silent() {
-    tellSilent();
-    return silent;
+  CompletableFuture<Void> quiescent() {
+    completeIfQuiescent();
+    return quiescent;
   }
 
-  private void tellSilent() {
+  private void completeIfQuiescent() {
     // Check in this order, because an abandoned request is first counted as in flight.
-    if (ended != null && underWay.get() == 0 && leftBehind.get() == 0) {
-      silent.complete(null);
+    if (ended != null && inFlight.get() == 0 && leftBehind.get() == 0) {
+      quiescent.complete(null);
     }
   }
 
@@ -167,13 +167,13 @@ final class LeaseGate implements IoLease {
     } finally {
       lock.unlock();
     }
-    if (underWay.get() == 0) {
-      tellDrained();
+    if (inFlight.get() == 0) {
+      completeDrained();
     }
     return result;
   }
 
-  private void tellDrained() {
+  private void completeDrained() {
     List<CompletableFuture<Void>> all;
     lock.lock();
     try {
@@ -183,7 +183,7 @@ final class LeaseGate implements IoLease {
       lock.unlock();
     }
     all.forEach(result -> result.complete(null));
-    tellSilent();
+    completeIfQuiescent();
   }
 
   private void awaitOpen() throws DeviceException {
@@ -204,7 +204,7 @@ final class LeaseGate implements IoLease {
           return;
         }
         try {
-          env.await(lock, changed, LOOK_AGAIN_NANOS);
+          env.await(lock, changed, RECHECK_NANOS);
         } catch (InterruptedException e) {
           interrupted = true;
         }
@@ -238,14 +238,14 @@ final class LeaseGate implements IoLease {
   }
 
   @Override
-  public void late(String device, SectorRange range) {
+  public void reportLateWrite(String device, SectorRange range) {
     LOG.log(
         Level.WARNING,
         "{0}: a write of sectors {1} completed after the lease had expired",
         device,
         range);
     synchronized (late) {
-      if (late.size() < MOST_LATE) {
+      if (late.size() < MAX_LATE_WRITES) {
         late.add(new LateRange(device, range));
       }
     }

@@ -15,7 +15,7 @@ import java.time.Duration;
  */
 public record PathPolicy(boolean leaves, Duration limit) {
 
-  private static final Duration LONGEST = Duration.ofSeconds(10);
+  private static final Duration MAX_LIMIT = Duration.ofSeconds(10);
 
   /** The node stops using the array if another node can reach the member. */
   public static final PathPolicy LEAVE = new PathPolicy(true, Timeouts.PATH_PROBE);
@@ -26,7 +26,7 @@ public record PathPolicy(boolean leaves, Duration limit) {
   /** Validates the limit, which must leave the queried nodes enough time to answer. */
   public PathPolicy {
     checkArgument(
-        limit.isPositive() && limit.compareTo(LONGEST) <= 0,
+        limit.isPositive() && limit.compareTo(MAX_LIMIT) <= 0,
         "a limit of %s for reaching a member",
         limit);
   }

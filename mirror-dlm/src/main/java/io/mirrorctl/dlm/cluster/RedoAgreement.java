@@ -17,7 +17,7 @@ record RedoAgreement(Lockspace lockspace, TakeoverCount deaths, Runnable takeove
    */
   void change(RedoUse use) throws IOException {
     if (!Await.done(
-        lockspace.agree(ArrayPort.REDO, ArrayPort.text(use)),
+        lockspace.agree(ArrayClusterPort.REDO, ArrayClusterPort.text(use)),
         "checking which nodes have the array in use")) {
       throw ArrayException.failed(
           "the redo area for atomic writes can be created or released only while no"

@@ -36,10 +36,10 @@ final class Takeover {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
   private final Lockspace lockspace;
-  private final Slots slots;
-  private final Token token;
-  private final Changes changes;
-  private final Inbox inbox;
+  private final SlotLocks slots;
+  private final ArrayToken token;
+  private final MemberChangeCoordinator changes;
+  private final ArrayMessageHandler inbox;
   private final ArrayFence fence;
   private final ChecksumAgreement checksums;
   private final Env env;
@@ -50,14 +50,14 @@ final class Takeover {
   private Duration pause = BACKOFF.first();
 
   /** The reason why the last attempt failed. */
-  private volatile Optional<String> trouble = Optional.empty();
+  private volatile Optional<String> lastFailure = Optional.empty();
 
   Takeover(
       Lockspace lockspace,
-      Slots slots,
-      Token token,
-      Changes changes,
-      Inbox inbox,
+      SlotLocks slots,
+      ArrayToken token,
+      MemberChangeCoordinator changes,
+      ArrayMessageHandler inbox,
       ArrayFence fence,
       ChecksumAgreement checksums,
       Env env) {
@@ -102,8 +102,8 @@ final class Takeover {
   }
 
   /** Returns why this node's last takeover attempt failed, if it did. */
-  Optional<String> trouble() {
-    return trouble;
+  Optional<String> lastFailure() {
+    return lastFailure;
   }
 
   private void run() {
@@ -113,12 +113,12 @@ final class Takeover {
       if (stopped || inbox.control().isEmpty()) {
         return;
       }
-      try (Token.Held held = token.take()) {
+      try (ArrayToken.Held held = token.take()) {
         Optional<ArrayControl> array = inbox.control();
         if (array.isPresent()) {
           changes.settleIfInterrupted(held);
           adoptAll(array.get());
-          trouble = Optional.empty();
+          lastFailure = Optional.empty();
           pause = BACKOFF.first();
         }
       } catch (IOException e) {
@@ -135,14 +135,14 @@ final class Takeover {
   }
 
   private void tryAgain(Optional<String> why) {
-    if (!trouble.equals(why)) {
+    if (!lastFailure.equals(why)) {
       LOG.log(
           Level.WARNING,
           "{0}: a takeover failed and will be retried: {1}",
           lockspace.name(),
           why.orElse("it failed"));
     }
-    trouble = why;
+    lastFailure = why;
     Future<?> _ = env.after(pause, this::start);
     pause = BACKOFF.after(pause);
   }

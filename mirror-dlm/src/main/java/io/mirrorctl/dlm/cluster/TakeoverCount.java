@@ -22,27 +22,27 @@ final class TakeoverCount {
 
   void prep() {
     purging = true;
-    show();
+    publish();
   }
 
   /** Records that the slot has started to wait for a takeover. */
   void began(int slot) {
     count++;
     waiting.add(slot);
-    show();
+    publish();
   }
 
   void done() {
     purging = false;
-    show();
+    publish();
   }
 
   void freed(int slot) {
     waiting.remove(slot);
-    show();
+    publish();
   }
 
-  private void show() {
+  private void publish() {
     answer = purging || !waiting.isEmpty() ? -1 - count : count;
   }
 

@@ -66,7 +66,7 @@ final class GrantQueue {
     Optional<Entry> before = record.of(owner);
     Outcome outcome =
         switch (op) {
-          case LockOp.Ask(LockRequest asked) -> queue.ask(owner, before, request, asked);
+          case LockOp.Acquire(LockRequest asked) -> queue.ask(owner, before, request, asked);
           case LockOp.Cancel _ -> queue.cancel(before, request, Entry::note);
           case LockOp.Withdraw(Bytes note) -> queue.cancel(before, request, _ -> note);
           case LockOp.Unlock(Optional<Bytes> written) -> queue.unlock(before, written);
@@ -88,7 +88,7 @@ final class GrantQueue {
         }
       }
     }
-    queue.grantWhatCanBe();
+    queue.grantPending();
     return queue.changed();
   }
 
@@ -124,7 +124,8 @@ final class GrantQueue {
   private Outcome begin(Entry entry, LockRequest asked) {
     boolean queuesAreEmpty = entries.stream().allMatch(e -> e.state() instanceof Granted);
     LockMode wanted = asked.mode();
-    if (wanted == LockMode.NL || (queuesAreEmpty && suits(wanted, entry.owner()))) {
+    if (wanted == LockMode.NL
+        || (queuesAreEmpty && isCompatibleWithOthers(wanted, entry.owner()))) {
       entries.add(entry.in(new Granted(wanted), millis));
       return Outcome.GRANTED;
     }
@@ -140,19 +141,19 @@ final class GrantQueue {
         before.state() instanceof Granted, "%s has a request in progress: %s", asked, before);
     LockMode held = ((Granted) before.state()).mode();
     LockMode wanted = asked.mode();
-    if (suits(wanted, before.owner()) && !(asked.behind() && isAnyConverting())) {
+    if (isCompatibleWithOthers(wanted, before.owner()) && !(asked.behind() && isAnyConverting())) {
       Entry after = new Entry(before.owner(), new Granted(wanted), request, millis, asked.note());
       entries.set(entries.indexOf(before), after);
       if (writes(held, wanted)) {
         write(asked.value());
       }
-      grantWhatCanBe();
+      grantPending();
       return Outcome.GRANTED;
     }
     if (asked.noQueue()) {
       return Outcome.BUSY;
     }
-    if (holdsUpAConversion(held)) {
+    if (blocksQueuedConversion(held)) {
       return Outcome.DEADLOCK;
     }
     entries.remove(before);
@@ -176,7 +177,7 @@ final class GrantQueue {
               new Entry(entry.owner(), new Granted(held), request, millis, note.apply(entry)));
       case Waiting _ -> entries.remove(entry);
     }
-    grantWhatCanBe();
+    grantPending();
     return Outcome.CANCELLED;
   }
 
@@ -186,7 +187,7 @@ final class GrantQueue {
       if (before.get().state().heldMode().filter(GrantQueue::isWriting).isPresent()) {
         write(written);
       }
-      grantWhatCanBe();
+      grantPending();
     }
     return Outcome.RELEASED;
   }
@@ -199,7 +200,7 @@ final class GrantQueue {
    * Returns whether the mode is compatible with the modes that all other owners hold, including
    * owners that are converting.
    */
-  private boolean suits(LockMode wanted, Owner owner) {
+  private boolean isCompatibleWithOthers(LockMode wanted, Owner owner) {
     return entries.stream()
         .filter(entry -> !entry.owner().equals(owner))
         .flatMap(entry -> entry.state().heldMode().stream())
@@ -210,7 +211,7 @@ final class GrantQueue {
    * Returns whether the held mode blocks a queued conversion. A conversion that is queued behind a
    * conversion that it blocks would never be granted.
    */
-  private boolean holdsUpAConversion(LockMode held) {
+  private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()
         .anyMatch(entry ->
             entry.state() instanceof Converting(LockMode _, LockMode wanted)
@@ -221,7 +222,7 @@ final class GrantQueue {
     return entries.stream().anyMatch(entry -> entry.state() instanceof Converting);
   }
 
-  private void grantWhatCanBe() {
+  private void grantPending() {
     boolean conversionsAreServed = grantFromFront(Converting.class);
     if (conversionsAreServed) {
       grantFromFront(Waiting.class);
@@ -234,7 +235,7 @@ final class GrantQueue {
       Entry entry = entries.get(i);
       if (queue.isInstance(entry.state())) {
         LockMode wanted = entry.state().wantedMode().orElseThrow();
-        if (!suits(wanted, entry.owner())) {
+        if (!isCompatibleWithOthers(wanted, entry.owner())) {
           return false;
         }
         entries.set(i, entry.in(new Granted(wanted), millis));

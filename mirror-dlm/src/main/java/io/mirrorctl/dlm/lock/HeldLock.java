@@ -19,16 +19,16 @@ final class HeldLock implements Lock {
   private final LockspaceMember member;
   private final String resource;
   private final Optional<BlockingCallback> blocking;
-  private final Tracked<LockRecord> record;
-  private final Watching watching;
-  private final KeptGrant kept = new KeptGrant(this);
+  private final CachedEntry<LockRecord> record;
+  private final OnDemandWatch watching;
+  private final CachedGrant kept = new CachedGrant(this);
   private volatile Optional<LockMode> granted = Optional.empty();
 
   /** The mode that is held regardless of whether the commit in flight has been applied. */
-  private volatile Optional<LockMode> sure = Optional.empty();
+  private volatile Optional<LockMode> guaranteedMode = Optional.empty();
 
-  private Optional<LockMode> told = Optional.empty();
-  private Optional<Run> run = Optional.empty();
+  private Optional<LockMode> notifiedMode = Optional.empty();
+  private Optional<LockRun> run = Optional.empty();
   private final List<CompletableFuture<ValueBlock>> reads = new ArrayList<>();
   private boolean contended;
   private boolean givesBack;
@@ -40,8 +40,8 @@ final class HeldLock implements Lock {
     this.resource = resource;
     this.blocking = blocking;
     String path = member.paths().resource(resource);
-    record = new Tracked<>(member, path, LockRecordCodec::decode, LockRecord.NEW);
-    watching = new Watching(member, path, this::changed, this::watchIsInPlace);
+    record = new CachedEntry<>(member, path, LockRecordCodec::decode, LockRecord.NEW);
+    watching = new OnDemandWatch(member, path, this::changed, this::watchIsInPlace);
   }
 
   @Override
@@ -51,7 +51,7 @@ final class HeldLock implements Lock {
 
   @Override
   public Optional<LockMode> granted() {
-    Optional<LockMode> mode = sure;
+    Optional<LockMode> mode = guaranteedMode;
     if (member.over().isPresent()) {
       // The commit that releases the lock may already have granted it to another node.
       return Optional.empty();
@@ -91,12 +91,13 @@ final class HeldLock implements Lock {
   @Override
   public void convert(LockRequest request, Consumer<LockOutcome> done) {
     Background.onSuccess(
-        convert(request), outcome -> member.onLoop(() -> member.tell(() -> done.accept(outcome))));
+        convert(request),
+        outcome -> member.onLoop(() -> member.runCallback(() -> done.accept(outcome))));
   }
 
   @Override
   public void cancel() {
-    member.onLoop(() -> run.ifPresent(Run::cancel));
+    member.onLoop(() -> run.ifPresent(LockRun::cancel));
   }
 
   @Override
@@ -111,7 +112,7 @@ final class HeldLock implements Lock {
       } else {
         reads.removeIf(CompletableFuture::isDone);
         reads.add(value);
-        record.doubt();
+        record.invalidate();
         record.read(() -> value.complete(record.content().value()));
       }
     });
@@ -164,16 +165,17 @@ final class HeldLock implements Lock {
                   .formatted(resource, granted)));
     } else {
       unlocking = true;
-      sure = Optional.empty();
+      guaranteedMode = Optional.empty();
       Background.onSuccess(
           member
               .runs()
-              .begin(List.of(new Run.Work(this, new LockOp.Unlock(value), member.runs().next()))),
+              .begin(
+                  List.of(new LockRun.Work(this, new LockOp.Unlock(value), member.runs().next()))),
           outcome -> done.complete(outcome.last()));
     }
   }
 
-  Tracked<LockRecord> record() {
+  CachedEntry<LockRecord> record() {
     return record;
   }
 
@@ -189,12 +191,12 @@ final class HeldLock implements Lock {
     }
   }
 
-  Watching watching() {
+  OnDemandWatch watching() {
     return watching;
   }
 
   /** Returns the cached grant, through which the lock can be converted without the loop. */
-  KeptGrant kept() {
+  CachedGrant kept() {
     return kept;
   }
 
@@ -207,14 +209,14 @@ final class HeldLock implements Lock {
    * Returns the record as it would be if this node had not cached the lock. The next request is
    * based on this record.
    */
-  LockRecord givenUp() {
+  LockRecord recordWithoutCachedGrant() {
     LockRecord now = record.content();
     return isKept()
         ? GrantQueue.apply(
                 now,
                 member.owner(),
                 member.runs().next(),
-                new LockOp.Ask(LockRequest.to(LockMode.NL)),
+                new LockOp.Acquire(LockRequest.to(LockMode.NL)),
                 member.wallMillis())
             .record()
         : now;
@@ -230,7 +232,7 @@ final class HeldLock implements Lock {
   /** Sets whether a commit is in flight that writes the mode that is actually held. */
   void givesBack(boolean now) {
     givesBack = now;
-    restWatch();
+    dropWatchIfUnneeded();
   }
 
   boolean isOf(LockspaceMember other) {
@@ -250,7 +252,7 @@ final class HeldLock implements Lock {
     return blocking.isPresent();
   }
 
-  void begin(Run begun) {
+  void begin(LockRun begun) {
     run = Optional.of(begun);
   }
 
@@ -261,8 +263,8 @@ final class HeldLock implements Lock {
    */
   Grant holds(Grant grant, long request) {
     uses(grant.mode());
-    told = Optional.empty();
-    restWatch();
+    notifiedMode = Optional.empty();
+    dropWatchIfUnneeded();
     return member.keptLocks().isBegun() ? kept.granted(request, grant, record.version()) : grant;
   }
 
@@ -270,14 +272,14 @@ final class HeldLock implements Lock {
    * Re-enables the blocking callback, because there are no waiters and the next grant will bypass
    * the loop.
    */
-  void mayBeToldAgain() {
-    told = Optional.empty();
+  void rearmBlockingCallback() {
+    notifiedMode = Optional.empty();
   }
 
   /** Records that the mode is held from now on, without a change to the record. */
   void uses(LockMode mode) {
     granted = Optional.of(mode);
-    sure = granted;
+    guaranteedMode = granted;
   }
 
   /**
@@ -286,7 +288,7 @@ final class HeldLock implements Lock {
    * release the lock in one commit. PW and EX have a single holder, so a change does not wake many
    * nodes.
    */
-  private void restWatch() {
+  private void dropWatchIfUnneeded() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
       watching.drop();
     }
@@ -307,19 +309,19 @@ final class HeldLock implements Lock {
    * @param next the mode that is held after the commit
    */
   void changes(LockMode next) {
-    sure = unlocking ? Optional.empty() : granted.map(next::common);
+    guaranteedMode = unlocking ? Optional.empty() : granted.map(next::common);
     if (isWriting()) {
-      contended = Blocking.by(member.owner(), record.content()).isPresent();
+      contended = LockConflicts.strongestBlockedBy(member.owner(), record.content()).isPresent();
     }
   }
 
   /** Records that the run that was using the lock has ended. */
   void finish() {
     run = Optional.empty();
-    sure = unlocking ? Optional.empty() : granted;
-    restWatch();
+    guaranteedMode = unlocking ? Optional.empty() : granted;
+    dropWatchIfUnneeded();
     if (record.isFresh()) {
-      member.keptLocks().look(this);
+      member.keptLocks().evaluate(this);
     }
   }
 
@@ -327,7 +329,7 @@ final class HeldLock implements Lock {
     closed = true;
     member.keptLocks().forget(this);
     granted = Optional.empty();
-    sure = Optional.empty();
+    guaranteedMode = Optional.empty();
     watching.drop();
     reads.forEach(value -> value.completeExceptionally(over()));
   }
@@ -339,7 +341,7 @@ final class HeldLock implements Lock {
 
   private void watchIsInPlace() {
     if (!isCommitting()) {
-      record.doubt();
+      record.invalidate();
       follow();
     }
   }
@@ -353,8 +355,8 @@ final class HeldLock implements Lock {
       return;
     }
     if (record.isFresh()) {
-      look();
-    } else if (isCurious()) {
+      evaluateRecord();
+    } else if (needsFreshRecord()) {
       record.read(this::follow);
     }
   }
@@ -363,13 +365,13 @@ final class HeldLock implements Lock {
     return givesBack || (run.isPresent() && run.get().isCommitting(this));
   }
 
-  private boolean isCurious() {
+  private boolean needsFreshRecord() {
     boolean mayBlock =
         blocking.isPresent()
             && granted.isPresent()
             && granted.get() != LockMode.NL
-            && told.filter(LockMode.EX::equals).isEmpty();
-    boolean mayBeWaitedFor = blocking.isEmpty() && isWriting() && watching.isWanted();
+            && notifiedMode.filter(LockMode.EX::equals).isEmpty();
+    boolean mayBeWaitedFor = blocking.isEmpty() && isWriting() && watching.isEnabled();
     return waits() || mayBlock || mayBeWaitedFor || kept.isIn(record.content());
   }
 
@@ -381,38 +383,38 @@ final class HeldLock implements Lock {
    * Rereads the record because changes may not have been reported, for example after the connection
    * was lost.
    */
-  void seeAgain() {
-    record.doubt();
+  void refresh() {
+    record.invalidate();
     follow();
   }
 
   /** Acts on the record's contents, unless grants are frozen. */
-  void look() {
-    if (closed || !record.isFresh() || !member.mayTell(record.content())) {
+  void evaluateRecord() {
+    if (closed || !record.isFresh() || !member.mayDeliver(record.content())) {
       return;
     }
-    run.ifPresent(current -> current.look(this));
+    run.ifPresent(current -> current.checkGranted(this));
     if (!closed) {
-      member.keptLocks().look(this);
+      member.keptLocks().evaluate(this);
       if (blocking.isPresent()) {
-        tellBlocking();
+        notifyBlocking();
       }
     }
   }
 
-  private void tellBlocking() {
+  private void notifyBlocking() {
     Optional<Entry> entry = record.content().of(member.owner());
     if (entry.isEmpty()
         || !(entry.get().state() instanceof State.Granted(LockMode mode))
         || !granted.equals(Optional.of(mode))) {
       return;
     }
-    Blocking.by(member.owner(), record.content())
-        .map(Blocking.Wanted::mode)
-        .filter(wanted -> told.isEmpty() || wanted.compareTo(told.get()) > 0)
+    LockConflicts.strongestBlockedBy(member.owner(), record.content())
+        .map(LockConflicts.Wanted::mode)
+        .filter(wanted -> notifiedMode.isEmpty() || wanted.compareTo(notifiedMode.get()) > 0)
         .ifPresent(wanted -> {
-          told = Optional.of(wanted);
-          member.tell(() -> blocking.get().blocking(wanted));
+          notifiedMode = Optional.of(wanted);
+          member.runCallback(() -> blocking.get().blocking(wanted));
         });
   }
 }

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -35,12 +35,12 @@ final class LeaveLockspace {
   }
 
   private void read(int from, List<HeldLock> batch) {
-    batch.forEach(lock -> lock.record().doubt());
+    batch.forEach(lock -> lock.record().invalidate());
     HeldLock.readAll(batch, () -> member.whenReady(() -> commit(from, batch)));
   }
 
   private void commit(int from, List<HeldLock> batch) {
-    List<Op> ops = new ArrayList<>();
+    List<StoreOp> ops = new ArrayList<>();
     Map<HeldLock, LockRecord> left = new LinkedHashMap<>();
     ops.add(member.standing().check());
     ops.add(member.viewCheck());
@@ -55,7 +55,7 @@ final class LeaveLockspace {
                   member.wallMillis())
               .record();
       if (!without.equals(record)) {
-        ops.add(Attempt.write(lock.record(), without.at(member.generation())));
+        ops.add(LockCommitPlan.write(lock.record(), without.at(member.generation())));
         left.put(lock, without.at(member.generation()));
       }
     }

@@ -6,10 +6,10 @@ import java.util.Optional;
 /** An operation that an owner applies to a lock record. */
 sealed interface LockOp {
   /** Requests a mode, either as a new request or as a conversion. */
-  record Ask(LockRequest request) implements LockOp {
+  record Acquire(LockRequest request) implements LockOp {
     /** Returns a copy of this request that queues if it cannot be granted immediately. */
-    Ask waiting() {
-      return new Ask(
+    Acquire waiting() {
+      return new Acquire(
           new LockRequest(
               request.mode(), request.value(), request.note(), false, request.behind()));
     }

@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Versions;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -21,8 +21,8 @@ import java.util.Set;
  */
 final class LockPurge {
   private static final int BATCH = 32;
-  private static final Duration PATIENCE = Duration.ofMillis(500);
-  private static final Duration PATIENCE_PER_SLOT = Duration.ofMillis(50);
+  private static final Duration TAKEOVER_DELAY = Duration.ofMillis(500);
+  private static final Duration TAKEOVER_DELAY_PER_SLOT = Duration.ofMillis(50);
 
   /** A value outside the range of versions. */
   private static final long NONE = Long.MIN_VALUE;
@@ -51,7 +51,7 @@ final class LockPurge {
   /** Performs the step that the currently known view requires. */
   void step() {
     int version = follower.tracked().version();
-    if (version == Tracked.ABSENT || version == working) {
+    if (version == CachedEntry.ABSENT || version == working) {
       return;
     }
     stop();
@@ -63,19 +63,19 @@ final class LockPurge {
       if (version == frozenByUs) {
         purge(version);
       } else {
-        Duration wait = PATIENCE.plus(PATIENCE_PER_SLOT.multipliedBy(member.rank()));
-        timer = Optional.of(member.loop().after(wait, () -> goOnInPlaceOfAnother(version)));
+        Duration wait = TAKEOVER_DELAY.plus(TAKEOVER_DELAY_PER_SLOT.multipliedBy(member.rank()));
+        timer = Optional.of(member.loop().after(wait, () -> takeOverStalledPurge(version)));
       }
     }
   }
 
-  private void goOnInPlaceOfAnother(int version) {
-    if (!member.isEnded() && isStill(version)) {
+  private void takeOverStalledPurge(int version) {
+    if (!member.isEnded() && isCurrentVersion(version)) {
       purge(version);
     }
   }
 
-  private boolean isStill(int version) {
+  private boolean isCurrentVersion(int version) {
     return follower.tracked().version() == version;
   }
 
@@ -86,13 +86,13 @@ final class LockPurge {
 
   private void purge(int version) {
     working = version;
-    member.answered(
+    member.onResult(
         member.store().children(member.paths().locks()),
         names -> purge(version, names.stream().sorted().toList(), 0));
   }
 
   private void purge(int version, List<String> names, int from) {
-    if (!isStill(version)) {
+    if (!isCurrentVersion(version)) {
       return;
     }
     if (from >= names.size()) {
@@ -113,12 +113,12 @@ final class LockPurge {
 
   private void rewrite(
       int version, Map<String, Optional<Entry>> reads, Runnable again, Runnable next) {
-    if (!isStill(version)) {
+    if (!isCurrentVersion(version)) {
       return;
     }
     ViewRecord now = follower.now();
-    List<Op> ops = new ArrayList<>();
-    ops.add(new Op.Check(follower.tracked().path(), version));
+    List<StoreOp> ops = new ArrayList<>();
+    ops.add(new StoreOp.Check(follower.tracked().path(), version));
     for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
       if (read.getValue().isEmpty()) {
         continue; // The record was removed after another member thawed the lockspace.
@@ -132,7 +132,7 @@ final class LockPurge {
             purged.at(purged.equals(record) ? record.generation() : now.generation() + 1);
         member.sweep().wrote(read.getKey(), stamped, entry.version());
         if (!purged.equals(record)) {
-          ops.add(new Op.Put(path, LockRecordCodec.encode(stamped), entry.version()));
+          ops.add(new StoreOp.Put(path, LockRecordCodec.encode(stamped), entry.version()));
         }
       } catch (MalformedRecordException e) {
         member.halt("%s: %s".formatted(path, e.getMessage()));
@@ -153,18 +153,18 @@ final class LockPurge {
   private void changeView(int version, ViewRecord next, Runnable done) {
     commit(
         version,
-        List.of(new Op.Put(follower.tracked().path(), ViewRecordCodec.encode(next), version)),
+        List.of(new StoreOp.Put(follower.tracked().path(), ViewRecordCodec.encode(next), version)),
         () -> {
           done.run();
           follower.wrote(next);
           follower.accept();
         },
-        this::seeAgain);
+        this::rereadView);
   }
 
-  private void seeAgain() {
+  private void rereadView() {
     working = NONE;
-    follower.look();
+    follower.refresh();
   }
 
   /**
@@ -173,21 +173,21 @@ final class LockPurge {
    * @param ops the operations, the first of which concerns the view
    * @param again runs if the outcome is unknown, or a record has changed since it was read
    */
-  private void commit(int version, List<Op> ops, Runnable done, Runnable again) {
-    List<Op> all = new ArrayList<>();
+  private void commit(int version, List<StoreOp> ops, Runnable done, Runnable again) {
+    List<StoreOp> all = new ArrayList<>();
     all.add(member.standing().check());
     all.addAll(ops);
-    member.answered(
+    member.onResult(
         member.store().commit(all),
         result -> {
-          if (!isStill(version)) {
+          if (!isCurrentVersion(version)) {
             return;
           }
           switch (result) {
             case CommitResult.Committed _ -> done.run();
             case CommitResult.Refused refused when refused.index() == 0 ->
                 member.overturned("a purge of lockspace " + member.name() + " was refused");
-            case CommitResult.Refused refused when refused.index() == 1 -> seeAgain();
+            case CommitResult.Refused refused when refused.index() == 1 -> rereadView();
             case CommitResult.Refused _ -> again.run();
           }
         },

@@ -14,7 +14,7 @@ import java.util.Optional;
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
   /** After this many nodes have joined or left, a holder's death is no longer reported. */
-  static final long DEATH_IS_TOLD_GENERATIONS = 1024;
+  static final long DEATH_REPORT_GENERATIONS = 1024;
 
   /** The record of a resource that has never been used. */
   static final LockRecord NEW = new LockRecord(0, ValueBlock.ZERO, List.of());
@@ -82,10 +82,10 @@ record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
    *
    * @param now the generation of the lockspace's view
    */
-  boolean isUseless(long now) {
+  boolean isRemovable(long now) {
     return entries.isEmpty()
         && value.content().equals(ValueBlock.ZERO.content())
-        && (value.valid() || generation + DEATH_IS_TOLD_GENERATIONS <= now);
+        && (value.valid() || generation + DEATH_REPORT_GENERATIONS <= now);
   }
 
   LockRecord at(long newGeneration) {

@@ -39,13 +39,13 @@ final class LockTableReader {
   }
 
   private CompletableFuture<LockspaceView> view() {
-    return Tracked.once(store, paths.view(), ViewRecordCodec::decode)
+    return CachedEntry.once(store, paths.view(), ViewRecordCodec::decode)
         .thenApply(view -> view.orElseThrow().toView());
   }
 
   /** Reads one resource. The result is empty if its record has been deleted in the meantime. */
   private CompletableFuture<Optional<LockTable.Resource>> resource(String name) {
-    return Tracked.once(store, paths.resource(name), LockRecordCodec::decode)
+    return CachedEntry.once(store, paths.resource(name), LockRecordCodec::decode)
         .thenApply(found -> found.map(record -> describe(name, record)));
   }
 
@@ -65,7 +65,7 @@ final class LockTableReader {
                     entry.state().heldMode(),
                     entry.state().wantedMode().orElseThrow(),
                     Instant.ofEpochMilli(entry.sinceMillis()),
-                    Blocking.of(entry, record))));
+                    LockConflicts.of(entry, record))));
     return new LockTable.Resource(name, record.value(), held, waiting);
   }
 

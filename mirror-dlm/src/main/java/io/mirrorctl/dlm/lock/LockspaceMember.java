@@ -1,10 +1,10 @@
 package io.mirrorctl.dlm.lock;
 
 import com.google.common.base.Preconditions;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -21,7 +21,7 @@ import java.util.random.RandomGenerator;
  * The implementation of {@link Lockspace}, which coordinates all activity of one lockspace on one
  * node. All of that activity runs on the node's loop.
  */
-final class LockspaceMember extends LoopTasks implements Lockspace {
+final class LockspaceMember extends LoopComponent implements Lockspace {
 
   private enum State {
     JOINING,
@@ -35,10 +35,10 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   private final LockspaceZnodes paths;
   private final LockspaceListener listener;
   private final ViewFollower follower;
-  private final LockRecordSweep sweep;
-  private final KeptLocks keptLocks = new KeptLocks(this);
+  private final LockRecordCleaner sweep;
+  private final LockCache keptLocks = new LockCache(this);
   private final Map<String, HeldLock> locks = new LinkedHashMap<>();
-  private final Runs runs = new Runs(this);
+  private final ActiveLockRuns runs = new ActiveLockRuns(this);
   private final List<Runnable> parked = new ArrayList<>();
   private final List<CompletableFuture<LeaveOutcome>> changes = new ArrayList<>();
   private final CompletableFuture<JoinOutcome> joining = new CompletableFuture<>();
@@ -55,14 +55,14 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     this.listener = listener;
     this.owner = new Owner(0, node.standing().incarnation());
     this.follower = new ViewFollower(this, listener, settings);
-    this.sweep = new LockRecordSweep(this, follower);
+    this.sweep = new LockRecordCleaner(this, follower);
   }
 
   CompletableFuture<JoinOutcome> join(LockspaceSettings settings) {
     onLoop(() -> {
       node.store().onSession(event -> guarded(() -> session(event)));
       follower.start();
-      new LockspaceEntry(this, follower, settings, listener.takesOver()).start();
+      new LockspaceJoin(this, follower, settings, listener.takesOver()).start();
     });
     return joining;
   }
@@ -136,13 +136,13 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     onLoopUnlessEnded(() -> {
       if (begin(outcome)) {
         state = State.LEAVING;
-        runs.abandon(new LockOutcome.Left(), () -> giveUpLocks(how, outcome));
+        runs.abandon(new LockOutcome.Left(), () -> releaseLocks(how, outcome));
       }
     });
     return outcome;
   }
 
-  private void giveUpLocks(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
+  private void releaseLocks(Leaving how, CompletableFuture<LeaveOutcome> outcome) {
     new LeaveLockspace(this, allLocks(), () -> sweep.finish(() -> vacate(how, outcome))).start();
   }
 
@@ -176,9 +176,9 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   public CompletableFuture<LeaveOutcome> takenOver(int slot, long generation, Set<String> zeroed) {
     zeroed.forEach(LockspaceZnodes::check);
     Preconditions.checkArgument(
-        zeroed.size() <= Run.MOST_IN_ONE_COMMIT,
+        zeroed.size() <= LockRun.MAX_RECORDS_PER_COMMIT,
         "at most %s value blocks fit into one commit, not %s",
-        Run.MOST_IN_ONE_COMMIT,
+        LockRun.MAX_RECORDS_PER_COMMIT,
         zeroed.size());
     Preconditions.checkElementIndex(slot, view.slots().size(), "slot");
     return change(
@@ -225,7 +225,8 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
             now ->
                 isAgreed(now, parameter, text)
                     ? Optional.empty()
-                    : Optional.of(now.isAlone(owner.slot()) ? now.agreeing(parameter, text) : now),
+                    : Optional.of(
+                        now.isAlone(owner.slot()) ? now.withParameter(parameter, text) : now),
             Set.of())
         .thenApply(
             done -> done instanceof LeaveOutcome.Done && isAgreed(follower.now(), parameter, text));
@@ -233,7 +234,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
 
   @Override
   public CompletableFuture<Boolean> redefine(String parameter, Optional<String> text) {
-    return change(now -> Optional.of(now.agreeing(parameter, text)), Set.of())
+    return change(now -> Optional.of(now.withParameter(parameter, text)), Set.of())
         .thenApply(LeaveOutcome.Done.class::isInstance);
   }
 
@@ -342,7 +343,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return node.env().millis();
   }
 
-  Runs runs() {
+  ActiveLockRuns runs() {
     return runs;
   }
 
@@ -350,11 +351,11 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     return follower.now().generation();
   }
 
-  LockRecordSweep sweep() {
+  LockRecordCleaner sweep() {
     return sweep;
   }
 
-  KeptLocks keptLocks() {
+  LockCache keptLocks() {
     return keptLocks;
   }
 
@@ -367,15 +368,15 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
    * Rereads all records, because the cached copies may belong to records that have been deleted.
    */
   void recordsWereRemoved() {
-    eachLock(HeldLock::seeAgain);
+    eachLock(HeldLock::refresh);
   }
 
-  Op viewCheck() {
-    return new Op.Check(paths.view(), follower.tracked().version());
+  StoreOp viewCheck() {
+    return new StoreOp.Check(paths.view(), follower.tracked().version());
   }
 
   void viewMoved() {
-    follower.look();
+    follower.refresh();
   }
 
   /** Returns how many members precede this member when work has to be taken over. */
@@ -404,7 +405,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
    * Returns whether a grant or a blocking callback that is based on the given record may be
    * delivered.
    */
-  boolean mayTell(LockRecord record) {
+  boolean mayDeliver(LockRecord record) {
     if (!isJoined() || !follower.isSettled()) {
       return false;
     }
@@ -437,7 +438,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   }
 
   /** Publishes a view that has just been read. */
-  void show(ViewRecord now) {
+  void publishView(ViewRecord now) {
     view = now.toView();
   }
 
@@ -447,7 +448,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     parked.clear();
     tasks.forEach(this::whenReady);
     if (isJoined()) {
-      eachLock(HeldLock::look);
+      eachLock(HeldLock::evaluateRecord);
     }
   }
 
@@ -465,7 +466,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
   void joined(int slot, long generation) {
     owner = new Owner(slot, owner.incarnation());
     state = State.MEMBER;
-    show(follower.now());
+    publishView(follower.now());
     follower.deliverAfter(generation);
     joining.complete(new JoinOutcome.Joined(this));
   }
@@ -493,8 +494,8 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
       }
       case RECONNECTED -> {
         connected = true;
-        eachLock(HeldLock::seeAgain);
-        follower.look();
+        eachLock(HeldLock::refresh);
+        follower.refresh();
       }
       case LOST -> end("session 0x%x has ended".formatted(node.store().sessionId()));
     }
@@ -525,7 +526,7 @@ final class LockspaceMember extends LoopTasks implements Lockspace {
     joining.complete(new JoinOutcome.Halted(reason));
     List.copyOf(changes).forEach(change -> change.complete(new LeaveOutcome.Halted(reason)));
     if (wasMember) {
-      tell(() -> listener.halted(reason));
+      runCallback(() -> listener.halted(reason));
     }
   }
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.lock;
 
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.Optional;
 import java.util.Set;
 
@@ -22,7 +22,7 @@ public interface Standing {
    * Returns the check that is part of every commit that changes a lock record. It succeeds only
    * while this incarnation has neither been ejected nor ended.
    */
-  Op.Check check();
+  StoreOp.Check check();
 
   /**
    * Returns the incarnations in the cluster's view as this node knows it. A missing incarnation can

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -18,7 +18,7 @@ final class ViewChange {
   private final ViewFollower follower;
   private final Function<ViewRecord, Optional<ViewRecord>> change;
   private final Consumer<ViewRecord> done;
-  private final List<Tracked<LockRecord>> zeroed = new ArrayList<>();
+  private final List<CachedEntry<LockRecord>> zeroed = new ArrayList<>();
 
   /**
    * Prepares a change.
@@ -42,7 +42,7 @@ final class ViewChange {
   ViewChange zeroing(Set<String> resources) {
     for (String resource : resources) {
       zeroed.add(
-          new Tracked<>(
+          new CachedEntry<>(
               member, member.paths().resource(resource), LockRecordCodec::decode, LockRecord.NEW));
     }
     return this;
@@ -64,7 +64,8 @@ final class ViewChange {
 
   private void commit(int version) {
     if (!zeroed.isEmpty() && follower.tracked().version() != version) {
-      zeroed.forEach(Tracked::doubt); // The records that were read may have been recreated since.
+      zeroed.forEach(
+          CachedEntry::invalidate); // The records that were read may have been recreated since.
       start();
       return;
     }
@@ -76,20 +77,20 @@ final class ViewChange {
       return;
     }
     boolean stays = next.get().equals(now);
-    List<Op> ops = new ArrayList<>();
+    List<StoreOp> ops = new ArrayList<>();
     ops.add(member.standing().check());
     ops.add(
         stays
             ? member.viewCheck()
-            : new Op.Put(
+            : new StoreOp.Put(
                 follower.tracked().path(),
                 ViewRecordCodec.encode(next.get()),
                 follower.tracked().version()));
-    for (Tracked<LockRecord> tracked : zeroed) {
+    for (CachedEntry<LockRecord> tracked : zeroed) {
       LockRecord record = tracked.content();
-      if (tracked.version() != Tracked.ABSENT) {
+      if (tracked.version() != CachedEntry.ABSENT) {
         ops.add(
-            Attempt.write(
+            LockCommitPlan.write(
                 tracked,
                 new LockRecord(next.get().generation(), ValueBlock.ZERO, record.entries())));
       }
@@ -112,15 +113,15 @@ final class ViewChange {
 
   private void refused(CommitResult.Refused refused) {
     if (refused.index() == 1) {
-      follower.look();
+      follower.refresh();
     }
-    zeroed.forEach(Tracked::doubt);
+    zeroed.forEach(CachedEntry::invalidate);
     start();
   }
 
   private void unknown() {
-    zeroed.forEach(Tracked::doubt);
-    follower.look();
+    zeroed.forEach(CachedEntry::invalidate);
+    follower.refresh();
     start();
   }
 }

@@ -10,9 +10,9 @@ final class ViewFollower {
 
   private final LockspaceMember member;
   private final LockspaceListener listener;
-  private final Tracked<ViewRecord> view;
-  private final Tracked<Long> numbers;
-  private final Watching watching;
+  private final CachedEntry<ViewRecord> view;
+  private final CachedEntry<Long> numbers;
+  private final OnDemandWatch watching;
   private final LockPurge recovery;
   private long delivered = Long.MAX_VALUE;
   private long prepared;
@@ -30,14 +30,14 @@ final class ViewFollower {
     this.member = member;
     this.listener = listener;
     view =
-        new Tracked<>(
+        new CachedEntry<>(
             member, member.paths().view(), ViewRecordCodec::decode, ViewRecord.first(settings));
-    numbers = new Tracked<>(member, member.paths().numbers(), Numbers::decode, 0L);
-    watching = new Watching(member, view.path(), this::changed, this::look);
+    numbers = new CachedEntry<>(member, member.paths().numbers(), GrantNumberBase::decode, 0L);
+    watching = new OnDemandWatch(member, view.path(), this::changed, this::refresh);
     recovery = new LockPurge(member, this);
   }
 
-  Tracked<ViewRecord> tracked() {
+  CachedEntry<ViewRecord> tracked() {
     return view;
   }
 
@@ -46,7 +46,7 @@ final class ViewFollower {
   }
 
   /** Returns the base that is added to the versions of records to obtain grant numbers. */
-  Tracked<Long> numbers() {
+  CachedEntry<Long> numbers() {
     return numbers;
   }
 
@@ -58,7 +58,7 @@ final class ViewFollower {
   }
 
   void start() {
-    watching.want();
+    watching.enable();
   }
 
   void stop() {
@@ -78,8 +78,8 @@ final class ViewFollower {
   }
 
   /** Rereads the view, because the cached copy may be stale. */
-  void look() {
-    view.doubt();
+  void refresh() {
+    view.invalidate();
     view.read(this::accept);
   }
 
@@ -109,7 +109,7 @@ final class ViewFollower {
 
   private void readNumbers() {
     int version = view.version();
-    numbers.doubt();
+    numbers.invalidate();
     numbers.read(() -> {
       numbersOf = version;
       renumber();
@@ -122,7 +122,7 @@ final class ViewFollower {
     if (member.isEnded() || delivering) {
       return;
     }
-    member.show(view.content());
+    member.publishView(view.content());
     if (member.isJoined()) {
       delivering = true;
       deliver();
@@ -172,7 +172,7 @@ final class ViewFollower {
       Event event = log.get(i);
       if (event.generation() > delivered) {
         boolean last = i + 1 == log.size() || log.get(i + 1).generation() > event.generation();
-        tell(event, last);
+        notifyListener(event, last);
         delivered = last ? event.generation() : delivered;
       }
     }
@@ -185,24 +185,24 @@ final class ViewFollower {
     if (prepared < generation) {
       prepared = generation;
       member.keptLocks().close();
-      member.tell(() -> listener.prep(generation));
+      member.runCallback(() -> listener.prep(generation));
     }
   }
 
-  private void tell(Event event, boolean last) {
+  private void notifyListener(Event event, boolean last) {
     long generation = event.generation();
     int slot = event.slot();
     int node = event.node();
     switch (event.kind()) {
-      case JOINED -> member.tell(() -> listener.joined(slot, node, generation));
-      case LEFT -> member.tell(() -> listener.left(slot, node, false, generation));
-      case LEFT_WITH_WORK -> member.tell(() -> listener.left(slot, node, true, generation));
-      case FREED -> member.tell(() -> listener.freed(slot, generation));
+      case JOINED -> member.runCallback(() -> listener.joined(slot, node, generation));
+      case LEFT -> member.runCallback(() -> listener.left(slot, node, false, generation));
+      case LEFT_WITH_WORK -> member.runCallback(() -> listener.left(slot, node, true, generation));
+      case FREED -> member.runCallback(() -> listener.freed(slot, generation));
       case DIED -> {
         prepare(generation);
-        member.tell(() -> listener.slot(slot, node, generation));
+        member.runCallback(() -> listener.slot(slot, node, generation));
         if (last) {
-          member.tell(() -> listener.done(generation));
+          member.runCallback(() -> listener.done(generation));
         }
       }
     }

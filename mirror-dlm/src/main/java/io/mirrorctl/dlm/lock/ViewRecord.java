@@ -81,7 +81,7 @@ record ViewRecord(
    * Returns this view with the settings of the next node to join. Applies only while there are no
    * members. Slots that need a takeover keep that state if they exist under the new slot count.
    */
-  ViewRecord settingsOf(LockspaceSettings settings) {
+  ViewRecord withSettings(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(first(settings).slots());
     for (int slot = 0; slot < Math.min(next.size(), slots.size()); slot++) {
       next.set(slot, slots.get(slot));
@@ -179,7 +179,7 @@ record ViewRecord(
   /**
    * Returns this view with the parameter set to the given text, or removed if the text is absent.
    */
-  ViewRecord agreeing(String parameter, Optional<String> text) {
+  ViewRecord withParameter(String parameter, Optional<String> text) {
     Map<String, String> next = new HashMap<>(parameters);
     next.remove(parameter);
     text.ifPresent(value -> next.put(parameter, value));

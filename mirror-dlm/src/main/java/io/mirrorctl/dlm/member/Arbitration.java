@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
  */
 final class Arbitration {
   private final Arbiter arbiter;
-  private final OwnLoop loop;
+  private final GuardedLoop loop;
   private final Duration timeout;
   private final Duration equaliser;
 
@@ -29,7 +29,7 @@ final class Arbitration {
   private CompletableFuture<Void> mayWin = new CompletableFuture<>();
   private View newest = View.EMPTY;
 
-  Arbitration(Arbiter arbiter, OwnLoop loop, MemberSettings settings) {
+  Arbitration(Arbiter arbiter, GuardedLoop loop, MemberSettings settings) {
     this.arbiter = arbiter;
     this.loop = loop;
     this.timeout = settings.arbitrationTimeout();

@@ -5,9 +5,9 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.ViewEntry.Attempt;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.StoreCounts;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -22,7 +22,7 @@ import java.util.function.UnaryOperator;
 /**
  * The state machine of one incarnation of a node. It reacts to changes of the view, the peers and
  * its own lease, from the join until the incarnation ends. {@link Regroup} contains the rules for
- * regroups, and {@link Services} implements the operations that callers can request.
+ * regroups, and {@link MembershipOperations} implements the operations that callers can request.
  *
  * <p>Threading: confined to the event loop, except for the methods that {@link LoopMembership}
  * calls from other threads.
@@ -42,10 +42,10 @@ final class ClusterMember {
 
   private final MemberSettings settings;
   private final MemberPorts ports;
-  private final OwnLoop loop;
+  private final GuardedLoop loop;
   private final Lease lease;
-  private final HoldCauses gate;
-  private final Services services;
+  private final IoHoldTracker gate;
+  private final MembershipOperations services;
 
   private final List<Runnable> onViewChange = new ArrayList<>();
   private final List<Runnable> waiters = new ArrayList<>();
@@ -53,7 +53,7 @@ final class ClusterMember {
   private volatile Phase phase = Phase.NEW;
   private volatile String phaseText = "new";
   private volatile Optional<HaltCode> haltCode = Optional.empty();
-  private Joining joining;
+  private JoinProcedure joining;
   private boolean joinTimedOut;
   private Duration joinLimit = Duration.ZERO;
   private Loop.Timer joinTimer = () -> {};
@@ -63,11 +63,11 @@ final class ClusterMember {
   ClusterMember(MemberSettings settings, MemberPorts ports) {
     this.settings = settings;
     this.ports = ports;
-    this.loop = new OwnLoop(ports.loop(), this::bug);
+    this.loop = new GuardedLoop(ports.loop(), this::bug);
     this.lease = new Lease(ports.env());
-    this.gate = new HoldCauses(ports.listener());
+    this.gate = new IoHoldTracker(ports.listener());
     this.heartbeat = settings.heartbeat();
-    this.services = new Services(this);
+    this.services = new MembershipOperations(this);
   }
 
   private void bug(Throwable thrown) {
@@ -95,8 +95,8 @@ final class ClusterMember {
 
   private void startJoin(Duration timeout) {
     joinLimit = timeout;
-    joinTimer = loop.after(timeout, this::joinTimeOver);
-    joining = new Joining(settings, ports, loop, lease, new LinkEvents());
+    joinTimer = loop.after(timeout, this::onJoinTimeout);
+    joining = new JoinProcedure(settings, ports, loop, lease, new LinkEvents());
     loop.when(joining.entered(), this::entered);
     loop.when(
         joining.failed(),
@@ -110,7 +110,7 @@ final class ClusterMember {
   }
 
   /** Fails the join because this node was removed from the view before the join completed. */
-  private void fellOut(HaltCode code, String text) {
+  private void abortJoin(HaltCode code, String text) {
     haltCode = Optional.of(code);
     joinFailed(new JoinResult.Transient(text));
   }
@@ -125,11 +125,11 @@ final class ClusterMember {
       vouchAfter(gate.hold(HoldCause.LEAVING));
     }
     joining.stop();
-    over("did not join: " + result.text());
+    terminate("did not join: " + result.text());
     ports.listener().joinFailed(result);
   }
 
-  private void joinTimeOver() {
+  private void onJoinTimeout() {
     if (phase != Phase.JOINING || joinTimedOut) {
       return;
     }
@@ -141,7 +141,7 @@ final class ClusterMember {
     }
   }
 
-  private void entered(Joining.Entered entered) {
+  private void entered(JoinProcedure.Entered entered) {
     heartbeat = entered.heartbeat();
     membership = new ViewMembership(this, entered);
     membership.start(entered.sent());
@@ -157,7 +157,7 @@ final class ClusterMember {
     JoinResult result =
         new JoinResult.Timeout(
             "node %d has not joined in %d ms; it waited for: %s"
-                .formatted(settings.node(), joinLimit.toMillis(), awaited(view())));
+                .formatted(settings.node(), joinLimit.toMillis(), describeRegroupWait(view())));
     if (isSuspended()) {
       joinFailed(result);
     } else {
@@ -168,7 +168,7 @@ final class ClusterMember {
   }
 
   /** Returns a human-readable description of what the regroup is waiting for. */
-  private static String awaited(View view) {
+  private static String describeRegroupWait(View view) {
     var missing = view.ids(m -> m.takesPart() && !m.hasPassed(view.stage()));
     return view.stage() == Stage.PUT_OFF
         ? "%s to be declared dead".formatted(missing)
@@ -177,7 +177,7 @@ final class ClusterMember {
 
   // Events from the session
 
-  private final class LinkEvents implements Link.Events {
+  private final class LinkEvents implements MembershipSession.Events {
     @Override
     public void viewChanged(View view) {
       if (membership != null) {
@@ -231,13 +231,13 @@ final class ClusterMember {
         if (membership == null) {
           joining.sessionLost();
         } else if (phase == Phase.JOINING) {
-          fellOut(
+          abortJoin(
               HaltCode.SESSION_LOST,
               "node %d lost its session while joining".formatted(settings.node()));
         } else if (phase == Phase.MEMBER) {
           halt(HaltCode.SESSION_LOST, "the cluster may have changed in the meantime");
         } else {
-          over(phaseText);
+          terminate(phaseText);
         }
       }
     }
@@ -255,14 +255,14 @@ final class ClusterMember {
         halt(HaltCode.REMOVED, "epoch %d: %s".formatted(view.epoch(), view.cause()));
       }
     } else if (me.get().state() == ViewMember.State.QUIET) {
-      findEnd(
+      haltWithRecordedCause(
           HaltCode.REMOVED, "the other nodes are continuing without this node: " + view.cause());
     } else if (Regroup.lostByAll(view) || Regroup.lostBy(view, membership.id())) {
       halt(HaltCode.ARBITRATION_LOST, "epoch %d: %s".formatted(view.epoch(), view.cause()));
     } else {
       membership.viewChanged(view);
       if (view.stable()) {
-        regroupOver(view, me.get());
+        onRegroupComplete(view, me.get());
       }
     }
   }
@@ -276,7 +276,7 @@ final class ClusterMember {
     halt(HaltCode.CALLBACK_FAILED, cause.toString());
   }
 
-  private void regroupOver(View view, ViewMember me) {
+  private void onRegroupComplete(View view, ViewMember me) {
     if (phase == Phase.JOINING && me.state() == ViewMember.State.UP && !joinTimedOut) {
       phase = Phase.MEMBER;
       joinTimer.cancel();
@@ -298,7 +298,7 @@ final class ClusterMember {
   /** Handles the ejection of this node by another member. */
   void ejected(String why) {
     if (phase == Phase.JOINING) {
-      fellOut(
+      abortJoin(
           HaltCode.EJECTED,
           "node %d was ejected while joining: %s".formatted(settings.node(), why));
     } else {
@@ -310,7 +310,7 @@ final class ClusterMember {
    * Ends this incarnation after it has lost its membership. Reads the node's own entry to determine
    * whether it was ejected.
    */
-  void findEnd(HaltCode code, String found) {
+  void haltWithRecordedCause(HaltCode code, String found) {
     if (phase == Phase.OVER || membership == null) {
       return;
     }
@@ -324,11 +324,11 @@ final class ClusterMember {
             return;
           }
           Optional<String> poison =
-              entry.flatMap(e -> Peers.poison(MembershipZnodes.node(self), e));
+              entry.flatMap(e -> PeerLiveness.poison(MembershipZnodes.node(self), e));
           if (poison.isPresent()) {
             ejected(poison.get());
           } else if (phase == Phase.JOINING) {
-            fellOut(code, self + " could not remain in the view: " + found);
+            abortJoin(code, self + " could not remain in the view: " + found);
           } else {
             halt(code, found);
           }
@@ -343,11 +343,11 @@ final class ClusterMember {
     String text = "%s halts: %s (%s)".formatted(membership.id(), code.text(), why);
     if (phase == Phase.STOPPING) {
       // The node was already shutting down.
-      over(text);
+      terminate(text);
       return;
     }
     if (phase == Phase.JOINING) {
-      fellOut(code, text);
+      abortJoin(code, text);
       return;
     }
     LOG.log(Level.ERROR, "{0}: {1}", code, text);
@@ -358,8 +358,8 @@ final class ClusterMember {
     phaseText = text;
     wakeWaiters();
     services.ended();
-    Link link = membership.link();
-    CompletionStage<Void> ioEnded = haltedAbove(code, text);
+    MembershipSession link = membership.link();
+    CompletionStage<Void> ioEnded = notifyHalted(code, text);
     vouchAfter(ioEnded);
     runOnViewChange();
     loop.then(
@@ -367,7 +367,7 @@ final class ClusterMember {
         (_, failure) -> {
           if (failure == null && code != HaltCode.SESSION_LOST) {
             // A request that failed because its path broke may still be executed.
-            loop.after(settings.ioMargin(), () -> services.farewell(link));
+            loop.after(settings.ioMargin(), () -> services.recordHaltAndClose(link));
           } else {
             link.close();
           }
@@ -389,7 +389,7 @@ final class ClusterMember {
    * Notifies the listener of the halt. An exception from the listener must not prevent the
    * lockspaces from closing.
    */
-  private CompletionStage<Void> haltedAbove(HaltCode code, String text) {
+  private CompletionStage<Void> notifyHalted(HaltCode code, String text) {
     try {
       return ports.listener().halted(code, text);
     } catch (RuntimeException | Error e) {
@@ -399,7 +399,7 @@ final class ClusterMember {
   }
 
   /** Ends this incarnation without a halt. */
-  void over(String text) {
+  void terminate(String text) {
     lease.end();
     phase = Phase.OVER;
     phaseText = text;
@@ -428,7 +428,7 @@ final class ClusterMember {
    * Returns whether this node is leaving or stopping. Such a node must not start anything that
    * other nodes would wait for.
    */
-  boolean isGoing() {
+  boolean isLeavingOrStopping() {
     return phase == Phase.LEAVING || phase == Phase.STOPPING;
   }
 
@@ -464,11 +464,11 @@ final class ClusterMember {
   }
 
   /** Returns the session. May be called only after this node has entered the view. */
-  Link link() {
+  MembershipSession link() {
     return membership.link();
   }
 
-  OwnLoop loop() {
+  GuardedLoop loop() {
     return loop;
   }
 
@@ -480,7 +480,7 @@ final class ClusterMember {
     return ports;
   }
 
-  Services services() {
+  MembershipOperations services() {
     return services;
   }
 
@@ -503,7 +503,7 @@ final class ClusterMember {
     List.copyOf(onViewChange).forEach(Runnable::run);
   }
 
-  HoldCauses gate() {
+  IoHoldTracker gate() {
     return gate;
   }
 
@@ -519,15 +519,15 @@ final class ClusterMember {
 
   boolean isSuspended() {
     return (membership == null
-            ? Optional.ofNullable(joining).flatMap(Joining::link)
+            ? Optional.ofNullable(joining).flatMap(JoinProcedure::link)
             : Optional.of(membership.link()))
-        .map(Link::isSuspended)
+        .map(MembershipSession::isSuspended)
         .orElse(false);
   }
 
   Optional<String> waitingToEnter() {
     return membership == null
-        ? Optional.ofNullable(joining).map(Joining::waiting)
+        ? Optional.ofNullable(joining).map(JoinProcedure::waiting)
         : Optional.empty();
   }
 
@@ -559,8 +559,8 @@ final class ClusterMember {
   }
 
   /**
-   * Calls {@link Link#catchUp}, but completes immediately while the ZooKeeper servers are not
-   * responding.
+   * Calls {@link MembershipSession#catchUp}, but completes immediately while the ZooKeeper servers
+   * are not responding.
    */
   CompletableFuture<Void> catchUp() {
     return phase == Phase.MEMBER && !isSuspended()
@@ -577,19 +577,19 @@ final class ClusterMember {
   }
 
   <R> CompletableFuture<Outcome<R>> attempt(Function<View, Attempt<R>> change) {
-    Op.Check standing = membership.check();
+    StoreOp.Check standing = membership.check();
     return membership
         .link()
         .view()
         .change(now -> {
           Attempt<R> attempt = change.apply(now);
-          List<Op> guards = new ArrayList<>(List.of(standing));
+          List<StoreOp> guards = new ArrayList<>(List.of(standing));
           guards.addAll(attempt.guards());
           return new Attempt<>(attempt.next(), guards, attempt.answer());
         })
         .thenApply(outcome -> {
-          if (outcome instanceof Outcome.Refused<R>(Op guard) && guard.equals(standing)) {
-            findEnd(HaltCode.REMOVED, "this node can no longer change the view");
+          if (outcome instanceof Outcome.Refused<R>(StoreOp guard) && guard.equals(standing)) {
+            haltWithRecordedCause(HaltCode.REMOVED, "this node can no longer change the view");
           }
           return outcome;
         });
@@ -601,7 +601,7 @@ final class ClusterMember {
     if (phase == Phase.JOINING) {
       joinFailed(new JoinResult.Transient("node " + settings.node() + " was closed"));
     } else if (phase != Phase.OVER) {
-      over("closed");
+      terminate("closed");
     } else if (membership != null) {
       // The node has halted and may be about to report that its I/O has ended. If the I/O hangs,
       // the node is treated as dead.

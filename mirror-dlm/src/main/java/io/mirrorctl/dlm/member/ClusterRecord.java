@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayList;
@@ -23,7 +23,7 @@ record ClusterRecord(Heartbeat heartbeat, SortedMap<String, String> parameters) 
   }
 
   Bytes encode() {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("clock-period-millis", heartbeat.clockPeriodMillis());
     text.line("send-multiple", heartbeat.sendMultiple());
     text.line("receive-multiple", heartbeat.receiveMultiple());
@@ -35,7 +35,7 @@ record ClusterRecord(Heartbeat heartbeat, SortedMap<String, String> parameters) 
     return RecordText.read(path, data, KIND, VERSION, ClusterRecord::read);
   }
 
-  private static ClusterRecord read(Lines lines) {
+  private static ClusterRecord read(TextRecordReader lines) {
     int period = (int) lines.number("clock-period-millis", 0, Integer.MAX_VALUE);
     int send = (int) lines.number("send-multiple", 0, Integer.MAX_VALUE);
     int receive = (int) lines.number("receive-multiple", 0, Integer.MAX_VALUE);

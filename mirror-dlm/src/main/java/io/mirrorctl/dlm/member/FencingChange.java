@@ -21,7 +21,7 @@ record FencingChange(ClusterMember member, boolean required) {
    * same view and only a result.
    */
   Attempt<ServiceResult> attempt(View now) {
-    Fencing fencing = member.link().fencing();
+    FencingPolicy fencing = member.link().fencing();
     if (!fencing.isKnown()) {
       return new Attempt<>(
           now, new ServiceResult.Transient("it is not known yet whether fencing is required"));
@@ -70,7 +70,7 @@ record FencingChange(ClusterMember member, boolean required) {
 
   /** Reports the nodes that have a fence agent, or may have one, and so keep fencing required. */
   private Optional<ServiceResult> agents(View now) {
-    Peers peers = member.link().peers();
+    PeerLiveness peers = member.link().peers();
     if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
       return Optional.of(
           new ServiceResult.Transient("it is not known yet whether any node has a fence agent"));

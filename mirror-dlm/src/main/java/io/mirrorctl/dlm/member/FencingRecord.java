@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
 
@@ -13,7 +13,7 @@ record FencingRecord(boolean required) {
   private static final String KIND = "mirrorctl-fencing";
 
   Bytes encode() {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("required", required ? "yes" : "no");
     return Bytes.utf8(text.toString());
   }
@@ -22,7 +22,7 @@ record FencingRecord(boolean required) {
     return RecordText.read(path, data, KIND, VERSION, FencingRecord::read);
   }
 
-  private static FencingRecord read(Lines lines) {
+  private static FencingRecord read(TextRecordReader lines) {
     return new FencingRecord(lines.flag(lines.value("required"), "yes", "no"));
   }
 }

@@ -27,10 +27,10 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
   public static final Heartbeat DEFAULT = new Heartbeat(500, 3, 6);
 
   public Heartbeat {
-    within("clock period", clockPeriodMillis, MIN_CLOCK_PERIOD, MAX_CLOCK_PERIOD, " ms");
-    within("send multiple", sendMultiple, 1, MAX_MULTIPLE, "");
-    within("receive multiple", receiveMultiple, MIN_RECEIVE_MULTIPLE, MAX_MULTIPLE, "");
-    within(
+    checkRange("clock period", clockPeriodMillis, MIN_CLOCK_PERIOD, MAX_CLOCK_PERIOD, " ms");
+    checkRange("send multiple", sendMultiple, 1, MAX_MULTIPLE, "");
+    checkRange("receive multiple", receiveMultiple, MIN_RECEIVE_MULTIPLE, MAX_MULTIPLE, "");
+    checkRange(
         "session timeout (clock period x send multiple x receive multiple)",
         (long) clockPeriodMillis * sendMultiple * receiveMultiple,
         MIN_TIMEOUT,
@@ -38,7 +38,7 @@ public record Heartbeat(int clockPeriodMillis, int sendMultiple, int receiveMult
         " ms");
   }
 
-  private static void within(String what, long value, int least, int most, String unit) {
+  private static void checkRange(String what, long value, int least, int most, String unit) {
     if (value < least || value > most) {
       throw new IllegalArgumentException(
           "heartbeat: the %s is %d%s; it must be %d to %d%s"

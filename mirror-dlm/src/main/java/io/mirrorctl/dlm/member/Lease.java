@@ -63,7 +63,7 @@ public final class Lease {
     return Moment.now(ticker, wallClock);
   }
 
-  void fix(Duration leaseLength) {
+  void setLength(Duration leaseLength) {
     length = leaseLength;
   }
 

@@ -22,7 +22,7 @@ final class LeaseVersions {
   private record Sighting(int version, long nanos) {}
 
   private final Store store;
-  private final OwnLoop loop;
+  private final GuardedLoop loop;
   private final Ticker ticker;
   private final Runnable changed;
   private final Map<Incarnation, Sighting> sightings = new HashMap<>();
@@ -33,7 +33,7 @@ final class LeaseVersions {
   /**
    * @param changed called when a version turns out to have survived a reconnection
    */
-  LeaseVersions(Store store, OwnLoop loop, Ticker ticker, Runnable changed) {
+  LeaseVersions(Store store, GuardedLoop loop, Ticker ticker, Runnable changed) {
     this.store = store;
     this.loop = loop;
     this.ticker = ticker;

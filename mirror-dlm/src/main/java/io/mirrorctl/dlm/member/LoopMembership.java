@@ -13,20 +13,20 @@ import java.util.function.Supplier;
  */
 final class LoopMembership implements Membership {
   private final ClusterMember member;
-  private final OwnLoop loop;
-  private final Quorum quorum;
+  private final GuardedLoop loop;
+  private final QuorumOperations quorum;
 
   /** Whether the membership has finished using the event loop, which may now be closed. */
-  private volatile boolean rests;
+  private volatile boolean loopReleased;
 
   LoopMembership(ClusterMember member) {
     this.member = member;
     this.loop = member.loop();
-    this.quorum = new Quorum(member);
+    this.quorum = new QuorumOperations(member);
   }
 
-  private <R> CompletableFuture<R> asked(Supplier<CompletableFuture<R>> service) {
-    if (rests) {
+  private <R> CompletableFuture<R> callOnLoop(Supplier<CompletableFuture<R>> service) {
+    if (loopReleased) {
       return service.get();
     }
     var result = new CompletableFuture<R>();
@@ -38,8 +38,8 @@ final class LoopMembership implements Membership {
    * Catches up with the cluster and then runs a request that may be refused, so that it is not
    * refused because of state that another node has just changed.
    */
-  private <R> CompletableFuture<R> askedNow(Supplier<CompletableFuture<R>> service) {
-    return asked(() -> {
+  private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> service) {
+    return callOnLoop(() -> {
       var result = new CompletableFuture<R>();
       loop.when(member.catchUp(), _ -> loop.when(service.get(), result::complete));
       return result;
@@ -48,27 +48,27 @@ final class LoopMembership implements Membership {
 
   @Override
   public CompletableFuture<JoinResult> join(Duration timeout) {
-    return asked(() -> member.join(timeout));
+    return callOnLoop(() -> member.join(timeout));
   }
 
   @Override
   public CompletableFuture<ServiceResult> leave() {
-    return asked(() -> member.services().leave());
+    return callOnLoop(() -> member.services().leave());
   }
 
   @Override
   public CompletableFuture<ServiceResult> shutdown() {
-    return asked(() -> member.services().shutdown());
+    return callOnLoop(() -> member.services().shutdown());
   }
 
   @Override
   public CompletableFuture<ServiceResult> eject(int node, Vouch vouch, String reason) {
-    return askedNow(() -> member.services().eject(node, vouch, reason));
+    return callAfterCatchUp(() -> member.services().eject(node, vouch, reason));
   }
 
   @Override
   public CompletableFuture<ServiceResult> eject(Incarnation victim, Vouch vouch, String reason) {
-    return askedNow(() -> member.services().eject(victim, vouch, reason));
+    return callAfterCatchUp(() -> member.services().eject(victim, vouch, reason));
   }
 
   @Override
@@ -83,47 +83,47 @@ final class LoopMembership implements Membership {
 
   @Override
   public CompletableFuture<ServiceResult> nodeUnreachable(int node) {
-    return askedNow(() -> member.services().nodeUnreachable(node));
+    return callAfterCatchUp(() -> member.services().nodeUnreachable(node));
   }
 
   @Override
   public CompletableFuture<ServiceResult> forceRegroup(String reason) {
-    return askedNow(() -> member.services().forceRegroup(reason));
+    return callAfterCatchUp(() -> member.services().forceRegroup(reason));
   }
 
   @Override
   public CompletableFuture<ServiceResult> requireFencing(boolean required) {
-    return askedNow(() -> member.services().requireFencing(required));
+    return callAfterCatchUp(() -> member.services().requireFencing(required));
   }
 
   @Override
   public CompletableFuture<ClusterInfo> clusterInfo() {
-    return asked(() -> CompletableFuture.completedFuture(member.info(member.view())));
+    return callOnLoop(() -> CompletableFuture.completedFuture(member.info(member.view())));
   }
 
   @Override
   public CompletableFuture<Boolean> isNodeUp(int node) {
-    return asked(() -> CompletableFuture.completedFuture(member.services().isNodeUp(node)));
+    return callOnLoop(() -> CompletableFuture.completedFuture(member.services().isNodeUp(node)));
   }
 
   @Override
   public CompletableFuture<Diagnostics> diagnostics() {
-    return asked(() -> CompletableFuture.completedFuture(member.services().diagnostics()));
+    return callOnLoop(() -> CompletableFuture.completedFuture(member.services().diagnostics()));
   }
 
   @Override
   public CompletableFuture<QuorumResult> arbitrationWinner(Wait wait) {
-    return asked(() -> quorum.winner(wait));
+    return callOnLoop(() -> quorum.winner(wait));
   }
 
   @Override
   public CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait) {
-    return askedNow(() -> quorum.set(node, wait));
+    return callAfterCatchUp(() -> quorum.set(node, wait));
   }
 
   @Override
   public CompletableFuture<QuorumResult> giveUpQuorum(Wait wait) {
-    return askedNow(() -> quorum.giveUp(wait));
+    return callAfterCatchUp(() -> quorum.giveUp(wait));
   }
 
   @Override
@@ -151,6 +151,6 @@ final class LoopMembership implements Membership {
     // End the lease immediately, whatever the event loop is doing.
     member.lease().end();
     loop.hop(member::close);
-    loop.after(member.settings().lastTasks(), () -> rests = true);
+    loop.after(member.settings().lastTasks(), () -> loopReleased = true);
   }
 }

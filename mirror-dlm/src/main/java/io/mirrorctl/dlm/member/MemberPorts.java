@@ -19,7 +19,7 @@ public record MemberPorts(
     MembershipListener listener,
     Arbiter arbiter,
     FenceAgent fence,
-    PastLives past) {
+    PastIncarnations past) {
 
   /** Creates the dependencies for a node that cannot vouch for earlier incarnations. */
   public MemberPorts(
@@ -29,7 +29,7 @@ public record MemberPorts(
       MembershipListener listener,
       Arbiter arbiter,
       FenceAgent fence) {
-    this(loop, env, connector, listener, arbiter, fence, new PastLives());
+    this(loop, env, connector, listener, arbiter, fence, new PastIncarnations());
   }
 
   /**
@@ -53,7 +53,7 @@ public record MemberPorts(
   }
 
   /** Returns a copy with the given earlier incarnations. */
-  public MemberPorts after(PastLives other) {
+  public MemberPorts after(PastIncarnations other) {
     return new MemberPorts(loop, env, connector, listener, arbiter, fence, other);
   }
 }

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.member;
 
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.member.Diagnostics.Agent;
 import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.Bytes;
@@ -35,7 +35,7 @@ record MemberRecord(
   }
 
   Bytes encode() {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("id", RecordText.word(id));
     text.line("session-timeout-millis", timeoutMillis);
     text.line("lease-millis", ViewMember.leaseLength(timeoutMillis).toMillis());
@@ -48,7 +48,7 @@ record MemberRecord(
     return RecordText.read(path, data, KIND, VERSION, MemberRecord::read);
   }
 
-  private static MemberRecord read(Lines lines) {
+  private static MemberRecord read(TextRecordReader lines) {
     Incarnation id = RecordText.incarnation(lines, lines.value("id"));
     long timeout = lines.number("session-timeout-millis", 1, Integer.MAX_VALUE);
     long lease = ViewMember.leaseLength(timeout).toMillis();
@@ -60,18 +60,18 @@ record MemberRecord(
   }
 
   Agent fenceAgent() {
-    return told(FENCE_AGENT);
+    return reportedAgent(FENCE_AGENT);
   }
 
   Agent arbiter() {
-    return told(ARBITER);
+    return reportedAgent(ARBITER);
   }
 
   boolean knowsCut() {
     return parameters.containsKey(CUT);
   }
 
-  private Agent told(String parameter) {
+  private Agent reportedAgent(String parameter) {
     String told = parameters.get(parameter);
     if (told == null) {
       return Agent.NOT_TOLD;

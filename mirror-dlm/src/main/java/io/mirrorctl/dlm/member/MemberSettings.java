@@ -46,18 +46,18 @@ public record MemberSettings(
    */
   public static final int CURRENT_VERSION = 1;
 
-  static final int MOST_NODES = 1024;
+  static final int MAX_NODES = 1024;
 
   /** The time allowed for the tasks that end a membership, apart from its I/O. */
-  private static final Duration LAST_TASKS = Duration.ofSeconds(8);
+  private static final Duration SHUTDOWN_ALLOWANCE = Duration.ofSeconds(8);
 
   private static final Pattern KEY = Pattern.compile("[a-z0-9.-]{1,64}");
   private static final Pattern VALUE = Pattern.compile("[^\\p{Cntrl}]{0,256}");
 
   public MemberSettings {
-    if (maxNodes < 1 || maxNodes > MOST_NODES) {
+    if (maxNodes < 1 || maxNodes > MAX_NODES) {
       throw new IllegalArgumentException(
-          "the highest node number is %d; it must be 1 to %d".formatted(maxNodes, MOST_NODES));
+          "the highest node number is %d; it must be 1 to %d".formatted(maxNodes, MAX_NODES));
     }
     if (node < 1 || node > maxNodes) {
       throw new IllegalArgumentException(
@@ -71,10 +71,10 @@ public record MemberSettings(
                 + " and dashes, and a value must be one line of at most 256 characters");
       }
     });
-    positive("I/O margin", ioMargin);
-    positive("stage limit", stageLimit);
-    positive("arbitration timeout", arbitrationTimeout);
-    positive("fence retry", fenceRetry);
+    checkPositive("I/O margin", ioMargin);
+    checkPositive("stage limit", stageLimit);
+    checkPositive("arbitration timeout", arbitrationTimeout);
+    checkPositive("fence retry", fenceRetry);
     if (equaliser.isNegative() || equaliser.compareTo(arbitrationTimeout) >= 0) {
       throw new IllegalArgumentException(
           "the equaliser is %d ms; it must be less than the arbitration timeout, %d ms"
@@ -83,7 +83,7 @@ public record MemberSettings(
     parameters = Collections.unmodifiableSortedMap(new TreeMap<>(parameters));
   }
 
-  private static void positive(String what, Duration time) {
+  private static void checkPositive(String what, Duration time) {
     if (time.isNegative() || time.isZero()) {
       throw new IllegalArgumentException("the " + what + " must be greater than zero");
     }
@@ -137,7 +137,7 @@ public record MemberSettings(
    * which it ends its session.
    */
   public Duration lastTasks() {
-    return ioMargin.multipliedBy(2).plus(LAST_TASKS);
+    return ioMargin.multipliedBy(2).plus(SHUTDOWN_ALLOWANCE);
   }
 
   /** Returns all settings that must be the same on all nodes, by name. */

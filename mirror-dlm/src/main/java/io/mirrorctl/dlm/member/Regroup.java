@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.member;
 
 import io.mirrorctl.dlm.member.View.Accusation;
-import io.mirrorctl.dlm.member.View.News;
+import io.mirrorctl.dlm.member.View.MemberEvent;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
@@ -15,7 +15,7 @@ import java.util.Set;
  * the view unchanged.
  */
 final class Regroup {
-  private static final int LONGEST_CAUSE = 200;
+  private static final int MAX_CAUSE_LENGTH = 200;
 
   private Regroup() {}
 
@@ -34,7 +34,7 @@ final class Regroup {
    *
    * @param quiet the members to put into the state {@link ViewMember.State#QUIET}
    */
-  static View again(View now, Set<Incarnation> dead, Set<Incarnation> quiet, String cause) {
+  static View restart(View now, Set<Incarnation> dead, Set<Incarnation> quiet, String cause) {
     return begin(now, dead, quiet, Optional.empty(), List.of(), cause);
   }
 
@@ -43,8 +43,8 @@ final class Regroup {
    * previous view until the regroup is restarted. This is allowed only if the view has not {@link
    * View#reached} a later stage.
    */
-  static View putOff(View now, Set<Incarnation> quiet, String cause) {
-    return again(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
+  static View postpone(View now, Set<Incarnation> quiet, String cause) {
+    return restart(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
   }
 
   private static View begin(
@@ -56,32 +56,32 @@ final class Regroup {
       String cause) {
     long epoch = now.epoch() + 1;
     List<ViewMember> members = new ArrayList<>();
-    List<News> news = new ArrayList<>(now.stable() ? List.of() : now.news());
+    List<MemberEvent> news = new ArrayList<>(now.stable() ? List.of() : now.news());
     for (ViewMember member : now.members()) {
       switch (member.state()) {
-        case LEFT -> news.add(new News(epoch, News.Kind.LEFT, member.id()));
-        case HALTED -> news.add(new News(epoch, News.Kind.DIED, member.id()));
+        case LEFT -> news.add(new MemberEvent(epoch, MemberEvent.Kind.LEFT, member.id()));
+        case HALTED -> news.add(new MemberEvent(epoch, MemberEvent.Kind.DIED, member.id()));
         case STOPPING -> {
           if (dead.contains(member.id())) {
-            news.add(new News(epoch, News.Kind.LEFT, member.id()));
+            news.add(new MemberEvent(epoch, MemberEvent.Kind.LEFT, member.id()));
           } else {
-            members.add(member.anew());
+            members.add(member.resetForRegroup());
           }
         }
         case JOINING, UP, QUIET -> {
           if (dead.contains(member.id())) {
-            news.add(new News(epoch, News.Kind.DIED, member.id()));
+            news.add(new MemberEvent(epoch, MemberEvent.Kind.DIED, member.id()));
           } else if (quiet.contains(member.id())) {
-            members.add(member.at(ViewMember.State.QUIET).anew());
+            members.add(member.at(ViewMember.State.QUIET).resetForRegroup());
           } else {
-            members.add(member.anew());
+            members.add(member.resetForRegroup());
           }
         }
       }
     }
     joiner.ifPresent(m -> {
       members.add(m);
-      news.add(new News(epoch, News.Kind.UP, m.id()));
+      news.add(new MemberEvent(epoch, MemberEvent.Kind.UP, m.id()));
     });
     View next =
         new View(
@@ -134,7 +134,7 @@ final class Regroup {
   /** Replaces control characters and truncates the text, so that it can be stored in a record. */
   static String shortened(String text) {
     String line = text.strip().replaceAll("\\p{Cntrl}", " ");
-    return line.length() <= LONGEST_CAUSE ? line : line.substring(0, LONGEST_CAUSE);
+    return line.length() <= MAX_CAUSE_LENGTH ? line : line.substring(0, MAX_CAUSE_LENGTH);
   }
 
   /**
@@ -149,7 +149,7 @@ final class Regroup {
     away.addAll(view.ids(m -> m.state() == ViewMember.State.QUIET));
     // A node that joined during this regroup was not part of the previous view.
     view.news().stream()
-        .filter(item -> item.kind() == News.Kind.UP)
+        .filter(item -> item.kind() == MemberEvent.Kind.UP)
         .forEach(item -> away.remove(item.id()));
     for (Accusation accusation : view.accusations()) {
       if (up.remove(accusation.of())) {
@@ -247,7 +247,7 @@ final class Regroup {
 
   /** Records an operator's confirmation that the member can no longer write. */
   static View vouched(View now, Incarnation who) {
-    return now.member(who).map(m -> now.with(m.withWord())).orElse(now);
+    return now.member(who).map(m -> now.with(m.withFenceConfirmed())).orElse(now);
   }
 
   /** Returns whether all nodes that could win the arbitration of this regroup have lost it. */

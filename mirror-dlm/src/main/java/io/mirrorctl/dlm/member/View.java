@@ -33,7 +33,7 @@ record View(
     Stage reached,
     long nextIncarnation,
     List<ViewMember> members,
-    List<News> news,
+    List<MemberEvent> news,
     boolean arbitrate,
     Optional<Incarnation> winner,
     Optional<Incarnation> owner,
@@ -41,7 +41,7 @@ record View(
     String cause) {
 
   /** A membership change: a node joined, left or died in the regroup with the given epoch. */
-  record News(long epoch, Kind kind, Incarnation id) {
+  record MemberEvent(long epoch, Kind kind, Incarnation id) {
     enum Kind {
       UP,
       LEFT,
@@ -98,8 +98,8 @@ record View(
   /** Returns the nodes that went down without leaving cleanly since the last completed regroup. */
   Set<Incarnation> dead() {
     return news.stream()
-        .filter(item -> item.kind() == News.Kind.DIED)
-        .map(News::id)
+        .filter(item -> item.kind() == MemberEvent.Kind.DIED)
+        .map(MemberEvent::id)
         .collect(Collectors.toUnmodifiableSet());
   }
 

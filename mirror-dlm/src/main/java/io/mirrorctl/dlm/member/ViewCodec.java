@@ -3,10 +3,10 @@ package io.mirrorctl.dlm.member;
 import static io.mirrorctl.dlm.member.RecordText.incarnation;
 import static io.mirrorctl.dlm.member.RecordText.word;
 
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.member.View.Accusation;
-import io.mirrorctl.dlm.member.View.News;
+import io.mirrorctl.dlm.member.View.MemberEvent;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.HashSet;
 import java.util.List;
@@ -22,7 +22,7 @@ final class ViewCodec {
   private ViewCodec() {}
 
   static Bytes encode(View view) {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("epoch", view.epoch());
     text.line("stage", view.stage().name());
     text.line("reached", view.reached().name());
@@ -52,7 +52,7 @@ final class ViewCodec {
     return RecordText.read(path, data, KIND, VERSION, ViewCodec::view);
   }
 
-  private static View view(Lines lines) {
+  private static View view(TextRecordReader lines) {
     long epoch = lines.number("epoch", 0, Long.MAX_VALUE - 1);
     Stage stage = lines.named(lines.value("stage"), Stage.class);
     Stage reached = lines.named(lines.value("reached"), Stage.class);
@@ -62,7 +62,7 @@ final class ViewCodec {
     Optional<Incarnation> owner = given(lines.value("owner")).map(id -> incarnation(lines, id));
     String cause = lines.value("cause");
     List<ViewMember> members = lines.all("member", 7, words -> member(lines, words));
-    List<News> news = lines.all("news", 3, words -> news(lines, words, epoch));
+    List<MemberEvent> news = lines.all("news", 3, words -> news(lines, words, epoch));
     List<Accusation> accusations = lines.all("accuses", 2, words -> accusation(lines, words));
     checkMembers(members, nextIncarnation);
     return new View(
@@ -79,7 +79,7 @@ final class ViewCodec {
         cause);
   }
 
-  private static ViewMember member(Lines lines, List<String> words) {
+  private static ViewMember member(TextRecordReader lines, List<String> words) {
     return new ViewMember(
         incarnation(lines, words.get(0)),
         lines.named(words.get(1), ViewMember.State.class),
@@ -90,14 +90,14 @@ final class ViewCodec {
         lines.flag(words.get(6), "vouched", NONE));
   }
 
-  private static News news(Lines lines, List<String> words, long epoch) {
-    return new News(
+  private static MemberEvent news(TextRecordReader lines, List<String> words, long epoch) {
+    return new MemberEvent(
         lines.parsed(words.get(0), 1, epoch),
-        lines.named(words.get(1), News.Kind.class),
+        lines.named(words.get(1), MemberEvent.Kind.class),
         incarnation(lines, words.get(2)));
   }
 
-  private static Accusation accusation(Lines lines, List<String> words) {
+  private static Accusation accusation(TextRecordReader lines, List<String> words) {
     return new Accusation(incarnation(lines, words.get(0)), incarnation(lines, words.get(1)));
   }
 

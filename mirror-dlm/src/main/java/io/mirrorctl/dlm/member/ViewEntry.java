@@ -3,10 +3,10 @@ package io.mirrorctl.dlm.member;
 import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
@@ -35,7 +35,7 @@ final class ViewEntry {
    * @param answer the value to return to the caller once the change is committed, or if there was
    *     nothing to do
    */
-  record Attempt<R>(View next, List<Op> guards, R answer) {
+  record Attempt<R>(View next, List<StoreOp> guards, R answer) {
 
     /** Creates an attempt without additional operations. */
     Attempt(View next, R answer) {
@@ -48,7 +48,7 @@ final class ViewEntry {
     record Done<R>(R answer) implements Outcome<R> {}
 
     /** Nothing was changed, because the given guard operation failed. */
-    record Refused<R>(Op guard) implements Outcome<R> {}
+    record Refused<R>(StoreOp guard) implements Outcome<R> {}
 
     /** The session or this node's membership has ended. */
     record Over<R>() implements Outcome<R> {}
@@ -64,7 +64,7 @@ final class ViewEntry {
       Function<View, Attempt<R>> change, boolean surely, CompletableFuture<Outcome<R>> outcome) {}
 
   private final Store store;
-  private final OwnLoop loop;
+  private final GuardedLoop loop;
   private final Consumer<View> onChange;
   private final Consumer<String> onBroken;
   private final Deque<Request<?>> requests = new ArrayDeque<>();
@@ -80,7 +80,7 @@ final class ViewEntry {
    * @param onChange called when the view has changed
    * @param onBroken called with the reason if the entry is unusable
    */
-  ViewEntry(Store store, OwnLoop loop, Consumer<View> onChange, Consumer<String> onBroken) {
+  ViewEntry(Store store, GuardedLoop loop, Consumer<View> onChange, Consumer<String> onBroken) {
     this.store = store;
     this.loop = loop;
     this.onChange = onChange;
@@ -97,13 +97,13 @@ final class ViewEntry {
   }
 
   /** Marks the cached view as stale, because the entry has changed or may have changed. */
-  void touched() {
+  void invalidate() {
     stale = true;
     pump();
   }
 
   <R> CompletableFuture<Outcome<R>> change(Function<View, Attempt<R>> change) {
-    return ask(change, false);
+    return enqueue(change, false);
   }
 
   /**
@@ -111,10 +111,11 @@ final class ViewEntry {
    * was at the time of the call.
    */
   CompletableFuture<Outcome<Long>> catchUp() {
-    return ask(now -> new Attempt<>(now, now.epoch()), true);
+    return enqueue(now -> new Attempt<>(now, now.epoch()), true);
   }
 
-  private <R> CompletableFuture<Outcome<R>> ask(Function<View, Attempt<R>> change, boolean surely) {
+  private <R> CompletableFuture<Outcome<R>> enqueue(
+      Function<View, Attempt<R>> change, boolean surely) {
     var request = new Request<>(change, surely, new CompletableFuture<Outcome<R>>());
     if (closed) {
       over(request);
@@ -144,7 +145,7 @@ final class ViewEntry {
       }
       if (stale) {
         busy = true;
-        loop.when(store.read(MembershipZnodes.VIEW), this::answered);
+        loop.when(store.read(MembershipZnodes.VIEW), this::onViewRead);
       } else if (requests.isEmpty()) {
         return;
       } else {
@@ -153,7 +154,7 @@ final class ViewEntry {
     }
   }
 
-  private void answered(Optional<Entry> entry, Throwable failure) {
+  private void onViewRead(Optional<Entry> entry, Throwable failure) {
     busy = false;
     if (closed || failure instanceof SessionLostException) {
       return;
@@ -196,11 +197,11 @@ final class ViewEntry {
       return;
     }
     busy = true;
-    List<Op> ops = new ArrayList<>(attempt.guards());
+    List<StoreOp> ops = new ArrayList<>(attempt.guards());
     ops.add(
         stays
-            ? new Op.Check(MembershipZnodes.VIEW, version)
-            : new Op.Put(MembershipZnodes.VIEW, ViewCodec.encode(attempt.next()), version));
+            ? new StoreOp.Check(MembershipZnodes.VIEW, version)
+            : new StoreOp.Put(MembershipZnodes.VIEW, ViewCodec.encode(attempt.next()), version));
     loop.when(
         store.commit(ops), (result, failure) -> committed(request, attempt, ops, result, failure));
   }
@@ -208,7 +209,7 @@ final class ViewEntry {
   private <R> void committed(
       Request<R> request,
       Attempt<R> attempt,
-      List<Op> ops,
+      List<StoreOp> ops,
       CommitResult result,
       Throwable failure) {
     busy = false;

@@ -106,11 +106,11 @@ record ViewMember(
   }
 
   /** Returns a copy whose stage and vote are reset for the start of a regroup. */
-  ViewMember anew() {
+  ViewMember resetForRegroup() {
     return new ViewMember(id, state, session, timeoutMillis, Optional.empty(), Vote.NONE, vouched);
   }
 
-  ViewMember withWord() {
+  ViewMember withFenceConfirmed() {
     return new ViewMember(id, state, session, timeoutMillis, passed, vote, true);
   }
 }

@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.log.DlmLogger;
 import io.mirrorctl.dlm.member.ViewEntry.Outcome;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.HashMap;
@@ -26,13 +26,13 @@ final class ViewMembership implements Standing {
 
   private final ClusterMember member;
   private final MemberSettings settings;
-  private final OwnLoop loop;
+  private final GuardedLoop loop;
   private final Lease lease;
   private final Incarnation self;
-  private final Link link;
+  private final MembershipSession link;
   private final Duration sessionTimeout;
-  private final Renewals renewals;
-  private final StageWork work;
+  private final LeaseRenewer renewals;
+  private final RegroupStageRunner work;
   private volatile Set<Long> view = Set.of();
   private volatile long nextIncarnation;
   private boolean working;
@@ -43,13 +43,13 @@ final class ViewMembership implements Standing {
    * The members that have not passed the view's current stage, each with the time since which this
    * node has seen no progress from it.
    */
-  private final Map<Incarnation, Owed> owed = new HashMap<>();
+  private final Map<Incarnation, PendingStage> pendingStages = new HashMap<>();
 
   private boolean removing;
 
-  private record Owed(long since, Optional<Stage> passed) {}
+  private record PendingStage(long since, Optional<Stage> passed) {}
 
-  ViewMembership(ClusterMember member, Joining.Entered entered) {
+  ViewMembership(ClusterMember member, JoinProcedure.Entered entered) {
     this.member = member;
     settings = member.settings();
     loop = member.loop();
@@ -60,7 +60,7 @@ final class ViewMembership implements Standing {
     sessionTimeout =
         Duration.ofMillis(link.view().view().member(self).orElseThrow().timeoutMillis());
     renewals =
-        new Renewals(
+        new LeaseRenewer(
             link.store(),
             loop,
             self,
@@ -68,13 +68,13 @@ final class ViewMembership implements Standing {
             entered.heartbeat().renewalInterval(sessionTimeout),
             new RenewalListener());
     work =
-        new StageWork(
+        new RegroupStageRunner(
             self,
             member.ports().listener(),
             member.gate(),
             loop,
             new Arbitration(member.ports().arbiter(), loop, settings),
-            this::goBy,
+            this::adoptView,
             member::info);
   }
 
@@ -82,7 +82,7 @@ final class ViewMembership implements Standing {
     return self;
   }
 
-  Link link() {
+  MembershipSession link() {
     return link;
   }
 
@@ -96,7 +96,7 @@ final class ViewMembership implements Standing {
    * @param entered the time at which the commit that made this node a member was sent
    */
   void start(Moment entered) {
-    lease.fix(ViewMember.leaseLength(sessionTimeout.toMillis()));
+    lease.setLength(ViewMember.leaseLength(sessionTimeout.toMillis()));
     renewals.start(entered);
   }
 
@@ -114,12 +114,12 @@ final class ViewMembership implements Standing {
 
   /** Returns the number of commits that were requested to renew the lease. */
   long renewals() {
-    return renewals.asked();
+    return renewals.requestedCommits();
   }
 
   void reconnected() {
     long now = now();
-    owed.replaceAll((_, debt) -> new Owed(now, debt.passed()));
+    pendingStages.replaceAll((_, debt) -> new PendingStage(now, debt.passed()));
     renewals.renew();
   }
 
@@ -129,7 +129,7 @@ final class ViewMembership implements Standing {
 
   // The lease.
 
-  private final class RenewalListener implements Renewals.Listener {
+  private final class RenewalListener implements LeaseRenewer.Listener {
     @Override
     public void renewed(Moment sent) {
       if (lease.isValid()) {
@@ -139,7 +139,7 @@ final class ViewMembership implements Standing {
     }
 
     @Override
-    public void leaseOver() {
+    public void leaseExpired() {
       boolean doesIo =
           member.phase() == ClusterMember.Phase.JOINING
               || member.phase() == ClusterMember.Phase.MEMBER;
@@ -150,8 +150,8 @@ final class ViewMembership implements Standing {
     }
 
     @Override
-    public void overturned() {
-      member.findEnd(HaltCode.REMOVED, "its lease cannot be renewed");
+    public void leaseRevoked() {
+      member.haltWithRecordedCause(HaltCode.REMOVED, "its lease cannot be renewed");
     }
   }
 
@@ -167,7 +167,7 @@ final class ViewMembership implements Standing {
       return;
     }
     for (ViewMember other : view.members()) {
-      if (other.id().equals(self) || other.isOut() || link.peers().isAway(other.id())) {
+      if (other.id().equals(self) || other.isOut() || link.peers().isUnableToRenew(other.id())) {
         continue;
       }
       Duration silent = link.peers().sinceRenewal(other.id(), sent);
@@ -197,7 +197,7 @@ final class ViewMembership implements Standing {
   }
 
   private boolean lags(View view, ViewMember other, long at) {
-    Owed debt = owed.get(other.id());
+    PendingStage debt = pendingStages.get(other.id());
     return debt != null && at - debt.since() > stageLimit(view).toNanos();
   }
 
@@ -207,15 +207,15 @@ final class ViewMembership implements Standing {
    */
   private void noteProgress(View newer, boolean sameEpoch) {
     long now = now();
-    Map<Incarnation, Owed> before = Map.copyOf(owed);
-    owed.clear();
+    Map<Incarnation, PendingStage> before = Map.copyOf(pendingStages);
+    pendingStages.clear();
     for (ViewMember other : newer.members()) {
       if (!newer.stable() && other.takesPart() && !other.hasPassed(newer.stage())) {
-        Owed debt = before.get(other.id());
+        PendingStage debt = before.get(other.id());
         boolean stuck =
             debt != null
                 && (sameEpoch ? other.passed().equals(debt.passed()) : other.passed().isEmpty());
-        owed.put(other.id(), new Owed(stuck ? debt.since() : now, other.passed()));
+        pendingStages.put(other.id(), new PendingStage(stuck ? debt.since() : now, other.passed()));
       }
     }
   }
@@ -271,18 +271,18 @@ final class ViewMembership implements Standing {
         || me.isEmpty()
         || !me.get().takesPart()
         || me.get().hasPassed(now.stage())
-        || (now.stage() == Stage.SETTLE && member.isGoing())) {
+        || (now.stage() == Stage.SETTLE && member.isLeavingOrStopping())) {
       return;
     }
     working = true;
     try {
-      loop.then(work.run(now), (vote, failure) -> worked(now, vote, failure));
+      loop.then(work.run(now), (vote, failure) -> onStageFinished(now, vote, failure));
     } catch (RuntimeException e) {
-      worked(now, null, e);
+      onStageFinished(now, null, e);
     }
   }
 
-  private void worked(View at, ViewMember.Vote vote, Throwable failure) {
+  private void onStageFinished(View at, ViewMember.Vote vote, Throwable failure) {
     if (isOver()) {
       return;
     }
@@ -318,10 +318,10 @@ final class ViewMembership implements Standing {
     if (removing || isOver() || !now.member(self).map(ViewMember::takesPart).orElse(false)) {
       return;
     }
-    if (!link.deaths().onward(now).equals(now)) {
+    if (!link.deaths().nextView(now).equals(now)) {
       removing = true;
       loop.when(
-          member.change(newest -> link.deaths().onward(newest)),
+          member.change(newest -> link.deaths().nextView(newest)),
           outcome -> {
             removing = false;
             if (outcome instanceof Outcome.Done && !isOver()) {
@@ -332,7 +332,7 @@ final class ViewMembership implements Standing {
     }
   }
 
-  private void goBy(View newer) {
+  private void adoptView(View newer) {
     Set<Long> incarnations =
         newer.active().stream().map(Incarnation::number).collect(Collectors.toUnmodifiableSet());
     boolean differs = !incarnations.equals(view);
@@ -356,8 +356,8 @@ final class ViewMembership implements Standing {
   }
 
   @Override
-  public Op.Check check() {
-    return new Op.Check(MembershipZnodes.node(self), 0);
+  public StoreOp.Check check() {
+    return new StoreOp.Check(MembershipZnodes.node(self), 0);
   }
 
   @Override
@@ -387,7 +387,7 @@ final class ViewMembership implements Standing {
 
   @Override
   public void overturned(String found) {
-    loop.hop(() -> member.findEnd(HaltCode.OVERTURNED, found));
+    loop.hop(() -> member.haltWithRecordedCause(HaltCode.OVERTURNED, found));
   }
 
   @Override

@@ -1,14 +1,15 @@
 /**
- * Cluster membership: joining, leaving, ejection, leases, regroups and {@code Deaths}.
+ * Cluster membership: joining, leaving, ejection, leases, regroups and {@code DeathDetector}.
  *
  * <ul>
  *   <li>{@code ClusterMember} represents this node in the cluster and connects the classes below.
- *   <li>{@code Joining} enters the cluster, and {@code Renewals} keeps the lease valid.
+ *   <li>{@code JoinProcedure} enters the cluster, and {@code LeaseRenewer} keeps the lease valid.
  *   <li>{@code View} is the agreed list of nodes. {@code Regroup} computes its changes, and {@code
  *       ViewMembership} follows them.
- *   <li>{@code Peers} observes the other nodes. {@code Deaths}, {@code Fencing} and {@code
- *       Arbitration} decide which of them are dead.
- *   <li>{@code Services} and {@code Quorum} handle requests such as ejecting a node.
+ *   <li>{@code PeerLiveness} observes the other nodes. {@code DeathDetector}, {@code FencingPolicy}
+ *       and {@code Arbitration} decide which of them are dead.
+ *   <li>{@code MembershipOperations} and {@code QuorumOperations} handle requests such as ejecting
+ *       a node.
  * </ul>
  *
  * <p>API: {@link Membership}, {@link MembershipListener}, {@link MemberSettings}, {@link

@@ -20,7 +20,7 @@ record AckNote(int sequence, Answer answer) {
   }
 
   /** Returns whether the note is a reply to the message with the given sequence number. */
-  static boolean isTo(int sequence, Bytes note) {
+  static boolean isReplyTo(int sequence, Bytes note) {
     return note.size() >= AT_ANSWER
         && note.buffer().order(ByteOrder.LITTLE_ENDIAN).getInt(0) == sequence;
   }
@@ -31,7 +31,7 @@ record AckNote(int sequence, Answer answer) {
   }
 
   /** Returns the number of bytes in a note that are available for the answer. */
-  static int room() {
+  static int maxAnswerBytes() {
     return LockRequest.NOTE_BYTES - AT_ANSWER;
   }
 }

@@ -39,7 +39,7 @@ import java.util.function.Function;
 public final class BroadcastChannel implements LockspaceListener {
   private final ChannelState state;
   private final MessageExchange exchange;
-  private final Receiving receiving;
+  private final MessageReceiver receiving;
   private final MessageSender sending;
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   private volatile Optional<Callbacks> callbacks = Optional.empty();
@@ -55,8 +55,8 @@ public final class BroadcastChannel implements LockspaceListener {
   public static BroadcastChannel of(
       Lockspace lockspace, Loop loop, Duration limit, ChannelListener listener) {
     var locks = new LockspaceLocks(lockspace);
-    var channel = new BroadcastChannel(locks, loop, limit, listener, OwnAcks::new);
-    locks.open(channel.ownAck(), channel::ackWanted);
+    var channel = new BroadcastChannel(locks, loop, limit, listener, PerReceiverAckExchange::new);
+    locks.open(channel.ownAck(), channel::onAckRequested);
     return channel;
   }
 
@@ -68,7 +68,7 @@ public final class BroadcastChannel implements LockspaceListener {
       Function<ChannelState, MessageExchange> kind) {
     state = new ChannelState(locks, loop, listener);
     exchange = kind.apply(state);
-    receiving = new Receiving(state, exchange, this::armed);
+    receiving = new MessageReceiver(state, exchange, this::armed);
     sending =
         new MessageSender(
             state, exchange, receiving, new Watchdog(state, loop, limit), this::changed);
@@ -183,7 +183,7 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /** Handles another node's request for the {@code ack} lock in EX mode. */
-  void ackWanted() {
+  void onAckRequested() {
     state.onLoop(() -> {
       receiving.wanted();
       changed();
@@ -200,18 +200,18 @@ public final class BroadcastChannel implements LockspaceListener {
       return;
     }
     if (closing) {
-      letGo();
+      releaseLocksIfIdle();
     }
     if (!releasing
-        && receiving.isWanted()
+        && receiving.isAckRequested()
         && receiving.isArmed()
-        && sending.leavesReceiverAlone()) {
+        && sending.allowsReceiving()) {
       receiving.start();
     }
     sending.next();
   }
 
-  private void letGo() {
+  private void releaseLocksIfIdle() {
     if (!releasing && sending.isIdle() && receiving.isArmed()) {
       releasing = true;
       Background.onCompletion(
@@ -222,7 +222,7 @@ public final class BroadcastChannel implements LockspaceListener {
 
   @Override
   public void prep(long generation) {
-    sending.deathSeen();
+    sending.onMemberDeath();
   }
 
   @Override

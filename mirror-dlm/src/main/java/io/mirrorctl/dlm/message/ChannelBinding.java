@@ -41,7 +41,7 @@ public final class ChannelBinding {
   private static final System.Logger LOG = DlmLogger.of(ChannelBinding.class);
 
   /** The delay before retrying an ejection request that did not reach the servers. */
-  private static final Duration RETRY = Duration.ofSeconds(1);
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   private final Membership membership;
   private final Lockspace.Node node;
@@ -117,15 +117,15 @@ public final class ChannelBinding {
     LOG.log(Level.WARNING, "lockspace {0}: ejecting {1}: {2}", name(), victim, reason);
     Background.onSuccess(
         membership.eject(victim, Membership.Vouch.NO, reason),
-        result -> node.loop().hop(() -> asked(slot, victim, reason, result)));
+        result -> node.loop().hop(() -> onEjectResult(slot, victim, reason, result)));
   }
 
-  private void asked(int slot, Incarnation victim, String reason, ServiceResult result) {
+  private void onEjectResult(int slot, Incarnation victim, String reason, ServiceResult result) {
     if (result instanceof ServiceResult.Transient) {
       Loop.Timer _ =
           node.loop()
               .after(
-                  RETRY,
+                  RETRY_DELAY,
                   () -> {
                     if (incarnation(slot).equals(Optional.of(victim))) {
                       eject(slot, victim, reason);

@@ -23,29 +23,29 @@ interface ChannelLocks {
   String ACK = "ack";
 
   /** A lock request for a named resource. */
-  record Ask(String resource, LockRequest request) {
-    static Ask of(String resource, LockMode mode) {
-      return new Ask(resource, LockRequest.to(mode));
+  record ResourceRequest(String resource, LockRequest request) {
+    static ResourceRequest of(String resource, LockMode mode) {
+      return new ResourceRequest(resource, LockRequest.to(mode));
     }
 
-    static Ask token(LockMode mode) {
+    static ResourceRequest token(LockMode mode) {
       return of(TOKEN, mode);
     }
 
-    static Ask message(LockMode mode) {
+    static ResourceRequest message(LockMode mode) {
       return of(MESSAGE, mode);
     }
 
-    Ask orBusy() {
-      return new Ask(resource, request.orBusy());
+    ResourceRequest orBusy() {
+      return new ResourceRequest(resource, request.orBusy());
     }
 
-    Ask writing(Bytes value) {
-      return new Ask(resource, request.writing(value));
+    ResourceRequest writing(Bytes value) {
+      return new ResourceRequest(resource, request.writing(value));
     }
 
-    Ask noting(Bytes note) {
-      return new Ask(resource, request.noting(note));
+    ResourceRequest noting(Bytes note) {
+      return new ResourceRequest(resource, request.noting(note));
     }
   }
 
@@ -56,7 +56,7 @@ interface ChannelLocks {
   Set<Integer> members();
 
   /** Executes the requests; see {@link io.mirrorctl.dlm.lock.Lockspace#run}. */
-  CompletableFuture<RunOutcome> run(List<Ask> asks);
+  CompletableFuture<RunOutcome> run(List<ResourceRequest> asks);
 
   /** Reads the value block of a resource; see {@link io.mirrorctl.dlm.lock.Lock#read}. */
   CompletableFuture<ValueBlock> read(String resource);
@@ -68,7 +68,7 @@ interface ChannelLocks {
    * Returns the slots that block this node's requests for {@code message} or {@code ack}. The set
    * is empty if no request is waiting.
    */
-  CompletableFuture<Set<Integer>> heldUpBy();
+  CompletableFuture<Set<Integer>> blockingSlots();
 
   /** Releases all locks of the channel. */
   CompletableFuture<Void> release();

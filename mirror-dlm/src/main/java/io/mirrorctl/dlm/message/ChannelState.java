@@ -6,7 +6,7 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.lock.LockOutcome;
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.ClusterMessage.Fact;
 import java.util.ArrayList;
 import java.util.List;
@@ -102,7 +102,7 @@ final class ChannelState {
    * Executes the lock requests and passes the outcome to {@code next}, unless the channel stops
    * first.
    */
-  void run(List<Ask> asks, Consumer<RunOutcome> next) {
+  void run(List<ResourceRequest> asks, Consumer<RunOutcome> next) {
     Invariant.check(!asks.isEmpty(), "the list of lock requests is empty");
     then(
         locks.run(asks),

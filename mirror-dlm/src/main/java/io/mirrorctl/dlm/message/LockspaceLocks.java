@@ -48,7 +48,7 @@ final class LockspaceLocks implements ChannelLocks {
   }
 
   @Override
-  public CompletableFuture<RunOutcome> run(List<Ask> asks) {
+  public CompletableFuture<RunOutcome> run(List<ResourceRequest> asks) {
     return lockspace.run(
         asks.stream().map(ask -> new Step(lock(ask.resource()), ask.request())).toList());
   }
@@ -67,11 +67,11 @@ final class LockspaceLocks implements ChannelLocks {
   }
 
   @Override
-  public CompletableFuture<Set<Integer>> heldUpBy() {
-    return lockspace.table().thenApply(this::heldUpBy);
+  public CompletableFuture<Set<Integer>> blockingSlots() {
+    return lockspace.table().thenApply(this::blockingSlots);
   }
 
-  private Set<Integer> heldUpBy(LockTable table) {
+  private Set<Integer> blockingSlots(LockTable table) {
     var slots = new TreeSet<Integer>();
     for (LockTable.Resource resource : table.resources()) {
       if (resource.name().equals(MESSAGE) || resource.name().startsWith(ACK)) {

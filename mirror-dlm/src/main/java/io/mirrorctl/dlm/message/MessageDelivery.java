@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.message;
 import com.google.common.collect.ImmutableSet;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.RunOutcome;
-import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.ClusterMessage.Abort;
 import io.mirrorctl.dlm.message.ClusterMessage.Fact;
 import io.mirrorctl.dlm.message.ClusterMessage.Hold;
@@ -36,12 +36,12 @@ final class MessageDelivery {
   }
 
   /** Starts the watchdog for a wait on other nodes. */
-  void waiting() {
+  void startWatchdog() {
     watchdog.start();
   }
 
   /** Stops the watchdog after a wait on other nodes. */
-  void waited() {
+  void stopWatchdog() {
     watchdog.stop();
   }
 
@@ -57,7 +57,7 @@ final class MessageDelivery {
    */
   void publish(ClusterMessage message, boolean exclusive, Consumer<Delivery> told) {
     var envelope = envelope(message);
-    ask(
+    publishAndCollect(
         envelope,
         MessageCodec.encode(envelope),
         exclusive,
@@ -72,9 +72,9 @@ final class MessageDelivery {
     collect(ran, envelope.sequence(), answers -> answered(envelope, answers, told));
   }
 
-  private void ask(
+  private void publishAndCollect(
       Envelope envelope, Bytes value, boolean exclusive, Consumer<Map<Integer, Answer>> answered) {
-    waiting();
+    startWatchdog();
     state.run(
         exchange.publish(value, exclusive),
         ran -> {
@@ -87,12 +87,12 @@ final class MessageDelivery {
   }
 
   private void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> answered) {
-    waiting();
+    startWatchdog();
     exchange.collect(
         ran,
         sequence,
         answers -> {
-          waited();
+          stopWatchdog();
           answered.accept(answers);
         });
   }
@@ -106,7 +106,7 @@ final class MessageDelivery {
     }
     switch (envelope.message()) {
       case Fact fact ->
-          awaitGone(
+          ejectAndAwait(
               refusals, fact, () -> told.accept(new Delivery.Delivered(losses(envelope, answers))));
       case Proposal _ -> {
         int slot = refusals.keySet().iterator().next();
@@ -121,7 +121,7 @@ final class MessageDelivery {
 
   /** Returns all locks except the token to their idle modes. */
   void close(Runnable next) {
-    List<Ask> asks = exchange.close();
+    List<ResourceRequest> asks = exchange.close();
     if (asks.isEmpty()) {
       next.run();
     } else {
@@ -161,13 +161,13 @@ final class MessageDelivery {
 
   private void complete(
       Envelope envelope, Bytes value, boolean exclusive, boolean joined, Runnable next) {
-    ask(
+    publishAndCollect(
         envelope,
         value,
         exclusive,
         answers -> {
           switch (envelope.message()) {
-            case Fact fact -> awaitGone(refusals(answers), fact, () -> close(next));
+            case Fact fact -> ejectAndAwait(refusals(answers), fact, () -> close(next));
             case Proposal _ -> close(() -> abort(envelope.sequence(), joined, () -> close(next)));
           }
         });
@@ -182,7 +182,7 @@ final class MessageDelivery {
       state.apply(
           envelope,
           _ ->
-              ask(
+              publishAndCollect(
                   envelope,
                   MessageCodec.encode(envelope),
                   false,
@@ -217,7 +217,7 @@ final class MessageDelivery {
    * Ejects the members that refused a fact, and runs {@code next} once they are out of the
    * lockspace.
    */
-  private void awaitGone(Map<Integer, String> refusals, Fact fact, Runnable next) {
+  private void ejectAndAwait(Map<Integer, String> refusals, Fact fact, Runnable next) {
     refusers.addAll(refusals.keySet());
     refusers.retainAll(state.locks().members());
     if (refusers.isEmpty()) {

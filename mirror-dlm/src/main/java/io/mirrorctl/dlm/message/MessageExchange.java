@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.dlm.lock.RunOutcome;
 import io.mirrorctl.dlm.lock.ValueBlock;
-import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.List;
 import java.util.Map;
@@ -24,7 +24,7 @@ interface MessageExchange {
    * Returns the lock requests that publish a message. The requests that make the message readable
    * come first.
    */
-  List<Ask> publish(Bytes value, boolean exclusive);
+  List<ResourceRequest> publish(Bytes value, boolean exclusive);
 
   /**
    * Waits until every receiver has answered.
@@ -39,16 +39,16 @@ interface MessageExchange {
   /**
    * Returns the lock requests with which the sender releases its locks on the receivers' resources.
    */
-  List<Ask> close();
+  List<ResourceRequest> close();
 
   /** Reads the message of which this node was notified. */
   void read(Consumer<ValueBlock> told);
 
   /** Returns the lock requests of a receiver that has processed the message. */
-  List<Ask> answer(Bytes note);
+  List<ResourceRequest> answer(Bytes note);
 
   /** Returns the lock requests of a receiver that found nothing to process. */
-  List<Ask> passOver();
+  List<ResourceRequest> skip();
 
   /** Returns the resource on which a receiver that has answered waits for the sender to finish. */
   String waitsOn();

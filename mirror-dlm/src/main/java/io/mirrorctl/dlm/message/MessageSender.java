@@ -4,7 +4,7 @@ import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.lock.Grant;
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.RunOutcome;
-import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import io.mirrorctl.dlm.store.Bytes;
 import java.util.ArrayDeque;
@@ -26,7 +26,7 @@ import java.util.function.Consumer;
 final class MessageSender {
   private final ChannelState state;
   private final MessageExchange exchange;
-  private final Receiving receiving;
+  private final MessageReceiver receiving;
   private final MessageDelivery rounds;
   private final Runnable onChange;
   private final Deque<SendRequest> queue = new ArrayDeque<>();
@@ -36,7 +36,7 @@ final class MessageSender {
    * Whether the token was requested together with the message, so that one commit can both grant
    * the token and publish the message.
    */
-  private boolean asksForAll;
+  private boolean combinedRequestPending;
 
   private boolean asks;
   private boolean cancelled;
@@ -46,7 +46,7 @@ final class MessageSender {
    * Whether the release of the token has been requested but not yet confirmed. The token may
    * already be free or held by another node.
    */
-  private boolean lettingGo;
+  private boolean releasingToken;
 
   private Optional<Runnable> whenReleased = Optional.empty();
   private TokenBlock token = new TokenBlock(0, false);
@@ -57,7 +57,7 @@ final class MessageSender {
   MessageSender(
       ChannelState state,
       MessageExchange exchange,
-      Receiving receiving,
+      MessageReceiver receiving,
       Watchdog watchdog,
       Runnable onChange) {
     this.state = state;
@@ -73,8 +73,8 @@ final class MessageSender {
   }
 
   /** Returns whether the receiving side may request its locks. */
-  boolean leavesReceiverAlone() {
-    return !holds && !asksForAll;
+  boolean allowsReceiving() {
+    return !holds && !combinedRequestPending;
   }
 
   boolean isIdle() {
@@ -126,10 +126,10 @@ final class MessageSender {
    * Handles the death of a member. Its message may be partly delivered, unless this node is certain
    * to hold the token.
    */
-  void deathSeen() {
-    if (joined && (!holds || lettingGo)) {
+  void onMemberDeath() {
+    if (joined && (!holds || releasingToken)) {
       state.verified(false);
-      if (asksForAll) {
+      if (combinedRequestPending) {
         state.locks().cancel(ChannelLocks.TOKEN);
       }
     }
@@ -164,10 +164,10 @@ final class MessageSender {
       } else if (turn instanceof SendRequest.Single(var message, _)
           && state.verified()
           && receiving.isArmed()
-          && !receiving.isWanted()) {
-        askForAll(message);
+          && !receiving.isAckRequested()) {
+        requestTokenAndPublish(message);
       } else {
-        ask();
+        requestToken();
       }
     });
   }
@@ -178,10 +178,10 @@ final class MessageSender {
         List.of(
             // Conversions take precedence over new requests, so start in NL to avoid starvation by
             // members that send continuously.
-            Ask.token(LockMode.NL),
-            Ask.token(LockMode.EX),
-            Ask.message(LockMode.NL),
-            Ask.of(exchange.ownAck(), LockMode.CR)),
+            ResourceRequest.token(LockMode.NL),
+            ResourceRequest.token(LockMode.EX),
+            ResourceRequest.message(LockMode.NL),
+            ResourceRequest.of(exchange.ownAck(), LockMode.CR)),
         ran -> {
           asks = false;
           if (ran.grants().size() < 2) {
@@ -204,20 +204,20 @@ final class MessageSender {
    * Requests the token and publishes the message in one batch. This is the common path, which takes
    * one commit if the token is free.
    */
-  private void askForAll(ClusterMessage message) {
+  private void requestTokenAndPublish(ClusterMessage message) {
     asks = true;
-    asksForAll = true;
+    combinedRequestPending = true;
     var envelope = rounds.envelope(message);
-    var requests = new ArrayList<Ask>();
-    requests.add(Ask.token(LockMode.EX).orBusy());
+    var requests = new ArrayList<ResourceRequest>();
+    requests.add(ResourceRequest.token(LockMode.EX).orBusy());
     requests.addAll(exchange.publish(MessageCodec.encode(envelope), false));
-    rounds.waiting();
+    rounds.startWatchdog();
     state.run(
         requests,
         ran -> {
           asks = false;
-          asksForAll = false;
-          rounds.waited();
+          combinedRequestPending = false;
+          rounds.stopWatchdog();
           List<Grant> grants = ran.grants();
           if (grants.isEmpty()) {
             refusedOrCancelled();
@@ -245,16 +245,16 @@ final class MessageSender {
     if (cancelled) {
       drop("cancelled");
     } else {
-      ask();
+      requestToken();
     }
     onChange.run();
   }
 
   /** Waits for the token. The node keeps receiving in the meantime. */
-  private void ask() {
+  private void requestToken() {
     asks = true;
     state.run(
-        List.of(Ask.token(LockMode.EX)),
+        List.of(ResourceRequest.token(LockMode.EX)),
         ran -> {
           asks = false;
           if (ran.complete()) {
@@ -286,17 +286,17 @@ final class MessageSender {
       whenArmed = Optional.of(this::verify);
       return;
     }
-    receiving.forget();
+    receiving.clearRequest();
     if (cancelled) {
       release();
     } else if (state.verified()) {
       begin(false);
     } else {
-      rounds.waiting();
+      rounds.startWatchdog();
       state.run(
-          List.of(Ask.message(LockMode.EX)),
+          List.of(ResourceRequest.message(LockMode.EX)),
           ran -> {
-            rounds.waited();
+            rounds.stopWatchdog();
             inspect(ran.grants().getFirst().value().content(), true, false);
           });
     }
@@ -347,20 +347,21 @@ final class MessageSender {
     switch (current.orElseThrow()) {
       case SendRequest.Single(var message, _) when !cancelled ->
           rounds.publish(message, exclusive, this::answered);
-      case SendRequest.Single _, SendRequest.Inspection _ -> rest(exclusive, this::release);
+      case SendRequest.Single _, SendRequest.Inspection _ ->
+          downgradeMessageLock(exclusive, this::release);
       case OpenTransaction transaction -> {
         if (cancelled) {
-          rest(exclusive, this::release);
+          downgradeMessageLock(exclusive, this::release);
         } else {
-          rest(exclusive, transaction::open);
+          downgradeMessageLock(exclusive, transaction::open);
         }
       }
     }
   }
 
-  private void rest(boolean exclusive, Runnable next) {
+  private void downgradeMessageLock(boolean exclusive, Runnable next) {
     if (exclusive) {
-      state.run(List.of(Ask.message(LockMode.NL)), _ -> next.run());
+      state.run(List.of(ResourceRequest.message(LockMode.NL)), _ -> next.run());
     } else {
       next.run();
     }
@@ -382,7 +383,7 @@ final class MessageSender {
     if (isProposal) {
       whenReleased = Optional.of(told);
     }
-    letGo(exchange.close());
+    releaseToken(exchange.close());
     if (!isProposal) {
       told.run();
     }
@@ -404,24 +405,24 @@ final class MessageSender {
   }
 
   void release() {
-    letGo(List.of());
+    releaseToken(List.of());
   }
 
-  private void letGo(List<Ask> before) {
-    receiving.forget();
+  private void releaseToken(List<ResourceRequest> before) {
+    receiving.clearRequest();
     if (state.verified()) {
       token = new TokenBlock(state.sequence(), token.interrupted());
     }
     var asks = new ArrayList<>(before);
-    asks.add(Ask.token(LockMode.NL).writing(token.encode()));
-    lettingGo = true;
+    asks.add(ResourceRequest.token(LockMode.NL).writing(token.encode()));
+    releasingToken = true;
     state.run(asks, this::released);
   }
 
   private void released(RunOutcome ran) {
     Invariant.check(ran.complete(), "the token was not released: %s", ran);
     holds = false;
-    lettingGo = false;
+    releasingToken = false;
     whenReleased.ifPresent(Runnable::run);
     whenReleased = Optional.empty();
     if (current.orElseThrow() instanceof OpenTransaction transaction) {
@@ -439,7 +440,7 @@ final class MessageSender {
   }
 
   private void lost(String reason) {
-    rounds.waited();
+    rounds.stopWatchdog();
     current.ifPresent(turn -> turn.lost(reason));
     current = Optional.empty();
     queue.forEach(turn -> turn.notBegun(reason));

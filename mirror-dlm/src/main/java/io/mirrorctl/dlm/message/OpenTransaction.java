@@ -16,7 +16,7 @@ final class OpenTransaction implements Transaction, SendRequest {
   private final CompletableFuture<Begun> begun = new CompletableFuture<>();
   private final CompletableFuture<Void> ended = new CompletableFuture<>();
   private final Deque<Runnable> waiting = new ArrayDeque<>();
-  private Optional<CompletableFuture<Delivery>> underWay = Optional.empty();
+  private Optional<CompletableFuture<Delivery>> inFlight = Optional.empty();
   private boolean busy;
   private boolean ending;
   private volatile boolean interrupted;
@@ -70,7 +70,7 @@ final class OpenTransaction implements Transaction, SendRequest {
         delivery.complete(new Delivery.NotSent(state.end().get()));
         return;
       }
-      if (ending || underWay.isPresent()) {
+      if (ending || inFlight.isPresent()) {
         delivery.completeExceptionally(
             new IllegalStateException(
                 ending
@@ -79,15 +79,15 @@ final class OpenTransaction implements Transaction, SendRequest {
         return;
       }
       ending = last;
-      underWay = Optional.of(delivery);
+      inFlight = Optional.of(delivery);
       whenIdle(() -> sending.publish(message, last, delivered -> delivered(delivered)));
     });
     return delivery;
   }
 
   private void delivered(Delivery delivery) {
-    CompletableFuture<Delivery> told = underWay.orElseThrow();
-    underWay = Optional.empty();
+    CompletableFuture<Delivery> told = inFlight.orElseThrow();
+    inFlight = Optional.empty();
     told.complete(delivery);
   }
 
@@ -138,7 +138,7 @@ final class OpenTransaction implements Transaction, SendRequest {
   @Override
   public void lost(String reason) {
     begun.complete(new Begun.Not(reason));
-    underWay.ifPresent(delivery -> delivery.complete(new Delivery.Lost(reason)));
+    inFlight.ifPresent(delivery -> delivery.complete(new Delivery.Lost(reason)));
     ended.complete(null);
   }
 }

@@ -12,20 +12,20 @@ import java.util.Set;
 final class Watchdog {
   private final ChannelState state;
   private final Loop loop;
-  private final Duration patience;
+  private final Duration timeout;
   private Loop.Timer timer = () -> {};
   private int wait;
 
   Watchdog(ChannelState state, Loop loop, Duration patience) {
     this.state = state;
     this.loop = loop;
-    this.patience = patience;
+    this.timeout = patience;
   }
 
   /** Starts timing a new wait. */
   void start() {
     stop();
-    look(wait);
+    scheduleCheck(wait);
   }
 
   void stop() {
@@ -33,14 +33,14 @@ final class Watchdog {
     wait++;
   }
 
-  private void look(int of) {
+  private void scheduleCheck(int of) {
     timer =
         loop.after(
-            patience,
+            timeout,
             () -> {
-              look(of);
+              scheduleCheck(of);
               Background.onSuccess(
-                  state.locks().heldUpBy(), slots -> state.onLoop(() -> report(of, slots)));
+                  state.locks().blockingSlots(), slots -> state.onLoop(() -> report(of, slots)));
             });
   }
 
@@ -49,7 +49,7 @@ final class Watchdog {
       slots.forEach(slot ->
           state
               .listener()
-              .eject(slot, "no answer to a message for %d ms".formatted(patience.toMillis())));
+              .eject(slot, "no answer to a message for %d ms".formatted(timeout.toMillis())));
     }
   }
 }

@@ -8,10 +8,10 @@ import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.Versions;
 import io.mirrorctl.dlm.store.Watch;
@@ -26,7 +26,7 @@ import java.util.function.Consumer;
 
 /**
  * A collection of named text records of one kind that the nodes of a cluster share. Each record
- * holds at most {@link #MOST_BYTES} bytes.
+ * holds at most {@link #MAX_BYTES} bytes.
  *
  * <p>A change succeeds only if the record has the version that the writer expects and the writer is
  * still in the cluster; one commit checks both conditions. Versions restart when a record is
@@ -38,13 +38,13 @@ import java.util.function.Consumer;
  */
 public final class SharedRecords {
   /** The maximum size of a record's text, in bytes of UTF-8. */
-  public static final int MOST_BYTES = 80 << 10;
+  public static final int MAX_BYTES = 80 << 10;
 
   private static final String MAGIC = "mirrorctl-record 1 ";
-  private static final Duration PAUSE = Duration.ofMillis(50);
+  private static final Duration RETRY_DELAY = Duration.ofMillis(50);
 
   private final Lockspace.Node node;
-  private final String home;
+  private final String parentPath;
 
   /**
    * Creates access to the records of one kind.
@@ -53,17 +53,17 @@ public final class SharedRecords {
    */
   public SharedRecords(Lockspace.Node node, String kind) {
     this.node = node;
-    this.home = StorePath.entry("/" + kind);
+    this.parentPath = StorePath.entry("/" + kind);
   }
 
   private String path(String name) {
     checkArgument(name.indexOf('/') < 0, "'%s' is not a valid record name", name);
-    return StorePath.entry(home + "/" + name);
+    return StorePath.entry(parentPath + "/" + name);
   }
 
   /** Returns the names of all records, in no particular order. */
   public CompletableFuture<List<String>> names() {
-    return node.store().children(home);
+    return node.store().children(parentPath);
   }
 
   /** Reads a record. The result is empty if the record does not exist. */
@@ -102,25 +102,25 @@ public final class SharedRecords {
   public CompletableFuture<PutOutcome> put(String name, String text, OptionalInt expected) {
     int bytes = text.getBytes(StandardCharsets.UTF_8).length;
     checkArgument(
-        bytes <= MOST_BYTES,
+        bytes <= MAX_BYTES,
         "the record %s would have %s bytes, and at most %s are possible",
         name,
         bytes,
-        MOST_BYTES);
+        MAX_BYTES);
     String path = path(name);
     String mark = MAGIC + node.env().randomUuid() + "\n";
     Bytes data = Bytes.utf8(mark + text);
-    Op change =
+    StoreOp change =
         expected.isPresent()
-            ? new Op.Put(path, data, expected.getAsInt())
-            : new Op.Create(path, data, Op.Life.PERSISTENT);
+            ? new StoreOp.Put(path, data, expected.getAsInt())
+            : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
     int next = Versions.next(expected.orElse(Versions.NONE));
     return new Commit(change, next, mark).run();
   }
 
   /** Removes a record if it has the expected version. */
   public CompletableFuture<PutOutcome> remove(String name, int expected) {
-    return new Commit(new Op.Delete(path(name), expected), expected, "").run();
+    return new Commit(new StoreOp.Delete(path(name), expected), expected, "").run();
   }
 
   /**
@@ -134,12 +134,12 @@ public final class SharedRecords {
             task.run();
           }
         });
-    return node.store().watch(home, WatchDepth.SUBTREE, _ -> task.run());
+    return node.store().watch(parentPath, WatchDepth.SUBTREE, _ -> task.run());
   }
 
   /** One change to a record, which is retried until its outcome is known. */
   private final class Commit {
-    private final Op change;
+    private final StoreOp change;
     private final int next;
     private final String mark;
     private final CompletableFuture<PutOutcome> outcome = new CompletableFuture<>();
@@ -153,32 +153,32 @@ public final class SharedRecords {
      * @param next the version that the change produces
      * @param mark a prefix that uniquely identifies the data that this change writes
      */
-    Commit(Op change, int next, String mark) {
+    Commit(StoreOp change, int next, String mark) {
       this.change = change;
       this.next = next;
       this.mark = mark;
     }
 
     CompletableFuture<PutOutcome> run() {
-      ask();
+      submit();
       return outcome;
     }
 
-    private void ask() {
+    private void submit() {
       commit(List.of(node.standing().check(), change), this::answered);
     }
 
-    private void commit(List<Op> ops, Consumer<CommitResult> then) {
+    private void commit(List<StoreOp> ops, Consumer<CommitResult> then) {
       Background.onCompletion(
           node.store().commit(ops),
           (result, failure) -> {
             if (failure == null) {
               then.accept(result);
-            } else if (OutcomeUnknownException.isIn(failure)) {
+            } else if (OutcomeUnknownException.isCauseOf(failure)) {
               // Once a later commit has received its response, this commit can no longer take
               // effect.
               mayBeDone = true;
-              var _ = node.loop().after(PAUSE, this::ask);
+              var _ = node.loop().after(RETRY_DELAY, this::submit);
             } else {
               outcome.completeExceptionally(failure);
             }
@@ -190,7 +190,7 @@ public final class SharedRecords {
         case CommitResult.Committed _ -> outcome.complete(new PutOutcome.Done(next));
         case CommitResult.Refused(int index, Reason reason) -> {
           if (mayBeDone) {
-            look(index, reason);
+            checkAlreadyCommitted(index, reason);
           } else {
             refused(index, reason);
           }
@@ -202,8 +202,8 @@ public final class SharedRecords {
       if (index == 0) {
         node.standing().overturned("a change of record %s was refused".formatted(change.path()));
         outcome.complete(new PutOutcome.Over());
-      } else if (reason == Reason.NO_ENTRY && change instanceof Op.Create) {
-        makeHome();
+      } else if (reason == Reason.NO_ENTRY && change instanceof StoreOp.Create) {
+        createParent();
       } else {
         outcome.complete(new PutOutcome.Outdated());
       }
@@ -213,17 +213,19 @@ public final class SharedRecords {
      * Creates the parent entry for the first record of this kind. It is harmless if another node
      * creates the entry concurrently.
      */
-    private void makeHome() {
+    private void createParent() {
       commit(
-          List.of(node.standing().check(), new Op.Create(home, Bytes.EMPTY, Op.Life.PERSISTENT)),
-          _ -> ask());
+          List.of(
+              node.standing().check(),
+              new StoreOp.Create(parentPath, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT)),
+          _ -> submit());
     }
 
     /**
      * Checks whether the change was refused only because an earlier attempt had already committed
      * it.
      */
-    private void look(int index, Reason reason) {
+    private void checkAlreadyCommitted(int index, Reason reason) {
       Background.onCompletion(
           node.store().read(change.path()),
           (entry, failure) -> {
@@ -238,7 +240,7 @@ public final class SharedRecords {
     }
 
     private boolean isShownBy(Optional<Entry> entry) {
-      return change instanceof Op.Delete
+      return change instanceof StoreOp.Delete
           ? entry.isEmpty()
           : entry.filter(now -> now.data().text().startsWith(mark)).isPresent();
     }

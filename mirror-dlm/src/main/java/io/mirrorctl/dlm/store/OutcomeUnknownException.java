@@ -14,7 +14,7 @@ public final class OutcomeUnknownException extends StoreException {
   }
 
   /** Returns whether the failure or any of its causes is an exception of this type. */
-  public static boolean isIn(Throwable failure) {
+  public static boolean isCauseOf(Throwable failure) {
     return Throwables.getCausalChain(failure).stream()
         .anyMatch(OutcomeUnknownException.class::isInstance);
   }

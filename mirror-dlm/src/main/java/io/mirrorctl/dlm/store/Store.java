@@ -72,7 +72,7 @@ public interface Store extends AutoCloseable {
    * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
    *     Versions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
    */
-  CompletableFuture<CommitResult> commit(List<Op> ops);
+  CompletableFuture<CommitResult> commit(List<StoreOp> ops);
 
   /**
    * Reports every future commit that creates, changes or deletes the entry at the path or, with

@@ -41,10 +41,10 @@ public final class BorrowedCurator {
     try {
 
       String absolute = curator.transactionOp().check().forPath(root).get().getPath();
-      new Root(absolute).claim(curator.usingNamespace(null), this::aclOf);
+      new RootZnode(absolute).claim(curator.usingNamespace(null), this::aclOf);
       var session = new BorrowedSession(curator.getZookeeperClient().getZooKeeper(), servers);
       session.subscribe(absolute + "/session-events");
-      return new ZooKeeperStore(session, new Root(absolute), this::aclOf, loop).open();
+      return new ZooKeeperStore(session, new RootZnode(absolute), this::aclOf, loop).open();
     } catch (StoreException e) {
       return CompletableFuture.failedFuture(e);
     } catch (KeeperException.NoAuthException | KeeperException.InvalidACLException e) {

@@ -93,7 +93,7 @@ final class BorrowedSession implements SessionHandle {
   }
 
   @Override
-  public synchronized void commit(List<Op> parts, OneSession.Answer answer) {
+  public synchronized void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer) {
     if (closing) {
       answer.of(Code.SESSIONEXPIRED.intValue(), 0, null);
       return;

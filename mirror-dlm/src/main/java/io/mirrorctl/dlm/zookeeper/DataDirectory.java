@@ -21,7 +21,7 @@ final class DataDirectory {
   private static final String PORT = "mirrorctl-zookeeper.port";
   private static final String DATA = "version-2";
 
-  private static final int MOST_PORT = 0xffff;
+  private static final int MAX_PORT = 0xffff;
 
   /**
    * The directories that this process has locked. They are tracked here because closing any channel
@@ -110,14 +110,14 @@ final class DataDirectory {
   int lastPort() {
     try {
       int port = Integer.parseInt(Files.readString(path.resolve(PORT)).strip());
-      return port > 0 && port <= MOST_PORT ? port : 0;
+      return port > 0 && port <= MAX_PORT ? port : 0;
     } catch (IOException | NumberFormatException e) {
       return 0;
     }
   }
 
   /** Records the port on which the server listens. */
-  void keepPort(int port) throws StoreException {
+  void savePort(int port) throws StoreException {
     try {
       Files.writeString(path.resolve(PORT), port + "\n");
     } catch (IOException e) {

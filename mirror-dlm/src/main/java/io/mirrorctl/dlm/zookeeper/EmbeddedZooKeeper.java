@@ -144,7 +144,7 @@ public final class EmbeddedZooKeeper implements AutoCloseable {
     var embedded = new EmbeddedZooKeeper(options, directory);
     try {
       embedded.run();
-      directory.keepPort(embedded.port());
+      directory.savePort(embedded.port());
       return embedded;
     } catch (StoreException e) {
       embedded.stop();

@@ -25,7 +25,7 @@ record EnsembleConfiguration(long version, Set<String> members) {
 
   private static final Pattern VERSION =
       Pattern.compile("^version=(\\p{XDigit}{1,15})\\s*$", Pattern.MULTILINE);
-  private static final Pattern EVERY_ADDRESS = Pattern.compile("0\\.0\\.0\\.0|\\[[0:]+]");
+  private static final Pattern WILDCARD_ADDRESS = Pattern.compile("0\\.0\\.0\\.0|\\[[0:]+]");
   private static final Pattern THIS_HOST = Pattern.compile("localhost|127\\..*|\\[[0:]+:0*1]");
 
   /**
@@ -39,10 +39,11 @@ record EnsembleConfiguration(long version, Set<String> members) {
     Set<String> members = new LinkedHashSet<>();
     Matcher server = SERVER.matcher(text);
     while (server.find()) {
-      Optional<String> told = Optional.ofNullable(server.group(2)).filter(host -> !isEvery(host));
+      Optional<String> told =
+          Optional.ofNullable(server.group(2)).filter(host -> !isWildcard(host));
       String host = told.orElse(server.group(1));
       Optional<String> at = port.or(() -> Optional.ofNullable(server.group(3)));
-      if (at.isPresent() && !isEvery(host) && (local || !isThisHost(host))) {
+      if (at.isPresent() && !isWildcard(host) && (local || !isThisHost(host))) {
         members.add(host + ":" + at.get());
       }
     }
@@ -51,8 +52,8 @@ record EnsembleConfiguration(long version, Set<String> members) {
         version.find() ? Long.parseLong(version.group(1), 16) : 0, members);
   }
 
-  private static boolean isEvery(String host) {
-    return EVERY_ADDRESS.matcher(host).matches();
+  private static boolean isWildcard(String host) {
+    return WILDCARD_ADDRESS.matcher(host).matches();
   }
 
   static boolean isThisHost(String host) {

@@ -79,7 +79,7 @@ public final class EnsembleMember implements Closeable {
       stopped.complete(null);
     } catch (Exception | Error e) {
       stopped.completeExceptionally(
-          new IOException("ZooKeeper has failed: " + Diagnosis.innermost(e), e));
+          new IOException("ZooKeeper has failed: " + EnsembleDiagnosis.rootCauseMessage(e), e));
     }
   }
 

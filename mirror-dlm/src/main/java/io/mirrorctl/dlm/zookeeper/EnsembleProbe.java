@@ -12,7 +12,7 @@ public final class EnsembleProbe {
   /** Returns, by {@code host:port}, whether each server is serving. It can block for seconds. */
   public static Map<String, Boolean> serving(ZooKeeperOptions options) throws IOException {
     try {
-      var diagnosis = new Diagnosis(options, Connecting.config(options));
+      var diagnosis = new EnsembleDiagnosis(options, ZooKeeperConnector.config(options));
       Map<String, Boolean> serving = new LinkedHashMap<>();
       for (String server : EnsembleServers.of(options.connectString()).split(",", -1)) {
         serving.put(server, diagnosis.isServing(server));

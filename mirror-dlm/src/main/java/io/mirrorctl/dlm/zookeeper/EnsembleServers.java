@@ -52,11 +52,11 @@ final class EnsembleServers {
   private final String configured;
   private final ZooKeeper session;
   private final ZooKeeperOptions options;
-  private final Diagnosis diagnosis;
+  private final EnsembleDiagnosis diagnosis;
   private String used; // Guarded by KNOWN.
 
   EnsembleServers(
-      String configured, ZooKeeper session, ZooKeeperOptions options, Diagnosis diagnosis) {
+      String configured, ZooKeeper session, ZooKeeperOptions options, EnsembleDiagnosis diagnosis) {
     this.configured = configured;
     this.session = session;
     this.options = options;

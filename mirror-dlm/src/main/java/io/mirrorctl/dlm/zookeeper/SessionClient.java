@@ -39,7 +39,7 @@ final class SessionClient implements SessionHandle {
   private final CompletableFuture<KeeperState> first = new CompletableFuture<>();
   private final CompletableFuture<Void> closed = new CompletableFuture<>();
   // Guarded by this.
-  private OneSession session;
+  private SingleSessionZooKeeper session;
   private Consumer<WatchedEvent> listener = _ -> {};
   private boolean over;
   private boolean closing;
@@ -52,7 +52,7 @@ final class SessionClient implements SessionHandle {
             .sessionTimeoutMs((int) options.sessionTimeout().toMillis())
             .connectionTimeoutMs((int) options.connectTimeout().toMillis())
             // This policy applies only to setting up the root; commits bypass Curator.
-            .retryPolicy(new Patience((int) options.connectTimeout().toMillis()))
+            .retryPolicy(new ThrottleAwareRetryPolicy((int) options.connectTimeout().toMillis()))
             .ensembleTracker(false)
             .dontUseContainerParents()
             .canBeReadOnly(false)
@@ -67,8 +67,8 @@ final class SessionClient implements SessionHandle {
   }
 
   /** A retry policy that also retries requests that overloaded servers have throttled. */
-  private static final class Patience extends RetryUntilElapsed {
-    Patience(int millis) {
+  private static final class ThrottleAwareRetryPolicy extends RetryUntilElapsed {
+    ThrottleAwareRetryPolicy(int millis) {
       super(millis, RETRY_PAUSE_MILLIS);
     }
 
@@ -100,7 +100,7 @@ final class SessionClient implements SessionHandle {
               "session 0x%x cannot be replaced by a new session".formatted(session.getSessionId()));
         }
         session =
-            new OneSession(
+            new SingleSessionZooKeeper(
                 connectString,
                 sessionTimeout,
                 event -> onEvent(event, curators),
@@ -160,7 +160,7 @@ final class SessionClient implements SessionHandle {
   }
 
   @Override
-  public synchronized OneSession session() {
+  public synchronized SingleSessionZooKeeper session() {
     return session;
   }
 
@@ -209,7 +209,7 @@ final class SessionClient implements SessionHandle {
   }
 
   @Override
-  public void commit(List<Op> parts, OneSession.Answer answer) {
+  public void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer) {
     session().commit(parts, answer);
   }
 

@@ -19,7 +19,7 @@ interface SessionHandle {
   String servers();
 
   /** Sends a transaction once, without retrying it. */
-  void commit(List<Op> parts, OneSession.Answer answer);
+  void commit(List<Op> parts, SingleSessionZooKeeper.CommitCallback answer);
 
   void addWatch(String znode, Watcher watcher, AddWatchMode mode, VoidCallback answered);
 

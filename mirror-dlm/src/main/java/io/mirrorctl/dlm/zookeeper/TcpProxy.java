@@ -51,7 +51,7 @@ public final class TcpProxy implements AutoCloseable {
    * this host. It is intended for clients that are given a host name and a port, and resolve the
    * name.
    */
-  public static TcpProxy beforeSamePortOf(String host) {
+  public static TcpProxy toSamePortOn(String host) {
     return new TcpProxy(host, 0);
   }
 
@@ -154,11 +154,11 @@ public final class TcpProxy implements AutoCloseable {
       close(client, server);
       throw e;
     }
-    Thread.startVirtualThread(() -> pass(client, server, Fault.LOSE_NEXT_REQUEST));
-    Thread.startVirtualThread(() -> pass(server, client, Fault.LOSE_NEXT_ANSWER));
+    Thread.startVirtualThread(() -> forward(client, server, Fault.LOSE_NEXT_REQUEST));
+    Thread.startVirtualThread(() -> forward(server, client, Fault.LOSE_NEXT_ANSWER));
   }
 
-  private void pass(Socket from, Socket to, Fault lost) {
+  private void forward(Socket from, Socket to, Fault lost) {
     try (InputStream in = from.getInputStream();
         OutputStream out = to.getOutputStream()) {
       byte[] frame = new byte[FRAME];

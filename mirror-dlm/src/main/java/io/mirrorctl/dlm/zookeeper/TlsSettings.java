@@ -58,7 +58,7 @@ final class TlsSettings {
       return unusable(
           locked
               ? password.isEmpty() ? "needs a password" : "cannot be opened with the given password"
-              : "cannot be used: " + Diagnosis.innermost(e));
+              : "cannot be used: " + EnsembleDiagnosis.rootCauseMessage(e));
     }
   }
 
@@ -160,7 +160,7 @@ final class TlsSettings {
     } catch (IOException e) {
       throw new StoreException(
           Kind.FILE_UNUSABLE,
-          "TLS file %s cannot be read: %s".formatted(file, Connecting.problem(e)),
+          "TLS file %s cannot be read: %s".formatted(file, ZooKeeperConnector.problem(e)),
           e);
     }
   }

@@ -31,32 +31,34 @@ final class WatchTable {
     /** Forwards an event to the loop. Called on ZooKeeper's event thread. */
     @Override
     public void process(WatchedEvent event) {
-      change(event).ifPresent(change -> loop.execute(() -> tell(change)));
+      change(event).ifPresent(change -> loop.execute(() -> notifyListeners(change)));
     }
 
-    private void tell(Change change) {
+    private void notifyListeners(Change change) {
       List.copyOf(listeners).forEach(told -> told.accept(change));
     }
   }
 
   private final SessionHandle session;
-  private final Root root;
+  private final RootZnode root;
   private final Loop loop;
   private final Map<Key, Shared> shared = new HashMap<>();
 
-  WatchTable(SessionHandle session, Root root, Loop loop) {
+  WatchTable(SessionHandle session, RootZnode root, Loop loop) {
     this.session = session;
     this.root = root;
     this.loop = loop;
   }
 
-  /** Adds a listener, which is notified as soon as the watch has been {@link #place registered}. */
+  /**
+   * Adds a listener, which is notified as soon as the watch has been {@link #register registered}.
+   */
   void add(String path, WatchDepth depth, Consumer<Change> listener) {
     shared.computeIfAbsent(new Key(path, depth), _ -> new Shared()).listeners.add(listener);
   }
 
   /** Registers the watch with the servers. */
-  void place(String path, WatchDepth depth, VoidCallback answered) {
+  void register(String path, WatchDepth depth, VoidCallback answered) {
     AddWatchMode mode =
         switch (depth) {
           case ENTRY -> AddWatchMode.PERSISTENT;

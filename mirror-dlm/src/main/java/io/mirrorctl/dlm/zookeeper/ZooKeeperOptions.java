@@ -20,8 +20,8 @@ import java.util.regex.Pattern;
  *     the servers. The servers reject unauthenticated clients if they have {@code
  *     enforce.auth.enabled=true} and {@code enforce.auth.schemes=digest}.
  * @param tls the TLS settings, for servers that are reached through their secure port
- * @param sasl whether to log in with SASL, as specified in the section {@code Client} of the JVM's
- *     JAAS configuration; that user owns all znodes
+ * @param sasl whether to log in with SASL, as specified in the section {@code SimulatedClient} of
+ *     the JVM's JAAS configuration; that user owns all znodes
  */
 public record ZooKeeperOptions(
     String connectString,
@@ -52,7 +52,7 @@ public record ZooKeeperOptions(
       Optional<Path> keyStorePassword) {}
 
   private static final Pattern SERVERS = Pattern.compile("[^\\s,/]+:\\d+(,[^\\s,/]+:\\d+)*");
-  private static final long LEAST_MILLIS = 100;
+  private static final long MIN_TIMEOUT_MILLIS = 100;
   private static final Duration SESSION = Duration.ofSeconds(9);
   private static final Duration CONNECT = Duration.ofSeconds(15);
 
@@ -83,10 +83,10 @@ public record ZooKeeperOptions(
   }
 
   private static void millis(String name, Duration time) {
-    if (time.toMillis() < LEAST_MILLIS || time.toMillis() > Integer.MAX_VALUE) {
+    if (time.toMillis() < MIN_TIMEOUT_MILLIS || time.toMillis() > Integer.MAX_VALUE) {
       throw new IllegalArgumentException(
           "%s of %d ms: expected %d to %d"
-              .formatted(name, time.toMillis(), LEAST_MILLIS, Integer.MAX_VALUE));
+              .formatted(name, time.toMillis(), MIN_TIMEOUT_MILLIS, Integer.MAX_VALUE));
     }
   }
 

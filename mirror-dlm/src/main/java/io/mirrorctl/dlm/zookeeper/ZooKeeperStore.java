@@ -5,7 +5,6 @@ import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.SessionLostException;
@@ -13,6 +12,7 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreCounts;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.Versions;
 import io.mirrorctl.dlm.store.Watch;
@@ -78,18 +78,18 @@ public final class ZooKeeperStore implements Store {
    * The session timeout divided by this number is the retry delay after overloaded servers have
    * throttled a request.
    */
-  private static final int PAUSES_IN_A_SESSION = 20;
+  private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
   private final SessionHandle connection;
   private final ZooKeeper session;
-  private final Root root;
+  private final RootZnode root;
   private final Function<String, List<ACL>> owner;
   private final Loop loop;
   private final WatchTable watches;
   private final CompletableFuture<ZooKeeperStore> opened = new CompletableFuture<>();
   private final List<Consumer<SessionEvent>> listeners = new CopyOnWriteArrayList<>();
-  private final Set<Asked<?>> commits = new LinkedHashSet<>();
-  private final Map<Asked<?>, Runnable> reads = new LinkedHashMap<>();
+  private final Set<PendingRequest<?>> commits = new LinkedHashSet<>();
+  private final Map<PendingRequest<?>, Runnable> reads = new LinkedHashMap<>();
   private State state = State.SUSPENDED;
   private boolean closed;
 
@@ -110,11 +110,11 @@ public final class ZooKeeperStore implements Store {
    *     the certificate, or the root is not a mirrorctl store.
    */
   public static CompletableFuture<ZooKeeperStore> connect(ZooKeeperOptions options, Loop loop) {
-    return Connecting.start(options, loop);
+    return ZooKeeperConnector.start(options, loop);
   }
 
   ZooKeeperStore(
-      SessionHandle connection, Root root, Function<String, List<ACL>> owner, Loop loop) {
+      SessionHandle connection, RootZnode root, Function<String, List<ACL>> owner, Loop loop) {
     this.connection = connection;
     this.session = connection.session();
     this.root = root;
@@ -128,7 +128,7 @@ public final class ZooKeeperStore implements Store {
    */
   CompletableFuture<ZooKeeperStore> open() {
     connection.tellTo(event -> loop.execute(() -> onEvent(event)));
-    loop.execute(this::settle);
+    loop.execute(this::sendBarrier);
     return opened;
   }
 
@@ -166,11 +166,11 @@ public final class ZooKeeperStore implements Store {
   @Override
   public CompletableFuture<Optional<Entry>> read(String path) {
     String znode = root.znode(StorePath.entry(path));
-    var asked = new Asked<Optional<Entry>>("read of " + path);
-    return repeat(asked, 1, () -> read(znode, asked));
+    var asked = new PendingRequest<Optional<Entry>>("read of " + path);
+    return submitWithRetry(asked, 1, () -> read(znode, asked));
   }
 
-  private void read(String znode, Asked<Optional<Entry>> asked) {
+  private void read(String znode, PendingRequest<Optional<Entry>> asked) {
     session.getData(
         znode,
         false,
@@ -188,9 +188,9 @@ public final class ZooKeeperStore implements Store {
    * Advances a znode to version 0 and reads it again. This is needed if another program has left
    * the znode at version -1, which no commit could check.
    */
-  private void advanceAndRead(String znode, byte[] data, Asked<Optional<Entry>> asked) {
+  private void advanceAndRead(String znode, byte[] data, PendingRequest<Optional<Entry>> asked) {
     connection.commit(
-        Parts.advanceToZero(znode, data),
+        ZooKeeperOps.advanceToZero(znode, data),
         (code, _, _) -> {
           switch (Code.get(code)) {
             case OK, BADVERSION, NONODE -> read(znode, asked);
@@ -207,8 +207,8 @@ public final class ZooKeeperStore implements Store {
   @Override
   public CompletableFuture<List<String>> children(String path) {
     String znode = root.znode(StorePath.any(path));
-    var asked = new Asked<List<String>>("children of " + path);
-    return repeat(
+    var asked = new PendingRequest<List<String>>("children of " + path);
+    return submitWithRetry(
         asked,
         1,
         () ->
@@ -223,23 +223,23 @@ public final class ZooKeeperStore implements Store {
   @Override
   public CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange) {
     StorePath.any(path);
-    var watch = new PlacedWatch(path, depth, onChange);
-    var asked = new Asked<Watch>("watch on " + path);
+    var watch = new RegisteredWatch(path, depth, onChange);
+    var asked = new PendingRequest<Watch>("watch on " + path);
     loop.hop(() -> watches.add(path, depth, watch.told));
-    return repeat(
+    return submitWithRetry(
         asked,
         0,
-        () -> watches.place(path, depth, (code, _, _) -> asked.read(code, watch, () -> watch)));
+        () -> watches.register(path, depth, (code, _, _) -> asked.read(code, watch, () -> watch)));
   }
 
-  private final class PlacedWatch implements Watch {
+  private final class RegisteredWatch implements Watch {
     private final String path;
     private final WatchDepth depth;
     private final Consumer<Change> onChange;
     private final Consumer<Change> told = this::told;
     private volatile boolean removed;
 
-    PlacedWatch(String path, WatchDepth depth, Consumer<Change> onChange) {
+    RegisteredWatch(String path, WatchDepth depth, Consumer<Change> onChange) {
       this.path = path;
       this.depth = depth;
       this.onChange = onChange;
@@ -259,7 +259,8 @@ public final class ZooKeeperStore implements Store {
     }
   }
 
-  private <T> CompletableFuture<T> repeat(Asked<T> asked, int reading, Runnable request) {
+  private <T> CompletableFuture<T> submitWithRetry(
+      PendingRequest<T> asked, int reading, Runnable request) {
     loop.hop(() -> {
       count(0, reading, 0);
       if (state == State.OVER) {
@@ -275,9 +276,9 @@ public final class ZooKeeperStore implements Store {
   }
 
   @Override
-  public CompletableFuture<CommitResult> commit(List<Op> ops) {
-    List<Op> parts = Op.checked(ops);
-    var asked = new Asked<CommitResult>("commit on " + parts.getFirst().path());
+  public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
+    List<StoreOp> parts = StoreOp.checked(ops);
+    var asked = new PendingRequest<CommitResult>("commit on " + parts.getFirst().path());
     loop.hop(() -> {
       count(1, 0, 0);
       switch (state) {
@@ -286,7 +287,7 @@ public final class ZooKeeperStore implements Store {
         case CONNECTED -> {
           commits.add(asked);
           connection.commit(
-              Parts.toZooKeeper(parts, root, owner),
+              ZooKeeperOps.toZooKeeper(parts, root, owner),
               (code, zxid, results) -> committed(asked, code, zxid, results));
         }
       }
@@ -294,22 +295,23 @@ public final class ZooKeeperStore implements Store {
     return asked.future;
   }
 
-  private void committed(Asked<CommitResult> asked, int code, long zxid, List<OpResult> results) {
+  private void committed(
+      PendingRequest<CommitResult> asked, int code, long zxid, List<OpResult> results) {
     if (code == Code.OK.intValue()) {
       asked.answer(new CommitResult.Committed(zxid));
     } else {
       Optional.ofNullable(results)
-          .flatMap(Parts::refusal)
+          .flatMap(ZooKeeperOps::refusal)
           .ifPresentOrElse(asked::answer, () -> asked.failed(code));
     }
   }
 
   /** A request that is waiting for its response. The response may arrive on any thread. */
-  private final class Asked<T> {
+  private final class PendingRequest<T> {
     private final String what;
     private final CompletableFuture<T> future = new CompletableFuture<>();
 
-    Asked(String what) {
+    PendingRequest(String what) {
       this.what = what;
     }
 
@@ -323,7 +325,7 @@ public final class ZooKeeperStore implements Store {
 
     void answer(T answer) {
       loop.execute(() -> {
-        if (isDue()) {
+        if (removeIfPending()) {
           future.complete(answer);
         }
       });
@@ -335,12 +337,13 @@ public final class ZooKeeperStore implements Store {
         switch (Code.get(code)) {
           case CONNECTIONLOSS -> suspend();
           case THROTTLEDOP -> throttled();
-          case SESSIONEXPIRED, SESSIONMOVED, AUTHFAILED, SESSIONCLOSEDREQUIRESASLAUTH -> lose();
+          case SESSIONEXPIRED, SESSIONMOVED, AUTHFAILED, SESSIONCLOSEDREQUIRESASLAUTH ->
+              onSessionLost();
           case NOAUTH -> end(Kind.USER_REFUSED, "refused: the znode has another owner", null);
           case null -> end(Kind.OTHER, "failed with code " + code, null);
           default -> {
             KeeperException cause = KeeperException.create(Code.get(code));
-            end(Kind.OTHER, "failed: " + Diagnosis.words(cause), cause);
+            end(Kind.OTHER, "failed: " + EnsembleDiagnosis.describe(cause), cause);
           }
         }
       });
@@ -351,7 +354,7 @@ public final class ZooKeeperStore implements Store {
       Runnable read = reads.get(this);
       if (read == null) {
         suspend(); // Later commits may have been applied, so this commit cannot simply be resent.
-        settleLater();
+        sendBarrierLater();
       } else {
         later(() -> {
           if (state == State.CONNECTED && reads.containsKey(this)) {
@@ -362,13 +365,13 @@ public final class ZooKeeperStore implements Store {
     }
 
     private void end(Kind kind, String how, Throwable cause) {
-      if (isDue()) {
+      if (removeIfPending()) {
         future.completeExceptionally(
             new StoreException(kind, "%s below %s %s".formatted(what, root.path(), how), cause));
       }
     }
 
-    private boolean isDue() {
+    private boolean removeIfPending() {
       return reads.remove(this) != null || commits.remove(this);
     }
 
@@ -398,9 +401,9 @@ public final class ZooKeeperStore implements Store {
   private void onEvent(WatchedEvent event) {
     if (event.getType() == EventType.None) {
       switch (event.getState()) {
-        case SyncConnected -> settle();
+        case SyncConnected -> sendBarrier();
         case Disconnected -> suspend();
-        case Expired, AuthFailed, Closed -> lose();
+        case Expired, AuthFailed, Closed -> onSessionLost();
         default -> {}
       }
     }
@@ -409,9 +412,9 @@ public final class ZooKeeperStore implements Store {
   private void suspend() {
     if (state == State.CONNECTED) {
       state = State.SUSPENDED;
-      List<Asked<?>> unanswered = List.copyOf(commits);
+      List<PendingRequest<?>> unanswered = List.copyOf(commits);
       commits.clear();
-      tell(SessionEvent.SUSPENDED);
+      notifyListeners(SessionEvent.SUSPENDED);
       unanswered.forEach(asked -> asked.fail(unknown(asked.what)));
     }
   }
@@ -420,7 +423,7 @@ public final class ZooKeeperStore implements Store {
    * Sends a check that always succeeds through the whole ensemble. After a lost connection, this
    * check precedes all other requests.
    */
-  private void settle() {
+  private void sendBarrier() {
     if (state == State.SUSPENDED) {
       int number = ++lastCheck;
       var check = org.apache.zookeeper.Op.check(root.path(), -1);
@@ -429,29 +432,29 @@ public final class ZooKeeperStore implements Store {
           (code, _, results) ->
               loop.execute(() -> {
                 if (number == lastCheck) {
-                  settled(code, results != null);
+                  onBarrierResponse(code, results != null);
                 }
               }));
     }
   }
 
-  private void settleLater() {
-    later(this::settle);
+  private void sendBarrierLater() {
+    later(this::sendBarrier);
   }
 
   private void later(Runnable task) {
-    Loop.Timer _ = loop.after(sessionTimeout().dividedBy(PAUSES_IN_A_SESSION), task);
+    Loop.Timer _ = loop.after(sessionTimeout().dividedBy(RETRIES_PER_SESSION_TIMEOUT), task);
   }
 
-  private void settled(int code, boolean answered) {
+  private void onBarrierResponse(int code, boolean answered) {
     if (Code.get(code) == Code.SESSIONEXPIRED) {
-      lose();
+      onSessionLost();
     } else if (Code.get(code) == Code.THROTTLEDOP) {
-      settleLater();
+      sendBarrierLater();
     } else if (answered && state == State.SUSPENDED) {
       state = State.CONNECTED;
       if (opened.isDone()) {
-        tell(SessionEvent.RECONNECTED);
+        notifyListeners(SessionEvent.RECONNECTED);
       } else {
         opened.complete(this);
       }
@@ -459,21 +462,21 @@ public final class ZooKeeperStore implements Store {
     }
   }
 
-  private void lose() {
+  private void onSessionLost() {
     if (state != State.OVER) {
       state = State.OVER;
       connection.close();
-      tell(SessionEvent.LOST);
+      notifyListeners(SessionEvent.LOST);
       failAll();
     }
   }
 
-  private void tell(SessionEvent event) {
+  private void notifyListeners(SessionEvent event) {
     listeners.forEach(listener -> listener.accept(event));
   }
 
   private void failAll() {
-    List<Asked<?>> failing = new ArrayList<>(commits);
+    List<PendingRequest<?>> failing = new ArrayList<>(commits);
     failing.addAll(reads.keySet());
     commits.clear();
     reads.clear();

@@ -8,15 +8,15 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.LockspaceListener;
 import io.mirrorctl.dlm.lock.LockspaceSettings;
 import io.mirrorctl.dlm.lock.Standing;
+import io.mirrorctl.dlm.message.AlternativeExchanges;
 import io.mirrorctl.dlm.message.Answer;
 import io.mirrorctl.dlm.message.Begun;
 import io.mirrorctl.dlm.message.BroadcastChannel;
 import io.mirrorctl.dlm.message.ChannelListener;
 import io.mirrorctl.dlm.message.Envelope;
-import io.mirrorctl.dlm.message.Exchanges;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
 import java.time.Duration;
@@ -56,7 +56,9 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
             });
     store = wait(ZooKeeperStore.connect(options, loop));
     var created =
-        wait(store.commit(List.of(new Op.Create(path(), Bytes.EMPTY, Op.Life.EPHEMERAL))));
+        wait(
+            store.commit(
+                List.of(new StoreOp.Create(path(), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL))));
     if (!(created instanceof CommitResult.Committed)) {
       throw new IllegalStateException("no member entry: " + created);
     }
@@ -77,7 +79,7 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
   BenchNode open(boolean sharedAck) {
     channel =
         sharedAck
-            ? Exchanges.sharedAck(lockspace, loop, LIMIT, this)
+            ? AlternativeExchanges.sharedAck(lockspace, loop, LIMIT, this)
             : BroadcastChannel.of(lockspace, loop, LIMIT, this);
     var begun = (Begun.Open) wait(channel.join().outcome());
     wait(begun.transaction().end());
@@ -111,8 +113,8 @@ final class BenchNode implements Standing, LockspaceListener, ChannelListener, A
   }
 
   @Override
-  public Op.Check check() {
-    return new Op.Check(path(), 0);
+  public StoreOp.Check check() {
+    return new StoreOp.Check(path(), 0);
   }
 
   @Override

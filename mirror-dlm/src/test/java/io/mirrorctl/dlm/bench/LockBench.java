@@ -74,7 +74,7 @@ public final class LockBench {
     for (int receivers : RECEIVERS) {
       broadcast(receivers, true);
     }
-    new Growth(ensemble, out).print();
+    new IdleCostBench(ensemble, out).print();
     out.printf(
         "Load average at end %.1f%n",
         ManagementFactory.getOperatingSystemMXBean().getSystemLoadAverage());

@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.bench;
 
 import io.mirrorctl.dlm.Locks;
 import io.mirrorctl.dlm.lock.LockMode;
-import io.mirrorctl.dlm.zookeeper.Sessions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperEnsemble;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperTestSessions;
 import java.io.PrintStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -58,7 +58,7 @@ public final class RecipesBench {
   }
 
   void print(ZooKeeperEnsemble ensemble, PrintStream out) throws Exception {
-    try (var resources = new Sessions()) {
+    try (var resources = new ZooKeeperTestSessions()) {
       for (int server = 0; server < 3; server++) {
         var curator =
             resources.also(

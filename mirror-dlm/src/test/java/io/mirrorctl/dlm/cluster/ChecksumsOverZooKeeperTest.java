@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Scrubbing;
 import io.mirrorctl.core.resync.SyncSpeed;
@@ -22,7 +22,7 @@ import org.junit.jupiter.api.io.TempDir;
 
 /** The checksum protocol between real cluster nodes. */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class ChecksumsOverZooKeeperTest {
   private static final int MIB = 1 << 20;
 

@@ -6,16 +6,16 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.ElsewhereException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.LostWrites;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.Transfer.Failed;
 import io.mirrorctl.core.block.Transfer.Outcome;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
-import io.mirrorctl.dlm.cluster.PathLooks.Outlook;
+import io.mirrorctl.dlm.cluster.PathDiagnosis.Outlook;
 import java.io.IOException;
 import java.lang.reflect.Proxy;
 import java.nio.ByteBuffer;
@@ -67,14 +67,15 @@ class ClientDeviceTest {
 
   /** No data is lost on the disks. */
   @Test
-  void aFlushThatFailsHereAndNotElsewhereIsToBeRepeatedThere() {
+  void aFlushThatFailsOnlyOnThisNodeIsToBeRetriedOnAnother() {
     outlook.complete(Outlook.ELSEWHERE);
-    assertThatThrownBy(() -> flush(IoFailure.VOLATILE_LOSS)).isInstanceOf(ElsewhereException.class);
+    assertThatThrownBy(() -> flush(IoFailure.VOLATILE_LOSS))
+        .isInstanceOf(RetryElsewhereException.class);
   }
 
   /** A repeated flush would succeed even though data was lost. */
   @Test
-  void aFlushThatFailsAsNoDiskIsReachedIsNotToBeRepeated() {
+  void aFlushThatFailsBecauseNoDiskIsReachableIsNotToBeRetried() {
     outlook.complete(Outlook.LATER);
     assertThatThrownBy(() -> flush(IoFailure.MEDIUM))
         .isInstanceOfSatisfying(
@@ -83,7 +84,7 @@ class ClientDeviceTest {
 
   /** The array reported the loss to the first flush, whose client has to wait for the response. */
   @Test
-  void aLossIsKnownToOthersWhileItIsLookedForItsReason() throws Exception {
+  void aLossIsVisibleToOtherClientsWhileItsCauseIsBeingDetermined() throws Exception {
     var disk = new SimDisk("disk", 4096);
     var device = new ClientDevice(disk, Optional.empty(), () -> outlook);
     var one = new LostWrites(device);
@@ -115,20 +116,20 @@ class ClientDeviceTest {
     startWrite(IoFailure.MEDIUM);
     assertThat(outcomes).isEmpty();
     outlook.complete(Outlook.ELSEWHERE);
-    assertThat(told()).isInstanceOf(ElsewhereException.class);
+    assertThat(told()).isInstanceOf(RetryElsewhereException.class);
     assertThat(told().failure()).isEqualTo(IoFailure.GONE);
   }
 
   @Test
-  void whatThisNodeCanDoSoonItIsTooBusyFor() {
+  void aRequestThatThisNodeCanSoonExecuteFailsAsBusy() {
     startWrite(IoFailure.MEDIUM);
     outlook.complete(Outlook.AGAIN);
-    assertThat(told()).isInstanceOf(ElsewhereException.class);
+    assertThat(told()).isInstanceOf(RetryElsewhereException.class);
     assertThat(told().failure()).isEqualTo(IoFailure.BUSY);
   }
 
   @Test
-  void whatNobodyCanDoKeepsItsError() {
+  void aRequestThatNoNodeCanExecuteKeepsItsError() {
     startWrite(IoFailure.MEDIUM);
     outlook.complete(Outlook.NOBODY);
     assertThat(told().failure()).isEqualTo(IoFailure.MEDIUM);
@@ -136,14 +137,14 @@ class ClientDeviceTest {
 
   /** Initiators retry a command in that case, whereas they give up after a medium error. */
   @Test
-  void whatFailsAsNoDiskIsReachedIsNoFaultOfTheMedium() {
+  void aFailureBecauseNoDiskIsReachableIsNotAMediumError() {
     startWrite(IoFailure.MEDIUM);
     outlook.complete(Outlook.LATER);
     assertThat(told().failure()).isEqualTo(IoFailure.GONE);
   }
 
   @Test
-  void aRequestThatIsWrongFailsAtOnce() {
+  void anInvalidRequestFailsImmediately() {
     startWrite(IoFailure.INVALID);
     assertThat(told().failure()).isEqualTo(IoFailure.INVALID);
   }

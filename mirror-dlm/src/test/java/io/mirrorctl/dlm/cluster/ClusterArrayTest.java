@@ -39,7 +39,7 @@ class ClusterArrayTest {
   }
 
   @Test
-  void theLastToLeaveSaysThatAllIsClean() throws Exception {
+  void theLastNodeToLeaveMarksTheArrayClean() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       assertThat(rig.resyncOffset(0)).isZero();
@@ -56,7 +56,7 @@ class ClusterArrayTest {
   }
 
   @Test
-  void moreNodesThanSlotsAreRefusedAndASlotThatIsGivenUpIsGivenOut() throws Exception {
+  void moreNodesThanSlotsAreRefusedAndAReleasedSlotIsReused() throws Exception {
     try (var rig = ClusterRig.start(directory, 2)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -95,7 +95,7 @@ class ClusterArrayTest {
    * too long.
    */
   @Test
-  void aNodeThatJoinsAfterAChangeGoesByIt() throws Exception {
+  void aNodeThatJoinsAfterAChangeAppliesIt() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       first.array().array().members().fail(first.member(1).name());
@@ -133,7 +133,7 @@ class ClusterArrayTest {
    * One node stops the array with bits set, and a command immediately follows on the other node.
    */
   @Test
-  void whoCatchesUpKnowsThatAnotherNodeHasStoppedTheArray() throws Exception {
+  void aNodeThatCatchesUpKnowsThatAnotherNodeHasStoppedTheArray() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);

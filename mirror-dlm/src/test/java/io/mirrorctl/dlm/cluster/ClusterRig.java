@@ -13,7 +13,7 @@ import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.dlm.lock.ForwardingStore;
 import io.mirrorctl.dlm.lock.SlotState;
@@ -21,15 +21,15 @@ import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.LongSession;
-import io.mirrorctl.dlm.zookeeper.Sessions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperTestSessions;
 import java.io.IOException;
 import java.io.RandomAccessFile;
 import java.io.UncheckedIOException;
@@ -59,7 +59,7 @@ final class ClusterRig implements AutoCloseable {
   static final int CHUNK = 64 << 10;
   static final Duration PATIENCE = GiveUp.AFTER;
 
-  /** A heartbeat whose lease lasts 3 s of {@link SteadyTime}. */
+  /** A heartbeat whose lease lasts 3 s of {@link StallTolerantClock}. */
   static final Heartbeat QUICK = new Heartbeat(100, 5, 6);
 
   private static final int FILE_BYTES = 24 << 20;
@@ -184,7 +184,7 @@ final class ClusterRig implements AutoCloseable {
 
   /** Makes the servers expire a node's session. */
   void expire(Node node) {
-    Sessions.expire(node.session, servers.connectString());
+    ZooKeeperTestSessions.expire(node.session, servers.connectString());
   }
 
   /** Starts a cluster node and assembles the array on it. */
@@ -281,7 +281,7 @@ final class ClusterRig implements AutoCloseable {
     private final List<DiskFinder.Announcement> announced = new CopyOnWriteArrayList<>();
     private volatile boolean finds = true;
     private Optional<ClusterArray> array = Optional.empty();
-    private volatile Predicate<List<Op>> delayed = _ -> false;
+    private volatile Predicate<List<StoreOp>> delayed = _ -> false;
     private final CompletableFuture<Void> delay = new CompletableFuture<>();
     private volatile Predicate<String> missed = _ -> false;
     private MemberFile.Hook firstHook = (_, _) -> {};
@@ -296,7 +296,7 @@ final class ClusterRig implements AutoCloseable {
               loop -> timeout -> connect(timeout, loop),
               ClusterNode.Judges.NONE,
               paths,
-              SteadyTime.env(),
+              StallTolerantClock.env(),
               new ClusterNode.Listener() {
                 @Override
                 public void halted(String reason) {
@@ -316,7 +316,7 @@ final class ClusterRig implements AutoCloseable {
             session = store.session();
             return new ForwardingStore(store) {
               @Override
-              public CompletableFuture<CommitResult> commit(List<Op> ops) {
+              public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
                 return delayed.test(ops)
                     ? delay.thenComposeAsync(_ -> super.commit(ops), loop)
                     : super.commit(ops);
@@ -339,7 +339,7 @@ final class ClusterRig implements AutoCloseable {
     }
 
     /** Delays the matching commits until the returned future is completed. */
-    CompletableFuture<Void> delay(Predicate<List<Op>> commits) {
+    CompletableFuture<Void> delay(Predicate<List<StoreOp>> commits) {
       delayed = commits;
       return delay;
     }

@@ -214,7 +214,7 @@ class CoherentRangeTest {
   }
 
   @Test
-  void whoWaitsHearsThatTheLockCannotBeHad() throws Exception {
+  void aWaiterIsNotifiedThatTheLockCannotBeAcquired() throws Exception {
     Client writer = new Client(LockMode.PW);
     next(LockMode.PW).answer().complete(new LockOutcome.Halted("the session is over"));
     assertThat(writer.outcome.get(GiveUp.SECONDS, TimeUnit.SECONDS))
@@ -222,7 +222,7 @@ class CoherentRangeTest {
   }
 
   @Test
-  void whoCannotGiveALockAwayAsksForNothingMore() throws Exception {
+  void aNodeThatCannotReleaseALockSendsNoMoreRequests() throws Exception {
     Asked grant = writerIn();
     grant.owner().blocking(LockMode.PW);
     Client reader = new Client(LockMode.PR).awaitWaiting();

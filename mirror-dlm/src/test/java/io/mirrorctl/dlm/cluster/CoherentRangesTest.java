@@ -76,7 +76,7 @@ class CoherentRangesTest {
   }
 
   @Test
-  void whoComesWhenAllHaveDiedNeedNotAgreeWithThem() throws Exception {
+  void aNodeThatJoinsAfterAllHaveDiedNeedNotAgreeWithThem() throws Exception {
     try (var rig = rig(4)) {
       ClusterRig.Node first = rig.node(1);
       first.write(0, 7, BLOCK);

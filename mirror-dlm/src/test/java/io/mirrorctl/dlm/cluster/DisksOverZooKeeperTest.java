@@ -10,7 +10,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -117,7 +117,8 @@ class DisksOverZooKeeperTest {
       MemberFile device = one.open(fresh);
       assertThatThrownBy(() -> one.array().add(device, false, NONE))
           .isInstanceOfSatisfying(
-              RefusedElsewhere.class, e -> assertThat(e.slot()).isEqualTo(two.array().slot()));
+              RefusedByPeerException.class,
+              e -> assertThat(e.slot()).isEqualTo(two.array().slot()));
       device.close();
       assertThat(ClusterRig.raw(fresh, 4096, 4096)).isEqualTo(new byte[4096]);
       assertThat(disks(one)).isEqualTo(disks(two)).containsExactly("member0", "member1");

@@ -15,7 +15,7 @@ import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimBlock;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -46,8 +46,8 @@ class ForeignClaimTest {
   private static List<ClaimBlock> claims(ClusterRig rig, int member) throws IOException {
     List<ClaimBlock> blocks = new ArrayList<>();
     try (BlockDevice disk = FileDevice.open(rig.files().get(member), new DeviceAccess.ReadOnly())) {
-      for (ClaimRead read : MemberMetadata.read(disk).claimArea().orElseThrow().read(disk)) {
-        if (read instanceof ClaimRead.Valid(ClaimBlock block)) {
+      for (ClaimReadResult read : MemberMetadata.read(disk).claimArea().orElseThrow().read(disk)) {
+        if (read instanceof ClaimReadResult.Valid(ClaimBlock block)) {
           blocks.add(block);
         }
       }
@@ -102,7 +102,7 @@ class ForeignClaimTest {
    */
   @Tag("slow")
   @Test
-  void aCopyOfAMemberIsNotTakenForTheDiskThatOthersUse() throws Exception {
+  void aCopyOfAMemberIsNotMistakenForTheDiskThatOthersUse() throws Exception {
     try (var rig = rig()) {
       Path member = rig.files().get(1);
       Path copy = Files.copy(member, directory.resolve("copy"));

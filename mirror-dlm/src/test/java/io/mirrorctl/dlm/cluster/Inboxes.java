@@ -11,9 +11,11 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
 
-/** A node's {@link Inbox}, for tests in other packages that send only resync windows. */
+/**
+ * A node's {@link ArrayMessageHandler}, for tests in other packages that send only resync windows.
+ */
 public final class Inboxes implements MessageListener {
-  private final Inbox inbox;
+  private final ArrayMessageHandler inbox;
 
   /**
    * Creates the inbox of an open array.
@@ -22,7 +24,7 @@ public final class Inboxes implements MessageListener {
    */
   public Inboxes(ArrayControl array, Executor io) {
     var env = new Env(Ticker.systemTicker(), InstantSource.system(), new Random(1), io, null);
-    inbox = new Inbox(null, null, env, _ -> {});
+    inbox = new ArrayMessageHandler(null, null, env, _ -> {});
     inbox.open(array);
   }
 

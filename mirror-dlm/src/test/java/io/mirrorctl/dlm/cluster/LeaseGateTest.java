@@ -38,7 +38,7 @@ class LeaseGateTest {
   }
 
   @Test
-  void whoComesAfterTheEndOfTheLeaseWaitsForItsRenewal() throws Exception {
+  void aRequestAfterLeaseExpiryWaitsForTheRenewal() throws Exception {
     gate.await();
     valid.set(false);
     var waits = waiting();
@@ -119,13 +119,13 @@ class LeaseGateTest {
   @Test
   void aNodeIsNotSilentBeforeWhatItLeftBehindHasReturned() throws Exception {
     gate.submit();
-    gate.leftBehind(1);
+    gate.abandoned(1);
     gate.returned();
     gate.end("test");
     assertThat(gate.drained().get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
-    var silent = gate.silent();
+    var silent = gate.quiescent();
     assertThat(silent).isNotDone();
-    gate.leftReturned();
+    gate.abandonedReturned();
     assertThat(silent.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
   }
 
@@ -135,13 +135,13 @@ class LeaseGateTest {
     gate.submit();
     gate.submit();
     gate.end("test");
-    var silent = gate.silent();
+    var silent = gate.quiescent();
     for (int i = 0; i < 2; i++) {
       assertThat(silent).isNotDone();
-      gate.leftBehind(1);
+      gate.abandoned(1);
       gate.returned();
       assertThat(silent).isNotDone();
-      gate.leftReturned();
+      gate.abandonedReturned();
     }
     assertThat(silent.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
   }
@@ -168,7 +168,7 @@ class LeaseGateTest {
       device.leaveBehind();
       gate.end("test");
       assertThat(gate.drained().get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
-      var silent = gate.silent();
+      var silent = gate.quiescent();
       boolean early = silent.isDone();
       answers.complete(null);
       assertThat(early).isFalse();
@@ -224,7 +224,7 @@ class LeaseGateTest {
   @Test
   void writesThatCameBackTooLateAreRemembered() {
     for (int i = 0; i < 200; i++) {
-      gate.late("a", SectorRange.ofLength(i, 1));
+      gate.reportLateWrite("a", SectorRange.ofLength(i, 1));
     }
     assertThat(gate.lateWrites())
         .hasSize(100)

@@ -98,7 +98,7 @@ final class MemberFile implements BlockDevice {
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     check();
-    if (!LeasedChange.current().map(LeasedChange::mayGoOn).orElse(true)) {
+    if (!LeasedChange.current().map(LeasedChange::mayContinue).orElse(true)) {
       throw new DeviceException(IoFailure.CLOSED, name() + ": the lease is not valid");
     }
     hook.at(offset, from.remaining());

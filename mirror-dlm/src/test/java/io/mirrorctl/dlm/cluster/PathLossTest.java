@@ -9,8 +9,8 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.ElsewhereException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -46,7 +46,8 @@ class PathLossTest {
       long events = first.status().events();
       second.member(1).fail();
 
-      assertThatThrownBy(() -> second.write(CHUNK, 2, 4096)).isInstanceOf(ElsewhereException.class);
+      assertThatThrownBy(() -> second.write(CHUNK, 2, 4096))
+          .isInstanceOf(RetryElsewhereException.class);
 
       PathLost why = awaitLost(second);
       assertThat(why.disk()).contains(second.status().members().get(1).disk());
@@ -146,13 +147,14 @@ class PathLossTest {
 
   @Tag("slow")
   @Test
-  void whoReachesNoMemberAtAllLeaves() throws Exception {
+  void aNodeThatReachesNoMemberLeaves() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       second.member(0).fail();
       second.member(1).fail();
-      assertThatThrownBy(() -> second.write(0, 1, 4096)).isInstanceOf(ElsewhereException.class);
+      assertThatThrownBy(() -> second.write(0, 1, 4096))
+          .isInstanceOf(RetryElsewhereException.class);
       var _ = awaitLost(second);
       assertThat(second.array().hasKeptAll()).as("others go on with the disks").isTrue();
       assertThatThrownBy(() -> second.read(0, 4096)).hasMessageContaining("given up");
@@ -165,7 +167,7 @@ class PathLossTest {
 
   @Tag("slow")
   @Test
-  void whoLosesItsOnlyInSyncMemberLeavesToo() throws Exception {
+  void aNodeThatLosesItsOnlyInSyncMemberLeavesToo() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
@@ -198,7 +200,8 @@ class PathLossTest {
           });
       second.write(0, 2, 4096);
       second.member(0).fail();
-      assertThatThrownBy(() -> second.write(0, 3, 4096)).isInstanceOf(ElsewhereException.class);
+      assertThatThrownBy(() -> second.write(0, 3, 4096))
+          .isInstanceOf(RetryElsewhereException.class);
       var _ = awaitLost(second);
       assertThat(second.array().hasKeptAll()).isFalse();
     }
@@ -370,7 +373,7 @@ class PathLossTest {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);
       CompletableFuture<Void> stopped = stopWithAWriteOut(rig, second, first, answer);
-      await().atMost(PATIENCE).until(() -> second.array().owing().isPresent());
+      await().atMost(PATIENCE).until(() -> second.array().diskWithOutstandingWrites().isPresent());
 
       second.die();
 

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ClusterPort.Window;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.dlm.cluster.Inbox.PeerWindows;
+import io.mirrorctl.dlm.cluster.ArrayMessageHandler.PeerWindows;
 import io.mirrorctl.dlm.message.ResyncWindows;
 import java.util.List;
 import org.junit.jupiter.api.Test;
@@ -21,7 +21,7 @@ class PeerWindowsTest {
   }
 
   private List<SectorRange> told(int slot, Window... windows) {
-    return peers.told(slot, ResyncWindows.of(List.of(windows)));
+    return peers.update(slot, ResyncWindows.of(List.of(windows)));
   }
 
   @Test

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.cluster;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -8,7 +8,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Bugs in the checksum protocol between nodes, each with the schedule that detects it. */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedChecksumProtocolBugsTest {
   private static final String SCHEDULES = "dlm.cluster.ChecksumsOverZooKeeperTest#";
 

@@ -147,7 +147,7 @@ class SharedResyncTest {
 
   /** A16. */
   @Test
-  void whoLeavesWithBitsSetIsTakenOver() throws Exception {
+  void aNodeThatLeavesWithBitsSetIsTakenOver() throws Exception {
     try (var rig = ClusterRig.start(directory, 4)) {
       ClusterRig.Node first = rig.node(1);
       ClusterRig.Node second = rig.node(2);

@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.ElsewhereException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -38,7 +38,8 @@ class ShortPathLossTest {
               }
             });
       }
-      assertThatThrownBy(() -> second.write(0, 1, 4096)).isInstanceOf(ElsewhereException.class);
+      assertThatThrownBy(() -> second.write(0, 1, 4096))
+          .isInstanceOf(RetryElsewhereException.class);
       assertThat(second.array().lost()).isNotDone();
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("in-sync", "in-sync");
@@ -68,7 +69,8 @@ class ShortPathLossTest {
               }
             });
       }
-      assertThatThrownBy(() -> second.write(0, 1, 4096)).isInstanceOf(ElsewhereException.class);
+      assertThatThrownBy(() -> second.write(0, 1, 4096))
+          .isInstanceOf(RetryElsewhereException.class);
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("in-sync", "in-sync");
     }
@@ -90,7 +92,8 @@ class ShortPathLossTest {
               second.member(1).heal();
             }
           });
-      assertThatThrownBy(() -> second.write(0, 1, 4096)).isInstanceOf(ElsewhereException.class);
+      assertThatThrownBy(() -> second.write(0, 1, 4096))
+          .isInstanceOf(RetryElsewhereException.class);
       assertThat(second.array().lost()).isNotDone();
       second.write(0, 2, 4096);
       assertThat(second.states()).containsExactly("faulty", "in-sync");

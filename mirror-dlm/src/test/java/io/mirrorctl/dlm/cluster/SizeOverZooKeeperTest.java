@@ -8,7 +8,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -58,7 +58,7 @@ class SizeOverZooKeeperTest {
       assertThat(larger).isGreaterThan(before);
       assertThatThrownBy(() -> resize(one, larger))
           .isInstanceOfSatisfying(
-              RefusedElsewhere.class,
+              RefusedByPeerException.class,
               e -> {
                 assertThat(e.slot()).isEqualTo(two.array().slot());
                 assertThat(e.reason()).contains("member1 is too small");

@@ -9,8 +9,8 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -73,7 +73,7 @@ class StaleDisksTest {
         .hasMessageContainingAll(stale + " is stale", "continued on " + current, "--run --force");
   }
 
-  private static boolean updatesRecord(List<Op> ops) {
+  private static boolean updatesRecord(List<StoreOp> ops) {
     return ops.stream().anyMatch(op -> op.path().startsWith("/in-sync/"));
   }
 
@@ -202,7 +202,7 @@ class StaleDisksTest {
     node.array().stop();
     Store store = node.node().membership().store();
     int version = store.read(path).get().orElseThrow().version();
-    store.commit(List.of(new Op.Put(path, Bytes.utf8(content), version))).get();
+    store.commit(List.of(new StoreOp.Put(path, Bytes.utf8(content), version))).get();
 
     assertThatThrownBy(() -> node.assemble(RUN, List.of(a)))
         .hasMessageContainingAll("cannot be read", "with all its disks");

@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.lock;
 
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -31,12 +31,13 @@ final class BadSweep extends ForwardingStore {
     this.bug = bug;
   }
 
-  private static boolean removes(List<Op> ops) {
-    return ops.stream().anyMatch(op -> op instanceof Op.Delete && op.path().contains("/locks/"));
+  private static boolean removes(List<StoreOp> ops) {
+    return ops.stream()
+        .anyMatch(op -> op instanceof StoreOp.Delete && op.path().contains("/locks/"));
   }
 
   @Override
-  public CompletableFuture<CommitResult> commit(List<Op> ops) {
+  public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
     if (!removes(ops)) {
       return super.commit(ops);
     }
@@ -46,31 +47,34 @@ final class BadSweep extends ForwardingStore {
           super.commit(
               ops.stream()
                   .map(op ->
-                      op instanceof Op.Put(var path, var _, var version) && path.endsWith("/view")
-                          ? new Op.Check(path, version)
+                      op instanceof StoreOp.Put(var path, var _, var version)
+                              && path.endsWith("/view")
+                          ? new StoreOp.Check(path, version)
                           : op)
                   .toList());
       case NUMBERS_BEGIN_ANEW ->
           super.commit(
               ops.stream()
-                  .map(op -> op.path().endsWith("/numbers") ? new Op.Check(LockRig.ALWAYS, 0) : op)
+                  .map(op ->
+                      op.path().endsWith("/numbers") ? new StoreOp.Check(LockRig.ALWAYS, 0) : op)
                   .toList());
     };
   }
 
-  private CompletableFuture<CommitResult> blindly(List<Op> ops) {
-    CompletableFuture<List<Op>> asked = CompletableFuture.completedFuture(List.of());
-    for (Op op : ops) {
+  private CompletableFuture<CommitResult> blindly(List<StoreOp> ops) {
+    CompletableFuture<List<StoreOp>> asked = CompletableFuture.completedFuture(List.of());
+    for (StoreOp op : ops) {
       CompletableFuture<Optional<Entry>> now =
-          op instanceof Op.Delete
+          op instanceof StoreOp.Delete
               ? read(op.path())
               : CompletableFuture.completedFuture(Optional.empty());
       asked =
           asked.thenCombine(
               now,
               (before, entry) -> {
-                List<Op> more = new ArrayList<>(before);
-                more.add(entry.isPresent() ? new Op.Delete(op.path(), entry.get().version()) : op);
+                List<StoreOp> more = new ArrayList<>(before);
+                more.add(
+                    entry.isPresent() ? new StoreOp.Delete(op.path(), entry.get().version()) : op);
                 return more;
               });
     }

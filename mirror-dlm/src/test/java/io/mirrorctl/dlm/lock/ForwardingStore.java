@@ -3,10 +3,10 @@ package io.mirrorctl.dlm.lock;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreCounts;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
@@ -24,7 +24,7 @@ public abstract class ForwardingStore implements Store {
   }
 
   @Override
-  public CompletableFuture<CommitResult> commit(List<Op> ops) {
+  public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
     return store.commit(ops);
   }
 

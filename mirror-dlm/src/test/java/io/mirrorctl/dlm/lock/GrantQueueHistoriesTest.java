@@ -19,7 +19,7 @@ import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** Tests that {@link GrantQueue} behaves like {@link ObviousDlm} in every history. */
+/** Tests that {@link GrantQueue} behaves like {@link ReferenceDlm} in every history. */
 class GrantQueueHistoriesTest {
   private static final LockMode[] MODES = LockMode.values();
   private static final int STEPS = 25;
@@ -79,7 +79,7 @@ class GrantQueueHistoriesTest {
     private final int owners;
     private final long[] lastRequest;
     private final List<LockOp> lastOp = new ArrayList<>();
-    private final ObviousDlm model = new ObviousDlm();
+    private final ReferenceDlm model = new ReferenceDlm();
     private final StringBuilder story = new StringBuilder();
     private LockRecord record = LockRecord.NEW;
     private long requests;
@@ -131,13 +131,13 @@ class GrantQueueHistoriesTest {
       lastOp.set(number, op);
       lastRequest[number] = request;
       story.append("\n%d #%d %s".formatted(number, request, op));
-      if (again && op instanceof LockOp.Ask && notDone(number, request)) {
+      if (again && op instanceof LockOp.Acquire && notDone(number, request)) {
         return;
       }
       GrantQueue.Result result = GrantQueue.apply(record, owner(number), request, op, 7);
       String expected =
           switch (op) {
-            case LockOp.Ask(LockRequest ask) ->
+            case LockOp.Acquire(LockRequest ask) ->
                 model.ask(number, request, ask.mode(), ask.noQueue(), ask.value().orElse(null));
             case LockOp.Cancel _, LockOp.Withdraw _ -> model.cancel(number, request);
             case LockOp.Unlock(Optional<Bytes> value) -> model.unlock(number, value.orElse(null));
@@ -148,12 +148,12 @@ class GrantQueueHistoriesTest {
 
     /** A refused request may be repeated only while no request is in progress. */
     private boolean notDone(int number, long request) {
-      ObviousDlm.Lkb lkb = model.find(number);
+      ReferenceDlm.Lkb lkb = model.find(number);
       return lkb != null && lkb.requested != null && lkb.lastId != request;
     }
 
     private LockOp choose(int number) {
-      ObviousDlm.Lkb lkb = model.find(number);
+      ReferenceDlm.Lkb lkb = model.find(number);
       boolean queued = lkb != null && lkb.requested != null;
       if (queued || random.nextInt(15) == 0) {
         return random.nextInt(3) == 0 ? new LockOp.Unlock(value()) : new LockOp.Cancel();
@@ -162,7 +162,8 @@ class GrantQueueHistoriesTest {
         return new LockOp.Unlock(value());
       }
       LockMode mode = MODES[random.nextInt(MODES.length)];
-      return new LockOp.Ask(new LockRequest(mode, value(), Bytes.EMPTY, random.nextInt(5) == 0));
+      return new LockOp.Acquire(
+          new LockRequest(mode, value(), Bytes.EMPTY, random.nextInt(5) == 0));
     }
 
     private Optional<Bytes> value() {
@@ -213,18 +214,18 @@ class GrantQueueHistoriesTest {
       return new TreeSet<>(granted) + "|" + converting + "|" + waiting + "|" + record.value();
     }
 
-    private static String describe(ObviousDlm model) {
+    private static String describe(ReferenceDlm model) {
       Set<String> granted =
           model.grantQueue.stream()
               .map(lkb -> lkb.owner + " " + lkb.granted + " #" + lkb.lastId)
               .collect(Collectors.toCollection(TreeSet::new));
       StringBuilder converting = new StringBuilder();
-      for (ObviousDlm.Lkb lkb : model.convertQueue) {
+      for (ReferenceDlm.Lkb lkb : model.convertQueue) {
         converting.append(
             lkb.owner + " " + lkb.granted + " " + lkb.requested + " #" + lkb.lastId + ",");
       }
       StringBuilder waiting = new StringBuilder();
-      for (ObviousDlm.Lkb lkb : model.waitQueue) {
+      for (ReferenceDlm.Lkb lkb : model.waitQueue) {
         waiting.append(lkb.owner + " " + lkb.requested + " #" + lkb.lastId + ",");
       }
       return granted

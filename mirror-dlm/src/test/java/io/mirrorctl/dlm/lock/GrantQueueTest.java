@@ -30,7 +30,7 @@ class GrantQueueTest {
   }
 
   private Outcome ask(Owner owner, LockRequest request) {
-    return apply(owner, new LockOp.Ask(request));
+    return apply(owner, new LockOp.Acquire(request));
   }
 
   private Outcome apply(Owner owner, LockOp op) {
@@ -145,7 +145,7 @@ class GrantQueueTest {
       for (LockMode to : LockMode.values()) {
         assertThat(GrantQueue.writes(from, to))
             .as("%s to %s", from, to)
-            .isEqualTo(ObviousDlm.stores(from, to));
+            .isEqualTo(ReferenceDlm.stores(from, to));
       }
     }
   }
@@ -201,7 +201,7 @@ class GrantQueueTest {
   }
 
   @Test
-  void aSecondRequestWhileOneIsUnderWayIsABug() {
+  void aSecondRequestWhileOneIsInProgressIsABug() {
     ask(A, EX);
     ask(B, PR);
     assertThatThrownBy(() -> ask(B, EX)).isInstanceOf(AssertionError.class);
@@ -213,9 +213,10 @@ class GrantQueueTest {
     ask(B, CR);
     ask(C, NL);
     ask(C, EX);
-    assertThat(Blocking.by(A, record).map(Blocking.Wanted::mode)).contains(EX);
-    assertThat(Blocking.by(C, record)).isEmpty();
+    assertThat(LockConflicts.strongestBlockedBy(A, record).map(LockConflicts.Wanted::mode))
+        .contains(EX);
+    assertThat(LockConflicts.strongestBlockedBy(C, record)).isEmpty();
     LockRecord.Entry waiting = record.of(C).orElseThrow();
-    assertThat(Blocking.of(waiting, record)).containsExactlyInAnyOrder(A, B);
+    assertThat(LockConflicts.of(waiting, record)).containsExactlyInAnyOrder(A, B);
   }
 }

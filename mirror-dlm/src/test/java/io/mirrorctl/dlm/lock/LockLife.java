@@ -17,7 +17,7 @@ public final class LockLife implements BiFunction<String, Long, String> {
     try {
       List<String> complaints =
           kind.equals(LONG)
-              ? new LongLives(seed, UnaryOperator.identity()).run(40)
+              ? new LockChurnSimulation(seed, UnaryOperator.identity()).run(40)
               : new LockSimulation(seed, UnaryOperator.identity()).run();
       return complaints.isEmpty() ? null : complaints.getFirst();
     } catch (AssertionError e) {

@@ -36,7 +36,7 @@ public final class LockRecords {
   /** Requests a mode. */
   public Outcome ask(int slot, String resource, LockRequest request) {
     var result =
-        GrantQueue.apply(of(resource), owner(slot), ++requests, new LockOp.Ask(request), 0);
+        GrantQueue.apply(of(resource), owner(slot), ++requests, new LockOp.Acquire(request), 0);
     records.put(resource, result.record());
     return Outcome.valueOf(result.outcome().name());
   }
@@ -75,7 +75,9 @@ public final class LockRecords {
 
   /** Returns the number of the request that this owner's mode blocks, or 0 if there is none. */
   public long heldUp(int slot, String resource) {
-    return Blocking.by(owner(slot), of(resource)).map(Blocking.Wanted::request).orElse(0L);
+    return LockConflicts.strongestBlockedBy(owner(slot), of(resource))
+        .map(LockConflicts.Wanted::request)
+        .orElse(0L);
   }
 
   /** Describes two owners with incompatible modes, if there are any (invariant I8). */

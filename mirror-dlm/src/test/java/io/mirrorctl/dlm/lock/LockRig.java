@@ -7,8 +7,8 @@ import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -37,13 +37,13 @@ final class LockRig {
   final List<RigNode> nodes = new ArrayList<>();
 
   /** Wraps the store that the lock manager uses. */
-  UnaryOperator<Store> between = UnaryOperator.identity();
+  UnaryOperator<Store> storeWrapper = UnaryOperator.identity();
 
   /** The requested session timeout. */
   Duration session = Duration.ofSeconds(10);
 
   /** The maximum delay before a node learns that the cluster's view has changed. */
-  Duration slowestNews = Duration.ZERO;
+  Duration maxNotificationDelay = Duration.ZERO;
 
   private final MemoryStore membership;
   private final Set<Long> view = new HashSet<>();
@@ -54,7 +54,9 @@ final class LockRig {
     simulation = new Simulation(seed);
     servers = new MemoryServers(simulation);
     membership = servers.connect(simulation.node("membership"), Duration.ofDays(1));
-    await(membership.commit(List.of(new Op.Create(ALWAYS, Bytes.EMPTY, Op.Life.PERSISTENT))));
+    await(
+        membership.commit(
+            List.of(new StoreOp.Create(ALWAYS, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))));
   }
 
   /** Returns a value block in which every byte has the given value. */
@@ -106,7 +108,7 @@ final class LockRig {
     Set<Long> now = Set.copyOf(view);
     long next = nextIncarnation;
     for (RigNode node : nodes) {
-      long late = simulation.random().nextLong(slowestNews.toNanos() + 1);
+      long late = simulation.random().nextLong(maxNotificationDelay.toNanos() + 1);
       node.newsAt = Math.max(node.newsAt, simulation.nanos() + late);
       simulation.after(
           Duration.ofNanos(node.newsAt - simulation.nanos()),
@@ -157,8 +159,9 @@ final class LockRig {
       rig.await(
           store.commit(
               List.of(
-                  new Op.Create(path(), Bytes.EMPTY, Op.Life.EPHEMERAL),
-                  new Op.Create("/aware-" + number, Bytes.EMPTY, Op.Life.EPHEMERAL))));
+                  new StoreOp.Create(path(), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL),
+                  new StoreOp.Create(
+                      "/aware-" + number, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL))));
     }
 
     CompletableFuture<JoinOutcome> join(LockspaceSettings settings) {
@@ -167,7 +170,7 @@ final class LockRig {
 
     CompletableFuture<JoinOutcome> join(LockspaceSettings settings, LockspaceListener listener) {
       return Lockspace.join(
-          new Lockspace.Node(rig.between.apply(store), node.loop(), node.env(), this),
+          new Lockspace.Node(rig.storeWrapper.apply(store), node.loop(), node.env(), this),
           "space",
           settings,
           listener);
@@ -183,7 +186,7 @@ final class LockRig {
 
     /** Ejects this node. Its commits fail from the moment the returned future completes. */
     CompletableFuture<CommitResult> poison() {
-      return rig.membership.commit(List.of(new Op.Put(path(), Bytes.utf8("poison"), 0)));
+      return rig.membership.commit(List.of(new StoreOp.Put(path(), Bytes.utf8("poison"), 0)));
     }
 
     LockOutcome convert(Lock lock, LockRequest request) {
@@ -209,8 +212,8 @@ final class LockRig {
     }
 
     @Override
-    public Op.Check check() {
-      return new Op.Check(path(), 0);
+    public StoreOp.Check check() {
+      return new StoreOp.Check(path(), 0);
     }
 
     @Override

@@ -28,7 +28,7 @@ final class LockSimulation {
 
   private static final Duration BUSY_TIME = Duration.ofSeconds(12);
   private static final Duration LONG = Duration.ofMinutes(2);
-  private static final int MOST_NODES = 5;
+  private static final int MAX_NODES = 5;
 
   private final long seed;
   private final LockRig rig;
@@ -40,9 +40,9 @@ final class LockSimulation {
   LockSimulation(long seed, UnaryOperator<Store> between) {
     this.seed = seed;
     rig = new LockRig(seed);
-    rig.between = between;
+    rig.storeWrapper = between;
     rig.session = Duration.ofSeconds(3);
-    rig.slowestNews = Duration.ofMillis(200);
+    rig.maxNotificationDelay = Duration.ofMillis(200);
     random = rig.simulation.random();
   }
 
@@ -186,7 +186,7 @@ final class LockSimulation {
       }
       case 7 -> rig.servers.expire(store.sessionId());
       default -> {
-        if (alive.size() < MOST_NODES) {
+        if (alive.size() < MAX_NODES) {
           begin();
         }
       }

@@ -82,7 +82,7 @@ class LockSimulationTest {
 
   @Tag("nightly")
   @Test
-  void everyPromiseIsKeptInAHundredThousandLives() {
+  void everyGuaranteeHoldsInAHundredThousandRuns() {
     all(LongStream.range(1_500, 100_000));
   }
 }

@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -46,24 +46,26 @@ class LockVersionOverflowTest {
     }
 
     @Override
-    public CompletableFuture<CommitResult> commit(List<Op> ops) {
-      return super.commit(Op.checked(ops).stream().map(this::unshift).toList());
+    public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
+      return super.commit(StoreOp.checked(ops).stream().map(this::unshift).toList());
     }
 
-    private Op unshift(Op op) {
+    private StoreOp unshift(StoreOp op) {
       return switch (op) {
-        case Op.Check(var path, var version) -> new Op.Check(path, shift(path, version, -1));
-        case Op.Put(var path, var data, var version) ->
-            new Op.Put(path, data, shift(path, version, -1));
-        case Op.Delete(var path, var version) -> new Op.Delete(path, shift(path, version, -1));
-        case Op.Create create -> create;
+        case StoreOp.Check(var path, var version) ->
+            new StoreOp.Check(path, shift(path, version, -1));
+        case StoreOp.Put(var path, var data, var version) ->
+            new StoreOp.Put(path, data, shift(path, version, -1));
+        case StoreOp.Delete(var path, var version) ->
+            new StoreOp.Delete(path, shift(path, version, -1));
+        case StoreOp.Create create -> create;
       };
     }
   }
 
   private void startAt(String entry, int version) {
     offsets.put("/lockspaces/space/" + entry, Integer.toUnsignedLong(version));
-    rig.between = ShiftedStore::new;
+    rig.storeWrapper = ShiftedStore::new;
   }
 
   @ParameterizedTest

@@ -24,7 +24,7 @@ import java.util.function.Consumer;
  */
 final class LockWorker implements LockspaceListener {
   private static final LockMode[] MODES = LockMode.values();
-  private static final Duration PATIENCE = Duration.ofSeconds(2);
+  private static final Duration TIMEOUT = Duration.ofSeconds(2);
 
   /** The node incarnation on which a worker runs. */
   interface Home {
@@ -228,7 +228,7 @@ final class LockWorker implements LockspaceListener {
       Lock any = steps.getFirst().lock();
       home.loop()
           .after(
-              PATIENCE,
+              TIMEOUT,
               () -> {
                 if (!run.isDone()) {
                   any.cancel();

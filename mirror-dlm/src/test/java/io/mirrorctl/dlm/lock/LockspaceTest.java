@@ -15,7 +15,7 @@ import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
@@ -69,11 +69,11 @@ class LockspaceTest {
   @Test
   void nothingIsHeldAnyMoreWhenAnotherNodeMayHaveIt() {
     List<Lock> given = new ArrayList<>();
-    rig.between =
+    rig.storeWrapper =
         store ->
             new ForwardingStore(store) {
               @Override
-              public CompletableFuture<CommitResult> commit(List<Op> ops) {
+              public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
                 return super.commit(ops)
                     .thenApply(result -> {
                       assertThat(given).allMatch(lock -> lock.granted().orElse(NL) == NL);
@@ -100,7 +100,7 @@ class LockspaceTest {
   }
 
   @Test
-  void whoAsksAfterTheEndIsAnsweredWithoutTheLoop() {
+  void aRequestAfterTheEndCompletesWithoutTheLoop() {
     RigNode a = rig.member();
     Lock lock = a.lockspace.lock("r");
     a.grant(lock, EX);
@@ -119,7 +119,7 @@ class LockspaceTest {
   /** Returns a switch that, once set, stops change notifications to the nodes. */
   private AtomicBoolean deaf() {
     AtomicBoolean deaf = new AtomicBoolean();
-    rig.between =
+    rig.storeWrapper =
         store ->
             new ForwardingStore(store) {
               @Override
@@ -151,7 +151,7 @@ class LockspaceTest {
   }
 
   @Test
-  void whoCatchesUpKnowsWhoHasComeAndGoneBeforeItHearsOfThat() {
+  void aNodeThatCatchesUpSeesJoinsAndLeavesBeforeItIsNotified() {
     AtomicBoolean deaf = deaf();
     RigNode a = rig.member();
     RigNode b = rig.member();
@@ -177,7 +177,7 @@ class LockspaceTest {
     String view = new LockspaceZnodes("space").view();
     Optional<Entry> before = rig.servers.peek(view);
     rig.await(a.lockspace.leave(Lockspace.Leaving.CLEAN));
-    rig.between =
+    rig.storeWrapper =
         store ->
             new ForwardingStore(store) {
               private boolean behind = true;
@@ -190,7 +190,7 @@ class LockspaceTest {
               }
 
               @Override
-              public CompletableFuture<CommitResult> commit(List<Op> ops) {
+              public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
                 behind = false;
                 return super.commit(ops);
               }
@@ -247,7 +247,7 @@ class LockspaceTest {
   }
 
   @Test
-  void whoHearsOfSlotsIsTakenForOneWhoTakesThemOver() {
+  void aNodeThatListensForSlotsIsAssumedToTakeThemOver() {
     assertThat(new LockspaceListener() {}.takesOver()).isFalse();
     assertThat(rig.node().takesOver()).isTrue();
   }
@@ -270,7 +270,7 @@ class LockspaceTest {
   }
 
   @Test
-  void whoJoinsWhenAllHaveDiedPurgesThemFirst() {
+  void aNodeThatJoinsAfterAllHaveDiedPurgesThemFirst() {
     LockspaceSettings two = new LockspaceSettings(2, Map.of());
     RigNode a = rig.node();
     RigNode b = rig.node();
@@ -286,7 +286,7 @@ class LockspaceTest {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void theSettingsOfWhoIsNotThereAnyMoreDoNotCount(boolean theyDied) {
+  void theSettingsOfFormerMembersAreIgnored(boolean theyDied) {
     RigNode a = rig.member();
     RigNode b = rig.member();
     if (theyDied) {
@@ -309,7 +309,7 @@ class LockspaceTest {
   }
 
   @Test
-  void theHolderIsToldWhichModeIsWanted() {
+  void theHolderIsNotifiedOfTheRequestedMode() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     RigNode c = rig.member();
@@ -342,7 +342,7 @@ class LockspaceTest {
 
   /** R12: a request is refused on the basis of outdated state. */
   @Test
-  void noQueueIsAnsweredWithTheTruthNotWithWhatIsRemembered() {
+  void aNoQueueRequestUsesTheCurrentRecordNotTheCachedOne() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     Lock ours = a.lockspace.lock("r");
@@ -388,7 +388,7 @@ class LockspaceTest {
   }
 
   @Test
-  void aDeathIsToldInOrderAndItsLocksAreFree() {
+  void aDeathIsReportedInOrderAndItsLocksAreReleased() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     RigNode c = rig.member();
@@ -418,7 +418,7 @@ class LockspaceTest {
   }
 
   @Test
-  void aTakeoverUnderWayIsAnsweredWhenItsNodeLeaves() {
+  void aTakeoverInProgressCompletesWhenItsNodeLeaves() {
     for (long seed = 0; seed < 20; seed++) {
       LockRig world = new LockRig(seed);
       RigNode a = world.member();
@@ -487,7 +487,7 @@ class LockspaceTest {
   }
 
   @Test
-  void whoLeavesIsNotMourned() {
+  void aNodeThatLeavesIsNotTreatedAsDead() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     Lock theirs = b.lockspace.lock("r");
@@ -610,7 +610,7 @@ class LockspaceTest {
   }
 
   @Test
-  void theTableTellsWhoHoldsAndWhoWaitsForWhom() {
+  void theTableShowsHoldersAndWaiters() {
     RigNode a = rig.member();
     RigNode b = rig.member();
     a.grant(a.lockspace.lock("r"), LockRequest.to(CR).noting(Bytes.utf8("hello")));

@@ -34,7 +34,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class RealNodesTest {
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static final int PROCESSES = 3;
   private static final int NODES_EACH = 2;
 
@@ -203,7 +203,7 @@ class RealNodesTest {
         Optional<String> end =
             reading
                 .completeOnTimeout(
-                    Optional.of("takes too long"), PATIENCE.toSeconds(), TimeUnit.SECONDS)
+                    Optional.of("takes too long"), TIMEOUT.toSeconds(), TimeUnit.SECONDS)
                 .join();
         assertThat(end).as("end of a child that said%n%s", String.join("\n", words)).isEmpty();
       } finally {

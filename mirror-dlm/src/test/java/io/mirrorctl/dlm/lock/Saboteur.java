@@ -4,9 +4,9 @@ import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.ArrayList;
@@ -43,14 +43,14 @@ final class Saboteur extends ForwardingStore {
   }
 
   @Override
-  public CompletableFuture<CommitResult> commit(List<Op> ops) {
-    List<Op> left = new ArrayList<>();
-    for (Op op : ops) {
+  public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
+    List<StoreOp> left = new ArrayList<>();
+    for (StoreOp op : ops) {
       boolean isView = op.path().endsWith("/view");
       switch (op) {
-        case Op.Check _ when bug == Bug.NO_VIEW_CHECK && isView -> left.add(nothing());
-        case Op.Check _ when bug == Bug.NO_STANDING_CHECK && !isView -> left.add(nothing());
-        case Op.Put put when bug == Bug.VALUES_STAY_VALID && !isView -> left.add(valid(put));
+        case StoreOp.Check _ when bug == Bug.NO_VIEW_CHECK && isView -> left.add(nothing());
+        case StoreOp.Check _ when bug == Bug.NO_STANDING_CHECK && !isView -> left.add(nothing());
+        case StoreOp.Put put when bug == Bug.VALUES_STAY_VALID && !isView -> left.add(valid(put));
         default -> left.add(op);
       }
     }
@@ -63,15 +63,15 @@ final class Saboteur extends ForwardingStore {
   /**
    * Returns an operation that always succeeds, so that the other operations keep their positions.
    */
-  private static Op nothing() {
-    return new Op.Check(LockRig.ALWAYS, 0);
+  private static StoreOp nothing() {
+    return new StoreOp.Check(LockRig.ALWAYS, 0);
   }
 
-  private static Op valid(Op.Put put) {
+  private static StoreOp valid(StoreOp.Put put) {
     try {
       LockRecord record = LockRecordCodec.decode(put.data());
       ValueBlock value = new ValueBlock(record.value().content(), true);
-      return new Op.Put(
+      return new StoreOp.Put(
           put.path(),
           LockRecordCodec.encode(new LockRecord(record.generation(), value, record.entries())),
           put.version());
@@ -80,20 +80,20 @@ final class Saboteur extends ForwardingStore {
     }
   }
 
-  private CompletableFuture<CommitResult> blindly(List<Op> ops) {
-    CompletableFuture<List<Op>> asked = CompletableFuture.completedFuture(List.of());
-    for (Op op : ops) {
+  private CompletableFuture<CommitResult> blindly(List<StoreOp> ops) {
+    CompletableFuture<List<StoreOp>> asked = CompletableFuture.completedFuture(List.of());
+    for (StoreOp op : ops) {
       boolean isRecord = op.path().contains("/locks/");
       asked =
           asked.thenCombine(
-              isRecord && op instanceof Op.Put
+              isRecord && op instanceof StoreOp.Put
                   ? read(op.path())
                   : CompletableFuture.completedFuture(Optional.<Entry>empty()),
               (before, entry) -> {
-                List<Op> more = new ArrayList<>(before);
+                List<StoreOp> more = new ArrayList<>(before);
                 more.add(
-                    op instanceof Op.Put put && entry.isPresent()
-                        ? new Op.Put(put.path(), put.data(), entry.get().version())
+                    op instanceof StoreOp.Put put && entry.isPresent()
+                        ? new StoreOp.Put(put.path(), put.data(), entry.get().version())
                         : op);
                 return more;
               });

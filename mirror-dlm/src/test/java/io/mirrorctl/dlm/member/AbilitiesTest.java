@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.simulation.MemoryPeers;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
@@ -33,7 +33,10 @@ class AbilitiesTest {
   }
 
   private void create(String path, String text) {
-    var _ = done(store.commit(List.of(new Op.Create(path, Bytes.utf8(text), Op.Life.PERSISTENT))));
+    var _ =
+        done(
+            store.commit(
+                List.of(new StoreOp.Create(path, Bytes.utf8(text), StoreOp.Lifetime.PERSISTENT))));
   }
 
   private Incarnation member(int node, String parameter) {
@@ -49,8 +52,8 @@ class AbilitiesTest {
     Incarnation current = member(1, "parameter mirrorctl.cut yes\n");
     Incarnation released = member(2, "");
 
-    assertThat(done(Roll.knowsCut(store, current))).isTrue();
-    assertThat(done(Roll.knowsCut(store, released))).isFalse();
-    assertThat(done(Roll.knowsCut(store, new Incarnation(3, 7)))).isFalse();
+    assertThat(done(ClusterRoster.knowsCut(store, current))).isTrue();
+    assertThat(done(ClusterRoster.knowsCut(store, released))).isFalse();
+    assertThat(done(ClusterRoster.knowsCut(store, new Incarnation(3, 7)))).isFalse();
   }
 }

@@ -91,7 +91,7 @@ class KeepingUpTest {
   }
 
   @Test
-  void whoLeavesBeforeAllHaveSettledBeginsTheRegroupAgain() {
+  void aNodeThatLeavesBeforeAllHaveSettledRestartsTheRegroup() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     simulation.run(Duration.ofSeconds(1));
@@ -127,7 +127,7 @@ class KeepingUpTest {
   }
 
   @Test
-  void whoSurvivesTheOwnerOfTheQuorumWaitsForNoEqualiser() {
+  void aNodeThatSurvivesTheQuorumOwnerWaitsForNoEqualiser() {
     SimulatedMember one = member(1).joinNow();
     SimulatedMember two = member(2).joinNow();
     assertThat(one.answer(one.membership().setQuorumOwner(1, Wait.FOR_REGROUP)).status())
@@ -139,7 +139,7 @@ class KeepingUpTest {
   }
 
   @Test
-  void whoGaveUpTheQuorumAndGotNoAnswerFindsItDone() {
+  void aNodeThatReleasedTheQuorumDetectsSuccessDespiteALostResponse() {
     SimulatedMember one = member(1).joinNow();
     one.answer(one.membership().setQuorumOwner(1, Wait.FOR_REGROUP));
     one.store().loseAnswer(1, Fate.DONE);

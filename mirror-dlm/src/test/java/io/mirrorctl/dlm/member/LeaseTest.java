@@ -34,7 +34,7 @@ class LeaseTest {
 
   @BeforeEach
   void fix() {
-    lease.fix(LENGTH);
+    lease.setLength(LENGTH);
   }
 
   private void pass(Duration time) {
@@ -96,7 +96,7 @@ class LeaseTest {
   }
 
   @Test
-  void afterTheEndForGoodARenewalChangesNothing() {
+  void aRenewalHasNoEffectAfterTheLeaseHasEndedPermanently() {
     lease.renewed(lease.now());
     lease.end();
     lease.renewed(lease.now());

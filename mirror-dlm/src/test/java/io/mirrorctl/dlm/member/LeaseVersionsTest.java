@@ -7,8 +7,8 @@ import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.List;
 import org.junit.jupiter.api.BeforeEach;
@@ -26,21 +26,22 @@ class LeaseVersionsTest {
   private final Store store =
       new MemoryServers(simulation).patient().connect(node, Duration.ofMinutes(1));
   private final LeaseVersions versions =
-      new LeaseVersions(store, new OwnLoop(node.loop(), _ -> {}), node.env().ticker(), () -> {});
+      new LeaseVersions(
+          store, new GuardedLoop(node.loop(), _ -> {}), node.env().ticker(), () -> {});
 
   @BeforeEach
   void observeOneRenewal() {
     for (int end = LEASE.indexOf('/', 1); end > 0; end = LEASE.indexOf('/', end + 1)) {
-      commit(new Op.Create(LEASE.substring(0, end), Bytes.EMPTY, Op.Life.PERSISTENT));
+      commit(new StoreOp.Create(LEASE.substring(0, end), Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT));
     }
-    commit(new Op.Create(LEASE, Bytes.EMPTY, Op.Life.EPHEMERAL));
+    commit(new StoreOp.Create(LEASE, Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
     versions.read(PEER);
-    commit(new Op.Put(LEASE, Bytes.EMPTY, 0));
+    commit(new StoreOp.Put(LEASE, Bytes.EMPTY, 0));
     versions.renewed(PEER);
     simulation.run(OUTAGE);
   }
 
-  private void commit(Op op) {
+  private void commit(StoreOp op) {
     var result = store.commit(List.of(op));
     simulation.run(STEP);
     assertThat(result.resultNow()).isInstanceOf(CommitResult.Committed.class);
@@ -60,14 +61,14 @@ class LeaseVersionsTest {
 
   @Test
   void aMissedRenewalRestartsTheWait() {
-    commit(new Op.Put(LEASE, Bytes.EMPTY, 1));
+    commit(new StoreOp.Put(LEASE, Bytes.EMPTY, 1));
 
     assertThat(ageAfterReconnecting()).as("lease age").isLessThanOrEqualTo(STEP);
   }
 
   @Test
   void aDeletedEntryProvesNothing() {
-    commit(new Op.Delete(LEASE, 1));
+    commit(new StoreOp.Delete(LEASE, 1));
 
     assertThat(ageAfterReconnecting()).as("lease age").isZero();
   }

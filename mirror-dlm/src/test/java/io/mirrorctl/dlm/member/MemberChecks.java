@@ -6,7 +6,7 @@ import io.mirrorctl.dlm.member.View.Accusation;
 import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
@@ -48,14 +48,14 @@ final class MemberChecks {
   private final MemoryServers servers;
   private final List<WorldMember> members;
   private final Map<Incarnation, Long> sessions = new HashMap<>();
-  private final List<View.News> news = new ArrayList<>();
-  private final Map<WorldMember, List<View.News>> told = new HashMap<>();
+  private final List<View.MemberEvent> news = new ArrayList<>();
+  private final Map<WorldMember, List<View.MemberEvent>> told = new HashMap<>();
   private final Map<Long, Set<Incarnation>> dead = new HashMap<>();
   private final Map<WorldMember, Set<String>> passed = new HashMap<>();
   private View view = View.EMPTY;
   private final Set<Incarnation> left = new HashSet<>();
   private final Map<Long, List<Incarnation>> settling = new HashMap<>();
-  private final Slowness slowness;
+  private final SlownessOracle slowness;
   private boolean newViewSince;
   private final Set<Incarnation> fenced = new HashSet<>();
   private final Set<Integer> vouched = new HashSet<>();
@@ -67,7 +67,7 @@ final class MemberChecks {
     this.simulation = simulation;
     this.servers = servers;
     this.members = members;
-    slowness = new Slowness(simulation);
+    slowness = new SlownessOracle(simulation);
     servers.onCommit(this::committed);
   }
 
@@ -90,12 +90,12 @@ final class MemberChecks {
   // Commits
 
   private void committed(MemoryServers.Done done) {
-    for (Op op : done.ops()) {
+    for (StoreOp op : done.ops()) {
       if (op.path().equals(MembershipZnodes.FENCING)) {
         fencingRequired = isFencingRequired();
       }
       switch (op) {
-        case Op.Create create ->
+        case StoreOp.Create create ->
             MembershipZnodes.below(MembershipZnodes.NODES, create.path())
                 .ifPresent(id -> {
                   check(
@@ -103,7 +103,7 @@ final class MemberChecks {
                       "incarnation given out twice: " + id);
                   slowness.renewed(id);
                 });
-        case Op.Put put -> {
+        case StoreOp.Put put -> {
           MembershipZnodes.below(MembershipZnodes.LEASES, put.path())
               .ifPresent(id -> {
                 check(sessions.get(id) == done.session(), "renewed by another process: " + id);
@@ -118,7 +118,7 @@ final class MemberChecks {
             changed(read(servers.peek(MembershipZnodes.VIEW).orElseThrow()), done.session());
           }
         }
-        case Op.Check _, Op.Delete _ -> {}
+        case StoreOp.Check _, StoreOp.Delete _ -> {}
       }
     }
   }
@@ -132,7 +132,7 @@ final class MemberChecks {
     }
   }
 
-  private void ejected(Incarnation victim, Op.Put poisoned) {
+  private void ejected(Incarnation victim, StoreOp.Put poisoned) {
     try {
       String why =
           MemberRecord.decode(poisoned.path(), poisoned.data()).poison().orElse("no reason");
@@ -338,10 +338,10 @@ final class MemberChecks {
         });
   }
 
-  private static List<View.News> ownNews(ViewMember member, View next) {
+  private static List<View.MemberEvent> ownNews(ViewMember member, View next) {
     boolean joined =
         next.news().stream()
-            .anyMatch(n -> n.kind() == View.News.Kind.UP && n.id().equals(member.id()));
+            .anyMatch(n -> n.kind() == View.MemberEvent.Kind.UP && n.id().equals(member.id()));
     return next.news().stream()
         .dropWhile(item -> joined && !item.id().equals(member.id()))
         .toList();
@@ -367,8 +367,8 @@ final class MemberChecks {
     }
   }
 
-  void told(WorldMember who, View.News item) {
-    if (item.kind() != View.News.Kind.UP) {
+  void told(WorldMember who, View.MemberEvent item) {
+    if (item.kind() != View.MemberEvent.Kind.UP) {
       leaseIsOver(item.id(), who.toString());
     }
     told.computeIfAbsent(who, _ -> new ArrayList<>()).add(item);
@@ -396,8 +396,8 @@ final class MemberChecks {
           "%s and %s may write".formatted(who, other));
       if (who.mayWrite() && other.mayWrite()) {
         check(
-            goesBy(who).equals(goesBy(other)),
-            "%s writes by %s, %s by %s".formatted(who, goesBy(who), other, goesBy(other)));
+            viewOf(who).equals(viewOf(other)),
+            "%s writes by %s, %s by %s".formatted(who, viewOf(who), other, viewOf(other)));
       }
     }
   }
@@ -406,7 +406,7 @@ final class MemberChecks {
    * Returns the incarnations in the view that a member uses. Some members may already have seen
    * that others have left.
    */
-  private Set<Long> goesBy(WorldMember who) {
+  private Set<Long> viewOf(WorldMember who) {
     Set<Long> incarnations = new TreeSet<>(who.membership().standing().view());
     left.forEach(id -> incarnations.remove(id.number()));
     return incarnations;
@@ -419,7 +419,7 @@ final class MemberChecks {
   }
 
   /** Returns whether I/O is running on all live nodes, except where a pause is unavoidable. */
-  boolean ioGoesOn() {
+  boolean isIoRunning() {
     boolean settling = view.stage() == Stage.SETTLE || view.reached() == Stage.SETTLE;
     return (settling && !view.stable())
         || members.stream()
@@ -452,7 +452,7 @@ final class MemberChecks {
     told.forEach(this::sameOrder);
   }
 
-  private void sameOrder(WorldMember who, List<View.News> heard) {
+  private void sameOrder(WorldMember who, List<View.MemberEvent> heard) {
     int start = news.indexOf(heard.getFirst());
     check(
         start >= 0

@@ -5,7 +5,7 @@ import io.mirrorctl.dlm.member.Membership.Wait;
 import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.MemoryStore;
 import io.mirrorctl.dlm.simulation.Simulation;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -19,7 +19,7 @@ import java.util.SplittableRandom;
  * invariants.
  */
 final class MemberWorld {
-  private static final int MOST_NODES = 4;
+  private static final int MAX_NODES = 4;
   private static final Duration TROUBLE = Duration.ofSeconds(60);
   private static final Duration PEACE = Duration.ofMinutes(5);
 
@@ -61,7 +61,7 @@ final class MemberWorld {
     random = simulation.random();
     servers = new MemoryServers(simulation);
     checks = new MemberChecks(simulation, servers, members);
-    nodes = random.nextInt(2, MOST_NODES + 1);
+    nodes = random.nextInt(2, MAX_NODES + 1);
     // A small margin cannot mask timing bugs.
     ioMargin = Duration.ofMillis(random.nextBoolean() ? 1_000 : 1);
     stubborn = random.nextInt(3) == 0;
@@ -86,7 +86,7 @@ final class MemberWorld {
     wake();
     if (stubborn) {
       simulation.run(Duration.ofSeconds(60));
-      boolean goesOn = simulation.runUntil(checks::ioGoesOn, PEACE);
+      boolean goesOn = simulation.runUntil(checks::isIoRunning, PEACE);
       checks.check(
           goesOn, "the survivors' I/O is held while a death is not sure: " + checks.view());
     }
@@ -182,13 +182,13 @@ final class MemberWorld {
    * Returns the earlier incarnations of a node, which the next incarnation knows if the process has
    * survived.
    */
-  private PastLives past(int number) {
+  private PastIncarnations past(int number) {
     return members.reversed().stream()
         .filter(m -> m.number() == number)
         .findFirst()
         .filter(m -> !m.node().isKilled())
         .map(WorldMember::past)
-        .orElseGet(PastLives::new);
+        .orElseGet(PastIncarnations::new);
   }
 
   private WorldMember any() {
@@ -264,7 +264,8 @@ final class MemberWorld {
   private void stallAtRenewal(MemoryServers.Done done) {
     boolean renewal =
         done.ops().stream()
-            .anyMatch(op -> op instanceof Op.Put && op.path().startsWith(MembershipZnodes.LEASES));
+            .anyMatch(
+                op -> op instanceof StoreOp.Put && op.path().startsWith(MembershipZnodes.LEASES));
     stallsNext
         .filter(_ -> renewal)
         .filter(victim -> victim.store().filter(s -> s.sessionId() == done.session()).isPresent())

@@ -33,7 +33,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class MembershipEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
 
   /** Gives a session timeout of 8 s, so that no session expires if the machine stalls for 5 s. */
   private static final Heartbeat FAST = new Heartbeat(400, 4, 5);
@@ -85,7 +85,7 @@ class MembershipEnsembleTest {
     }
 
     void awaitSaid(String start) {
-      await().atMost(PATIENCE).until(() -> has(start));
+      await().atMost(TIMEOUT).until(() -> has(start));
     }
 
     boolean has(String start) {
@@ -106,7 +106,7 @@ class MembershipEnsembleTest {
       long before = renewed();
       await()
           .pollInterval(Duration.ofMillis(1))
-          .atMost(PATIENCE)
+          .atMost(TIMEOUT)
           .until(() -> renewed() > before || has("halted"));
       return renewed();
     }
@@ -147,7 +147,7 @@ class MembershipEnsembleTest {
   }
 
   private static void until(Callable<Boolean> condition) {
-    await().pollInterval(Duration.ofMillis(5)).atMost(PATIENCE).until(condition);
+    await().pollInterval(Duration.ofMillis(5)).atMost(TIMEOUT).until(condition);
   }
 
   @Test
@@ -295,7 +295,7 @@ class MembershipEnsembleTest {
     long end = System.nanoTime() + time.toNanos();
     await()
         .pollInterval(Duration.ofMillis(20))
-        .atMost(PATIENCE)
+        .atMost(TIMEOUT)
         .until(() -> System.nanoTime() > end);
   }
 }

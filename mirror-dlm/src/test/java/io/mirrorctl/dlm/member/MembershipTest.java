@@ -229,7 +229,7 @@ class MembershipTest extends MemberSetup {
   }
 
   @Test
-  void aDeathBeforeItsIoWasHeldPutsARegroupOff() {
+  void aDeathBeforeItsIoWasPausedPostponesARegroup() {
     SimulatedMember one = neverFencing(1).joinNow();
     dyingAt("hold", Stage.HOLD, one);
     assertThat(simulation.runUntil(one::ioRuns, Duration.ofSeconds(1))).isTrue();
@@ -248,7 +248,7 @@ class MembershipTest extends MemberSetup {
   }
 
   @Test
-  void aRegroupGoesOnWithoutWhoDiedWhenItsIoWasHeld() {
+  void aRegroupContinuesWithoutANodeThatDiedWithItsIoPaused() {
     SimulatedMember one = neverFencing(1).joinNow();
     dyingAt("clean-up 1", Stage.CLEAN_UP_1, one);
     assertThat(simulation.runUntil(() -> stage() == Stage.STABLE, Duration.ofSeconds(1))).isTrue();
@@ -261,7 +261,7 @@ class MembershipTest extends MemberSetup {
   }
 
   @Test
-  void whoIsQuietDelaysTheRemovalOfNobodyElse() {
+  void aQuietNodeDoesNotDelayTheRemovalOfOthers() {
     SimulatedMember one = neverFencing(1).joinNow();
     dyingAt("clean-up 1", Stage.CLEAN_UP_1, one);
     SimulatedMember four = neverFencing(4).joinNow();
@@ -277,7 +277,7 @@ class MembershipTest extends MemberSetup {
   }
 
   @Test
-  void whoIsQuietDoesNothingAnyMoreThoughItGoesOn() {
+  void aQuietNodeDoesNothingEvenIfItKeepsRunning() {
     SimulatedMember one = neverFencing(1).joinNow();
     SimulatedMember two = neverFencing(2).joinNow();
     neverFencing(3).joinNow();

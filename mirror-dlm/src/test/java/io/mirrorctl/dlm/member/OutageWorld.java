@@ -43,7 +43,7 @@ final class OutageWorld {
   /** A machine that runs successive incarnations of a node. */
   private final class Host implements MembershipListener {
     private final int number;
-    private PastLives past = new PastLives();
+    private PastIncarnations past = new PastIncarnations();
     private SimulatedNode process;
     private Membership membership;
     private int lives;
@@ -121,7 +121,7 @@ final class OutageWorld {
 
     void restart() {
       killed = false;
-      past = new PastLives();
+      past = new PastIncarnations();
       live();
     }
 

@@ -25,7 +25,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Tests joins that real servers reject or cannot respond to. */
 class RefusedJoinTest {
   private static final Duration LONG = Duration.ofMinutes(10);
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static final Duration TRY = Duration.ofSeconds(1);
 
   @TempDir Path directory;
@@ -63,7 +63,7 @@ class RefusedJoinTest {
         Membership.of(
             MemberSettings.of(1),
             MemberPorts.of(loop, Env.system(), connector, new MembershipListener() {}));
-    return membership.join(timeout).orTimeout(PATIENCE.toSeconds(), TimeUnit.SECONDS);
+    return membership.join(timeout).orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS);
   }
 
   private ZooKeeperOptions as(String user) throws Exception {
@@ -72,7 +72,7 @@ class RefusedJoinTest {
   }
 
   @Test
-  void whoIsNotTheOwnerIsRefusedAtOnce() throws Exception {
+  void aUserOtherThanTheOwnerIsRefusedImmediately() throws Exception {
     assertThat(join(as("alice:secret"), LONG).join()).isInstanceOf(JoinResult.Joined.class);
     membership.leave().join();
     JoinResult refused = join(as("mallory:secret"), LONG).join();
@@ -81,7 +81,7 @@ class RefusedJoinTest {
   }
 
   @Test
-  void aRootThatIsNotOursIsRefusedAtOnce() {
+  void aForeignRootIsRefusedImmediately() {
     // An entry that a store keeps under its root is not itself a root.
     assertThat(join(options("/ours"), LONG).join()).isInstanceOf(JoinResult.Joined.class);
     membership.leave().join();
@@ -108,7 +108,7 @@ class RefusedJoinTest {
     server.close();
     CompletableFuture<JoinResult> join = join(options, LONG);
     await()
-        .atMost(PATIENCE)
+        .atMost(TIMEOUT)
         .until(() -> membership.diagnostics().join().text().contains("Connection refused"));
     assertThat(join).isNotDone();
     server = EmbeddedZooKeeper.start(data);

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.member;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.member.View.News;
+import io.mirrorctl.dlm.member.View.MemberEvent;
 import io.mirrorctl.dlm.member.ViewMember.State;
 import io.mirrorctl.dlm.member.ViewMember.Vote;
 import java.util.List;
@@ -98,9 +98,11 @@ class RegroupTest {
     assertThat(again.epoch()).isEqualTo(view.epoch() + 1);
     assertThat(again.members()).allMatch(m -> m.passed().isEmpty());
     assertThat(again.news())
-        .containsExactly(new News(4, News.Kind.UP, id(4)), new News(5, News.Kind.DIED, id(2)));
+        .containsExactly(
+            new MemberEvent(4, MemberEvent.Kind.UP, id(4)),
+            new MemberEvent(5, MemberEvent.Kind.DIED, id(2)));
     assertThat(without(finish(again), 3).news())
-        .containsExactly(new News(6, News.Kind.DIED, id(3)));
+        .containsExactly(new MemberEvent(6, MemberEvent.Kind.DIED, id(3)));
   }
 
   @Test
@@ -111,7 +113,7 @@ class RegroupTest {
     assertThat(view.stage()).isEqualTo(Stage.NEW_VIEW);
     view = Regroup.begin(finish(view), Set.of(), Optional.empty(), "left");
     assertThat(view.active()).containsExactly(id(1));
-    assertThat(view.news()).containsExactly(new News(4, News.Kind.LEFT, id(2)));
+    assertThat(view.news()).containsExactly(new MemberEvent(4, MemberEvent.Kind.LEFT, id(2)));
     assertThat(view.arbitrate()).isFalse();
   }
 
@@ -121,18 +123,18 @@ class RegroupTest {
     assertThat(view.reached()).isEqualTo(Stage.HOLD);
     view = pass(pass(pass(view, Vote.NONE), Vote.NONE), Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.CLEAN_UP_2);
-    view = Regroup.again(view, Set.of(), Set.of(id(3)), "again");
+    view = Regroup.restart(view, Set.of(), Set.of(id(3)), "again");
     assertThat(view.reached()).isEqualTo(Stage.CLEAN_UP_2);
     view = pass(view, Vote.NONE);
     assertThat(view.stage()).isEqualTo(Stage.NEW_VIEW);
-    view = Regroup.again(view, Set.of(), Set.of(), "again");
+    view = Regroup.restart(view, Set.of(), Set.of(), "again");
     assertThat(view.reached()).isEqualTo(Stage.CLEAN_UP_2);
     assertThat(Regroup.begin(finish(view), Set.of(), Optional.empty(), "forced").reached())
         .isEqualTo(Stage.HOLD);
   }
 
   @Test
-  void whoHasHeldItsIoAndWasNotToldOtherwiseIsQuiet() {
+  void aNodeThatPausedItsIoAndWasNotResumedIsQuiet() {
     View hold = Regroup.begin(of(3), Set.of(), Optional.empty(), "forced");
     assertThat(isQuiet(hold, 2)).isFalse();
     hold = Regroup.passed(hold, id(2), hold.epoch(), Stage.HOLD, Vote.NONE);
@@ -140,11 +142,11 @@ class RegroupTest {
     assertThat(isQuiet(hold, 3)).isFalse();
     View view = pass(hold, Vote.NONE);
     assertThat(isQuiet(view, 3)).isTrue();
-    assertThat(isQuiet(Regroup.again(view, Set.of(), Set.of(id(2)), "again"), 3)).isTrue();
+    assertThat(isQuiet(Regroup.restart(view, Set.of(), Set.of(id(2)), "again"), 3)).isTrue();
     View settle = pass(pass(pass(view, Vote.NONE), Vote.NONE), Vote.NONE);
     assertThat(settle.stage()).isEqualTo(Stage.SETTLE);
     assertThat(isQuiet(settle, 3)).isFalse();
-    assertThat(isQuiet(Regroup.again(settle, Set.of(), Set.of(id(2)), "again"), 3)).isFalse();
+    assertThat(isQuiet(Regroup.restart(settle, Set.of(), Set.of(id(2)), "again"), 3)).isFalse();
     settle = Regroup.passed(settle, id(3), settle.epoch(), Stage.SETTLE, Vote.NONE);
     assertThat(isQuiet(settle, 3)).isTrue();
     View resume = pass(settle, Vote.NONE);
@@ -157,20 +159,21 @@ class RegroupTest {
   }
 
   @Test
-  void whoIsQuietIsNotWaitedForAndCountsAsMissingForTheArbiters() {
+  void aQuietNodeIsNotWaitedForAndCountsAsMissingForTheArbiters() {
     View view = Regroup.begin(of(2).ownedBy(Optional.of(id(2))), Set.of(), Optional.empty(), "f");
-    view = Regroup.again(pass(view, Vote.NONE), Set.of(), Set.of(id(2)), "without it");
+    view = Regroup.restart(pass(view, Vote.NONE), Set.of(), Set.of(id(2)), "without it");
     assertThat(view.arbitrate()).isTrue();
     assertThat(view.owner()).isEmpty();
     view = finish(view);
     assertThat(view.active()).containsExactly(id(1), id(2));
     assertThat(view.winner()).contains(id(1));
-    assertThat(without(view, 2).news()).containsExactly(new News(5, News.Kind.DIED, id(2)));
+    assertThat(without(view, 2).news())
+        .containsExactly(new MemberEvent(5, MemberEvent.Kind.DIED, id(2)));
   }
 
   @Test
-  void aRegroupThatIsPutOffStaysSoUntilItBeginsAgain() {
-    View view = Regroup.putOff(join(of(2), 3), Set.of(), "put off");
+  void aPostponedRegroupStaysPostponedUntilItRestarts() {
+    View view = Regroup.postpone(join(of(2), 3), Set.of(), "put off");
     assertThat(pass(view, Vote.NONE).stage()).isEqualTo(Stage.PUT_OFF);
     View again = without(view, 2);
     assertThat(again.stage()).isEqualTo(Stage.HOLD);
@@ -198,7 +201,7 @@ class RegroupTest {
     view = finish(Regroup.begin(view, Set.of(), Optional.empty(), "forced"));
     assertThat(view.active()).containsExactly(id(1), id(2));
     View gone = without(view, 2);
-    assertThat(gone.news()).containsExactly(new News(4, News.Kind.LEFT, id(2)));
+    assertThat(gone.news()).containsExactly(new MemberEvent(4, MemberEvent.Kind.LEFT, id(2)));
     assertThat(gone.arbitrate()).isFalse();
   }
 
@@ -235,7 +238,7 @@ class RegroupTest {
   }
 
   @Test
-  void whoLosesAndIsAccusedByTheWinnerHasLost() {
+  void aLoserThatTheWinnerAccusesHasLost() {
     View view = Regroup.accused(of(2), id(1), id(2));
     assertThat(view.arbitrate()).isTrue();
     view = Regroup.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
@@ -246,7 +249,7 @@ class RegroupTest {
   }
 
   @Test
-  void whoLosesAgainstTheOneItAccusesHasLostToo() {
+  void aLoserThatAccusesTheWinnerHasLostToo() {
     View view = Regroup.accused(of(2), id(2), id(1));
     view = Regroup.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
     view = Regroup.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);
@@ -255,7 +258,7 @@ class RegroupTest {
   }
 
   @Test
-  void whoHasLostIsNotDecidedAboutAgainWhenItIsGone() {
+  void aLosersDepartureCausesNoSecondArbitration() {
     View view = Regroup.accused(of(2), id(1), id(2));
     view = Regroup.passed(view, id(2), view.epoch(), Stage.HOLD, Vote.LOST);
     view = Regroup.passed(view, id(1), view.epoch(), Stage.HOLD, Vote.WON);

@@ -134,7 +134,7 @@ final class SimulatedMember implements MembershipListener {
   }
 
   /** Completes the waiting callbacks. */
-  void goOn() {
+  void completeCallbacks() {
     waiting.forEach(callback -> callback.complete(null));
   }
 

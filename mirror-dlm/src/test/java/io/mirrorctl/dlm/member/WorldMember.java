@@ -21,7 +21,7 @@ import java.util.function.Function;
  */
 final class WorldMember implements MembershipListener {
   /** The maximum clock drift, which lets two clocks diverge by 1% in total. */
-  private static final int MOST_DRIFT = 5_000;
+  private static final int MAX_DRIFT = 5_000;
 
   private final MemberChecks checks;
   private final int number;
@@ -32,7 +32,7 @@ final class WorldMember implements MembershipListener {
   private final List<CompletableFuture<Void>> hanging = new ArrayList<>();
   private final boolean mayHang;
   private final boolean stubborn;
-  private final PastLives past;
+  private final PastIncarnations past;
   private Optional<MemoryStore> store = Optional.empty();
   private Optional<JoinResult> joined = Optional.empty();
   private boolean over;
@@ -50,7 +50,7 @@ final class WorldMember implements MembershipListener {
       Duration ioMargin,
       boolean stubborn,
       boolean hasAgent,
-      PastLives past,
+      PastIncarnations past,
       Optional<SplittableRandom> arbiter) {
     this.checks = checks;
     this.number = number;
@@ -58,7 +58,7 @@ final class WorldMember implements MembershipListener {
     this.past = past;
     random = simulation.random().split();
     node = simulation.node("n" + number + "@" + simulation.time().toSeconds());
-    node.drift(random.nextInt(-MOST_DRIFT, MOST_DRIFT + 1));
+    node.drift(random.nextInt(-MAX_DRIFT, MAX_DRIFT + 1));
     mayHang = random.nextInt(12) == 0;
     MemberPorts ports =
         MemberPorts.of(node.loop(), node.env(), timeout -> connect(servers, timeout), this)
@@ -119,7 +119,7 @@ final class WorldMember implements MembershipListener {
   }
 
   /** Returns the state that the next incarnation inherits if the process survives. */
-  PastLives past() {
+  PastIncarnations past() {
     return past;
   }
 
@@ -197,12 +197,15 @@ final class WorldMember implements MembershipListener {
 
   @Override
   public void nodeUp(Incarnation who, long epoch) {
-    checks.told(this, new View.News(epoch, View.News.Kind.UP, who));
+    checks.told(this, new View.MemberEvent(epoch, View.MemberEvent.Kind.UP, who));
   }
 
   @Override
   public void nodeDown(Incarnation who, boolean clean, long epoch) {
-    checks.told(this, new View.News(epoch, clean ? View.News.Kind.LEFT : View.News.Kind.DIED, who));
+    checks.told(
+        this,
+        new View.MemberEvent(
+            epoch, clean ? View.MemberEvent.Kind.LEFT : View.MemberEvent.Kind.DIED, who));
   }
 
   @Override

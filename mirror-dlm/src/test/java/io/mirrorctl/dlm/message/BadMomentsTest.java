@@ -14,7 +14,7 @@ import io.mirrorctl.dlm.message.Delivery.Delivered;
 import io.mirrorctl.dlm.message.Delivery.Refused;
 import io.mirrorctl.dlm.simulation.MemoryServers;
 import io.mirrorctl.dlm.simulation.MemoryStore.Fate;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
@@ -25,19 +25,19 @@ class BadMomentsTest {
    * The number of the commit with which an initially idle sender releases the channel, after the
    * message and two acks. A rejected commit adds one.
    */
-  private static final int LETS_GO = 4;
+  private static final int RELEASE_COMMIT = 4;
 
   @Test
   void aMessageOfTheNextHolderThatDiesWhileOneStillLetsGoIsNotWrittenOver() {
     for (long seed : ChannelFaultsTest.seeds(40)) {
       for (int refused = 0; refused < 3; refused++) {
-        aNextHolderDiesWhileOneLetsGo(seed, LETS_GO + refused);
+        aNextHolderDiesWhileOneLetsGo(seed, RELEASE_COMMIT + refused);
       }
     }
   }
 
   private static void aNextHolderDiesWhileOneLetsGo(long seed, int lost) {
-    var world = new StoreWorld(seed);
+    var world = new StoreChannelTestCluster(seed);
     var first = world.joined();
     var next = world.joined();
     var third = world.joined();
@@ -67,22 +67,24 @@ class BadMomentsTest {
     assertThat(published).as("seed %d", seed).isTrue();
   }
 
-  private static boolean isBy(StoreWorld world, ChannelWorld.Node node, MemoryServers.Done done) {
+  private static boolean isBy(
+      StoreChannelTestCluster world, ChannelTestCluster.Node node, MemoryServers.Done done) {
     return done.session() == world.members.get(node.slot).store.sessionId();
   }
 
   private static boolean writes(MemoryServers.Done done, String what) {
-    return done.ops().stream().anyMatch(op -> op instanceof Op.Put && op.path().endsWith(what));
+    return done.ops().stream()
+        .anyMatch(op -> op instanceof StoreOp.Put && op.path().endsWith(what));
   }
 
   @Test
   void aProposalWhoseDeliveryWasToldIsNotUndone() {
     for (long seed : ChannelFaultsTest.seeds(20)) {
-      var world = new StoreWorld(seed);
+      var world = new StoreChannelTestCluster(seed);
       var sender = world.joined();
       var receiver = world.joined();
       world.joined();
-      world.members.get(sender.slot).store.loseAnswer(LETS_GO, Fate.NOT_DONE);
+      world.members.get(sender.slot).store.loseAnswer(RELEASE_COMMIT, Fate.NOT_DONE);
       var delivered = sender.send(new Remove(1)).thenRun(sender::kill);
 
       world.done(delivered);
@@ -99,7 +101,7 @@ class BadMomentsTest {
   @Test
   void aRefusalIsHeardAlsoFromOneThatClosesAtOnce() {
     for (long seed : ChannelFaultsTest.seeds(20)) {
-      var world = new StoreWorld(seed);
+      var world = new StoreChannelTestCluster(seed);
       var sender = world.joined();
       var unwilling = world.joined();
       unwilling.answers =
@@ -121,7 +123,7 @@ class BadMomentsTest {
   @Test
   void aReceiverThatWasToldOfNothingHearsOfTheNextMessage() {
     for (long seed : ChannelFaultsTest.seeds(20)) {
-      var world = new StoreWorld(seed);
+      var world = new StoreChannelTestCluster(seed);
       var sender = world.joined();
       var receiver = world.joined();
       var dying = world.start();
@@ -146,7 +148,7 @@ class BadMomentsTest {
 
   @Test
   void whatAWriteOfOneMissedThatHasClosedAndNotLeftYetIsNotKnown() {
-    var world = new StoreWorld(1);
+    var world = new StoreChannelTestCluster(1);
     var sender = world.joined();
     var leaver = world.joined();
     var hold = new Hold(Change.OTHER, 8, Bits256.NONE);
@@ -161,7 +163,7 @@ class BadMomentsTest {
     assertThat(world.done(sender.send(hold))).isEqualTo(new Delivered(MemberReport.NONE));
   }
 
-  private static void convert(ChannelWorld world, Lock lock) {
+  private static void convert(ChannelTestCluster world, Lock lock) {
     world.done(lock.convert(LockMode.EX));
   }
 }

@@ -22,17 +22,17 @@ import org.junit.jupiter.api.Test;
 abstract class BroadcastContract {
   private static final Delivered DELIVERED = new Delivered(MemberReport.NONE);
 
-  private final ChannelWorld world = world(Long.getLong("message.seed", 1));
+  private final ChannelTestCluster world = world(Long.getLong("message.seed", 1));
 
-  abstract ChannelWorld world(long seed);
+  abstract ChannelTestCluster world(long seed);
 
   /** Returns the documented steps of this exchange. */
   abstract ExchangeTable table();
 
   /** Asserts that the receiver is waiting for the sender to finish, on the expected resource. */
-  abstract void assertWaits(ChannelWorld world, ChannelWorld.Node receiver);
+  abstract void assertWaits(ChannelTestCluster world, ChannelTestCluster.Node receiver);
 
-  private static ExchangeTable.Row row(ChannelWorld world, int sender, int receiver) {
+  private static ExchangeTable.Row row(ChannelTestCluster world, int sender, int receiver) {
     String ack = world.nodes.get(receiver).channel.ownAck();
     return new ExchangeTable.Row(
         world.mode(sender, ChannelLocks.TOKEN),
@@ -110,7 +110,7 @@ abstract class BroadcastContract {
     world.settle();
   }
 
-  private static void talk(ChannelWorld.Node node, AtomicBoolean talking) {
+  private static void talk(ChannelTestCluster.Node node, AtomicBoolean talking) {
     if (talking.get()) {
       var _ =
           node.send(new ChangeCapacity(1 + node.slot))
@@ -193,7 +193,7 @@ abstract class BroadcastContract {
     assertThat(world.done(sender.send(new ChangeCapacity(9)))).isEqualTo(DELIVERED);
 
     assertThat(sender.ejected).containsExactly(silent.slot);
-    assertThat(world.simulation.time()).isGreaterThanOrEqualTo(ChannelWorld.PATIENCE);
+    assertThat(world.simulation.time()).isGreaterThanOrEqualTo(ChannelTestCluster.TIMEOUT);
     assertThat(content.applied).hasSize(1);
     assertThat(world.isMember(silent.slot)).isFalse();
     world.settle();

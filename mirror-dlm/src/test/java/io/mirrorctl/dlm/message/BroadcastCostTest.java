@@ -11,7 +11,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** Counts the commits that a broadcast costs. */
 class BroadcastCostTest {
 
-  private static StoreCounts counts(StoreWorld world, ChannelWorld.Node node) {
+  private static StoreCounts counts(StoreChannelTestCluster world, ChannelTestCluster.Node node) {
     return world.members.get(node.slot).store.counts();
   }
 
@@ -23,7 +23,7 @@ class BroadcastCostTest {
   @ParameterizedTest
   @ValueSource(ints = {1, 3, 7, 15})
   void aBroadcastIsOneCommitOfEachReceiverAndTwoMoreThanReceiversOfTheSender(int receivers) {
-    var world = new StoreWorld(1);
+    var world = new StoreChannelTestCluster(1);
     var sender = world.joined();
     for (int i = 0; i < receivers; i++) {
       world.joined();
@@ -50,7 +50,7 @@ class BroadcastCostTest {
   @ParameterizedTest
   @ValueSource(ints = {2, 16})
   void membersThatHaveNothingToSayCostNothing(int members) {
-    var world = new StoreWorld(2);
+    var world = new StoreChannelTestCluster(2);
     for (int i = 0; i < members; i++) {
       world.joined();
     }

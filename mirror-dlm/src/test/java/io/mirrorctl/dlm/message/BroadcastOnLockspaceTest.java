@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 class BroadcastOnLockspaceTest extends BroadcastContract {
   @Override
-  ChannelWorld world(long seed) {
-    return new StoreWorld(seed);
+  ChannelTestCluster world(long seed) {
+    return new StoreChannelTestCluster(seed);
   }
 
   @Override
@@ -14,7 +14,7 @@ class BroadcastOnLockspaceTest extends BroadcastContract {
   }
 
   @Override
-  void assertWaits(ChannelWorld world, ChannelWorld.Node receiver) {
+  void assertWaits(ChannelTestCluster world, ChannelTestCluster.Node receiver) {
     assertThat(world.mode(receiver.slot, receiver.channel.ownAck())).isEqualTo("NL->CR");
   }
 }

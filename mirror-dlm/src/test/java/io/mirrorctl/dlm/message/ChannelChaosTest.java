@@ -29,7 +29,7 @@ import org.junit.jupiter.api.io.TempDir;
  */
 @Tag("slow")
 class ChannelChaosTest {
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static final int NODES = 4;
   private static final int LATEST_COMMIT = 12;
 
@@ -48,13 +48,13 @@ class ChannelChaosTest {
 
   /** One incarnation that sends messages continuously. */
   private static final class Talker {
-    final RealNode node;
+    final ZooKeeperChannelNode node;
     final Set<ClusterMessage> delivered = ConcurrentHashMap.newKeySet();
     private final SplittableRandom random;
     private volatile boolean talks = true;
     private volatile boolean waits;
 
-    Talker(RealNode node, SplittableRandom random) {
+    Talker(ZooKeeperChannelNode node, SplittableRandom random) {
       this.node = node;
       this.random = random;
     }
@@ -105,7 +105,7 @@ class ChannelChaosTest {
         Fault fault = faults[random.nextInt(faults.length)];
         victim.node.failAt(1 + random.nextInt(LATEST_COMMIT), fault);
         if (fault.isDeath()) {
-          await().atMost(PATIENCE).until(() -> !victim.node.isAlive());
+          await().atMost(TIMEOUT).until(() -> !victim.node.isAlive());
           talkers[place] = join(ensemble, place, log, random, all);
           talkers[place].talk();
         }
@@ -113,7 +113,7 @@ class ChannelChaosTest {
       for (Talker talker : all) {
         talker.talks = false;
       }
-      await().atMost(PATIENCE).until(() -> all.stream().allMatch(Talker::isDone));
+      await().atMost(TIMEOUT).until(() -> all.stream().allMatch(Talker::isDone));
       for (int i = 0; i < NODES; i++) {
         while (!isHeard(talkers[i], seed)) {
           talkers[i] = join(ensemble, i, log, random, all);
@@ -130,7 +130,8 @@ class ChannelChaosTest {
    * too long may have been removed.
    */
   private static boolean isHeard(Talker talker, long seed) {
-    var delivery = RealNode.wait(talker.node.send(new ChangeCapacity(1 + talker.node.number)));
+    var delivery =
+        ZooKeeperChannelNode.wait(talker.node.send(new ChangeCapacity(1 + talker.node.number)));
     boolean heard = delivery instanceof Delivery.Delivered;
     assertThat(heard || talker.node.mayEnd())
         .as(
@@ -148,12 +149,17 @@ class ChannelChaosTest {
       List<Talker> all) {
     while (true) {
       var node =
-          new RealNode(ensemble.connectString(place % 3), "/chaos", place + 1, RealNode.LIMIT, log);
+          new ZooKeeperChannelNode(
+              ensemble.connectString(place % 3),
+              "/chaos",
+              place + 1,
+              ZooKeeperChannelNode.LIMIT,
+              log);
       try {
         var talker = new Talker(node.joined(), random.split());
         all.add(talker);
         return talker;
-      } catch (RealNode.TryAgain e) {
+      } catch (ZooKeeperChannelNode.JoinFailedException e) {
         node.close();
       }
     }

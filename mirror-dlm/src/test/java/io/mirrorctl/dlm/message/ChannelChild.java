@@ -18,16 +18,16 @@ public final class ChannelChild {
   /** Arguments: server, root, node. */
   public static void main(String[] arguments) throws IOException {
     var node =
-        new RealNode(
+        new ZooKeeperChannelNode(
             arguments[0],
             arguments[1],
             Integer.parseInt(arguments[2]),
-            RealNode.LIMIT,
+            ZooKeeperChannelNode.LIMIT,
             new CommitLog());
     node.answers =
         envelope -> {
           say("heard " + envelope.message());
-          return RealNode.ACCEPTED;
+          return ZooKeeperChannelNode.ACCEPTED;
         };
     node.joined();
     say("joined");

@@ -40,7 +40,7 @@ import org.junit.jupiter.api.io.TempDir;
 class ChannelEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Delivery DELIVERED = new Delivery.Delivered(MemberReport.NONE);
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static final int AT_ONCE = 12;
 
   /**
@@ -76,7 +76,7 @@ class ChannelEnsembleTest {
 
   /** The nodes of one cluster, each connected to a different server. */
   private static final class Nodes implements AutoCloseable {
-    final List<RealNode> all = new ArrayList<>();
+    final List<ZooKeeperChannelNode> all = new ArrayList<>();
     final CommitLog log = new CommitLog();
     private final String root = "/channel-" + ROOTS.incrementAndGet();
     private final Duration limit;
@@ -85,9 +85,10 @@ class ChannelEnsembleTest {
       this.limit = limit;
     }
 
-    RealNode node() {
+    ZooKeeperChannelNode node() {
       int number = all.size() + 1;
-      var node = new RealNode(ensemble.connectString(number % 3), root, number, limit, log);
+      var node =
+          new ZooKeeperChannelNode(ensemble.connectString(number % 3), root, number, limit, log);
       all.add(node);
       return node;
     }
@@ -104,7 +105,7 @@ class ChannelEnsembleTest {
 
     @Override
     public void close() {
-      all.forEach(RealNode::close);
+      all.forEach(ZooKeeperChannelNode::close);
     }
   }
 
@@ -182,13 +183,14 @@ class ChannelEnsembleTest {
   }
 
   private static boolean isExchanged(Failure failure, boolean lastTry) {
-    try (var nodes = new Nodes(RealNode.LIMIT)) {
+    try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       try {
         exchange(nodes, failure);
         return true;
-      } catch (RealNode.TryAgain | AssertionError e) {
+      } catch (ZooKeeperChannelNode.JoinFailedException | AssertionError e) {
         boolean busy =
-            e instanceof RealNode.TryAgain || nodes.all.stream().anyMatch(RealNode::hasLapsed);
+            e instanceof ZooKeeperChannelNode.JoinFailedException
+                || nodes.all.stream().anyMatch(ZooKeeperChannelNode::hasLapsed);
         if (lastTry || !busy) {
           throw e;
         }
@@ -203,7 +205,7 @@ class ChannelEnsembleTest {
     var sender = nodes.node().joined();
     var receiver = nodes.node().joined();
     var other = nodes.node().joined();
-    RealNode victim =
+    ZooKeeperChannelNode victim =
         switch (failure.victim()) {
           case SENDER -> sender;
           case RECEIVER -> receiver;
@@ -211,29 +213,29 @@ class ChannelEnsembleTest {
         };
     // This ensures that the sender's first commit is not rejected because of an outdated cached
     // record.
-    sender.sendAndRest(new ChangeCapacity(9));
+    sender.sendAndAwaitIdle(new ChangeCapacity(9));
     nodes.all.forEach(node -> node.applied.clear());
     long begin = nodes.log.last();
     victim.failAt(failure.commit(), failure.fault());
     var joining =
         failure.victim() == Role.JOINER
-            ? victim.takePart()
+            ? victim.joinExchange()
             : CompletableFuture.<Void>completedFuture(null);
     var deliveries = failure.messages().stream().map(sender::send).toList();
     if (failure.fault().isDeath()) {
-      await().atMost(PATIENCE).until(() -> !victim.isAlive());
+      await().atMost(TIMEOUT).until(() -> !victim.isAlive());
     }
     if (sender.isAlive()) {
-      deliveries.forEach(
-          delivery -> assertThat(RealNode.wait(delivery)).as(where).isEqualTo(DELIVERED));
+      deliveries.forEach(delivery ->
+          assertThat(ZooKeeperChannelNode.wait(delivery)).as(where).isEqualTo(DELIVERED));
     }
     if (victim.isAlive()) {
-      RealNode.wait(joining);
+      ZooKeeperChannelNode.wait(joining);
     }
     if (failure.fault().isDeath()) {
       assertDrawn(nodes, begin, failure);
     }
-    assertThat(RealNode.wait(other.send(LAST))).as(where).isEqualTo(DELIVERED);
+    assertThat(ZooKeeperChannelNode.wait(other.send(LAST))).as(where).isEqualTo(DELIVERED);
 
     if (!failure.fault().isDeath()) {
       assertDrawn(nodes, begin, failure);
@@ -247,11 +249,12 @@ class ChannelEnsembleTest {
     assertHeard(failure, receiver, other);
   }
 
-  private static List<ClusterMessage> heard(RealNode node) {
+  private static List<ClusterMessage> heard(ZooKeeperChannelNode node) {
     return node.applied.stream().map(Envelope::message).toList();
   }
 
-  private static void assertHeard(Failure failure, RealNode receiver, RealNode other) {
+  private static void assertHeard(
+      Failure failure, ZooKeeperChannelNode receiver, ZooKeeperChannelNode other) {
     List<ClusterMessage> heard = new ArrayList<>(heard(other));
     if (failure.victim() != Role.SENDER || !failure.fault().isDeath()) {
       assertThat(heard).as("%s", failure).isEqualTo(failure.messages());
@@ -304,7 +307,7 @@ class ChannelEnsembleTest {
     for (int receiver = 1; receiver <= 2; receiver++) {
       int slot = receiver;
       await()
-          .atMost(PATIENCE)
+          .atMost(TIMEOUT)
           .untilAsserted(() -> {
             var rows = nodes.log.rows(0, slot, begin);
             if (failure.fault().isDeath()) {
@@ -321,7 +324,7 @@ class ChannelEnsembleTest {
 
   @Test
   void messagesOfManySendersAtOnceHaveOneOrder() {
-    try (var nodes = new Nodes(RealNode.LIMIT)) {
+    try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       for (int i = 0; i < 4; i++) {
         nodes.node().joined();
       }
@@ -332,7 +335,8 @@ class ChannelEnsembleTest {
           deliveries.add(node.send(new ChangeCapacity(100 * i + node.number)));
         }
       }
-      deliveries.forEach(delivery -> assertThat(RealNode.wait(delivery)).isEqualTo(DELIVERED));
+      deliveries.forEach(
+          delivery -> assertThat(ZooKeeperChannelNode.wait(delivery)).isEqualTo(DELIVERED));
       nodes.assertOneOrder("many senders");
       for (var node : nodes.all) {
         assertThat(node.applied).hasSize(3 * each);
@@ -349,16 +353,16 @@ class ChannelEnsembleTest {
       var other = nodes.node().joined();
       silent.answers = _ -> new CompletableFuture<>();
 
-      assertThat(RealNode.wait(sender.send(new Remove(1)))).isEqualTo(DELIVERED);
+      assertThat(ZooKeeperChannelNode.wait(sender.send(new Remove(1)))).isEqualTo(DELIVERED);
 
       assertThat(heard(other)).containsExactly(new Remove(1));
       assertThat(silent.applied).hasSize(1);
-      await().atMost(PATIENCE).until(() -> silent.ends.size() == 2);
+      await().atMost(TIMEOUT).until(() -> silent.ends.size() == 2);
       assertThat(silent.ends.getFirst()).startsWith("EJECTED").contains("node 1", "3000 ms");
       assertThat(silent.membership().lease().isValid()).isFalse();
-      assertThat(RealNode.wait(other.send(new Remove(2)))).isEqualTo(DELIVERED);
+      assertThat(ZooKeeperChannelNode.wait(other.send(new Remove(2)))).isEqualTo(DELIVERED);
       var again = nodes.node().joined();
-      assertThat(RealNode.wait(sender.send(new Remove(3)))).isEqualTo(DELIVERED);
+      assertThat(ZooKeeperChannelNode.wait(sender.send(new Remove(3)))).isEqualTo(DELIVERED);
       assertThat(heard(again)).containsExactly(new Remove(3));
       nodes.assertOneOrder("a silent receiver");
     }
@@ -366,24 +370,24 @@ class ChannelEnsembleTest {
 
   @Test
   void whoJoinsInMidExchangeHearsTheNextMessageAndNotThatOne() {
-    try (var nodes = new Nodes(RealNode.LIMIT)) {
+    try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       var sender = nodes.node().joined();
       var slow = nodes.node().joined();
       var joiner = nodes.node().enter();
       var answer = new CompletableFuture<Answer>();
       slow.answers = _ -> answer;
       var delivery = sender.send(new Remove(1));
-      await().atMost(PATIENCE).until(() -> slow.applied.size() == 1);
-      var joining = joiner.takePart();
+      await().atMost(TIMEOUT).until(() -> slow.applied.size() == 1);
+      var joining = joiner.joinExchange();
       var late = nodes.node().enter();
       assertThat(joining).isNotDone();
-      slow.answers = _ -> RealNode.ACCEPTED;
+      slow.answers = _ -> ZooKeeperChannelNode.ACCEPTED;
       answer.complete(new Answer.Accepted());
 
-      assertThat(RealNode.wait(delivery)).isEqualTo(DELIVERED);
-      RealNode.wait(joining);
-      RealNode.wait(late.takePart());
-      assertThat(RealNode.wait(slow.send(new Remove(2)))).isEqualTo(DELIVERED);
+      assertThat(ZooKeeperChannelNode.wait(delivery)).isEqualTo(DELIVERED);
+      ZooKeeperChannelNode.wait(joining);
+      ZooKeeperChannelNode.wait(late.joinExchange());
+      assertThat(ZooKeeperChannelNode.wait(slow.send(new Remove(2)))).isEqualTo(DELIVERED);
       for (var each : List.of(sender, joiner, late)) {
         assertThat(heard(each)).containsExactly(new Remove(2));
       }
@@ -409,7 +413,7 @@ class ChannelEnsembleTest {
     }
 
     void awaitSaid(String what) {
-      await().atMost(PATIENCE).until(() -> said.stream().anyMatch(l -> l.startsWith("> " + what)));
+      await().atMost(TIMEOUT).until(() -> said.stream().anyMatch(l -> l.startsWith("> " + what)));
     }
 
     void command(String line) {
@@ -430,32 +434,32 @@ class ChannelEnsembleTest {
 
   @Test
   void aSenderWhoseProcessIsKilledInMidExchangeIsHeardByAll() {
-    try (var nodes = new Nodes(RealNode.LIMIT)) {
+    try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       var quick = nodes.node().joined();
       var slow = nodes.node().joined();
       var answer = new CompletableFuture<Answer>();
       slow.answers = _ -> answer;
       try (var child = new Child(nodes, 3)) {
         child.command("7");
-        await().atMost(PATIENCE).until(() -> slow.applied.size() == 1);
+        await().atMost(TIMEOUT).until(() -> slow.applied.size() == 1);
         child.process.kill();
       }
-      slow.answers = _ -> RealNode.ACCEPTED;
+      slow.answers = _ -> ZooKeeperChannelNode.ACCEPTED;
       answer.complete(new Answer.Accepted());
 
-      assertThat(RealNode.wait(quick.send(PROPOSAL))).isEqualTo(DELIVERED);
+      assertThat(ZooKeeperChannelNode.wait(quick.send(PROPOSAL))).isEqualTo(DELIVERED);
       assertThat(heard(slow)).containsExactly(new ChangeCapacity(7), PROPOSAL);
       assertThat(heard(quick)).containsExactly(new ChangeCapacity(7));
-      var begun = (Begun.Open) RealNode.wait(slow.channel().begin().outcome());
+      var begun = (Begun.Open) ZooKeeperChannelNode.wait(slow.channel().begin().outcome());
       assertThat(begun.transaction().interrupted()).isTrue();
-      RealNode.wait(begun.transaction().end());
+      ZooKeeperChannelNode.wait(begun.transaction().end());
       nodes.assertOneOrder("a sender that was killed");
     }
   }
 
   @Test
   void aReceiverWhoseProcessIsKilledInMidExchangeIsWaitedForNoLongerThanItsLease() {
-    try (var nodes = new Nodes(RealNode.LIMIT)) {
+    try (var nodes = new Nodes(ZooKeeperChannelNode.LIMIT)) {
       var sender = nodes.node().joined();
       var other = nodes.node().joined();
       try (var child = new Child(nodes, 3)) {
@@ -465,10 +469,10 @@ class ChannelEnsembleTest {
         child.awaitSaid("heard " + FACT);
         assertThat(delivery).isNotDone();
         child.process.kill();
-        assertThat(RealNode.wait(delivery)).isEqualTo(DELIVERED);
+        assertThat(ZooKeeperChannelNode.wait(delivery)).isEqualTo(DELIVERED);
       }
       var again = nodes.node().joined();
-      assertThat(RealNode.wait(again.send(new ChangeCapacity(8)))).isEqualTo(DELIVERED);
+      assertThat(ZooKeeperChannelNode.wait(again.send(new ChangeCapacity(8)))).isEqualTo(DELIVERED);
       assertThat(heard(other)).containsExactly(FACT, new ChangeCapacity(8));
       nodes.assertOneOrder("a receiver that was killed");
     }

@@ -43,8 +43,8 @@ class ChannelFaultsTest {
   /**
    * Runs an exchange with one sender, two receivers and two messages, one of which is a proposal.
    */
-  private static ChannelWorld exchange(long seed, int step, int victim, boolean pause) {
-    var world = new PlainWorld(seed);
+  private static ChannelTestCluster exchange(long seed, int step, int victim, boolean pause) {
+    var world = new InMemoryChannelTestCluster(seed);
     for (int i = 0; i < 3; i++) {
       world.joined();
     }
@@ -73,7 +73,7 @@ class ChannelFaultsTest {
     for (long seed : seeds(12)) {
       for (int step = 0; step < STEPS; step++) {
         for (int victim = 0; victim < 3; victim++) {
-          ChannelWorld world = exchange(seed, step, victim, false);
+          ChannelTestCluster world = exchange(seed, step, victim, false);
           var applied = new HashSet<List<ClusterMessage>>();
           for (var node : world.alive()) {
             if (node.slot != 0) {
@@ -112,7 +112,7 @@ class ChannelFaultsTest {
     for (long seed : seeds(8)) {
       for (int step = 0; step < STEPS; step++) {
         for (int victim = 0; victim < 3; victim++) {
-          ChannelWorld world = exchange(seed, step, victim, true);
+          ChannelTestCluster world = exchange(seed, step, victim, true);
           for (var node : world.nodes.subList(1, 3)) {
             assertThat(node.applied)
                 .as("seed %d, n%d paused at step %d", seed, victim, step)
@@ -127,7 +127,7 @@ class ChannelFaultsTest {
   @Test
   void aTransactionWhoseHolderDiesShowsInTheNextUntilSomebodySettlesIt() {
     for (long seed : seeds(50)) {
-      var world = new PlainWorld(seed);
+      var world = new InMemoryChannelTestCluster(seed);
       var holder = world.joined();
       var heir = world.joined();
       var other = world.joined();
@@ -152,7 +152,7 @@ class ChannelFaultsTest {
     }
   }
 
-  private static Transaction begin(ChannelWorld world, ChannelWorld.Node node) {
+  private static Transaction begin(ChannelTestCluster world, ChannelTestCluster.Node node) {
     return ((Begun.Open) world.done(node.channel.begin().outcome())).transaction();
   }
 
@@ -169,7 +169,7 @@ class ChannelFaultsTest {
 
   private static void anythingHappens(List<Long> seeds) {
     for (long seed : seeds) {
-      var world = new PlainWorld(seed);
+      var world = new InMemoryChannelTestCluster(seed);
       var random = new SplittableRandom(seed);
       int first = 2 + random.nextInt(4);
       for (int i = 0; i < first; i++) {
@@ -197,7 +197,7 @@ class ChannelFaultsTest {
             : new Answer.Accepted();
   }
 
-  static void something(ChannelWorld world, SplittableRandom random, AtomicInteger numbers) {
+  static void something(ChannelTestCluster world, SplittableRandom random, AtomicInteger numbers) {
     var alive = world.alive();
     if (alive.isEmpty()) {
       return;
@@ -264,7 +264,7 @@ class ChannelFaultsTest {
   @Tag("slow")
   @Test
   void theDeadlockOfTheOriginalIsFound() {
-    var world = new PlainWorld(1, ChannelFaultsTest::original);
+    var world = new InMemoryChannelTestCluster(1, ChannelFaultsTest::original);
     var sender = world.joined();
     var others = List.of(world.joined(), world.joined());
 
@@ -283,6 +283,6 @@ class ChannelFaultsTest {
   }
 
   private static MessageExchange original(ChannelState state) {
-    return new SharedAck(state, new Modes(LockMode.CR, LockMode.EX));
+    return new SharedAckExchange(state, new Modes(LockMode.CR, LockMode.EX));
   }
 }

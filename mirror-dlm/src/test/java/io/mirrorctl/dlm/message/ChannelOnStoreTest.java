@@ -31,8 +31,8 @@ class ChannelOnStoreTest {
     EXPIRE
   }
 
-  private static ChannelWorld exchange(long seed, Fault fault, int commit, int victim) {
-    var world = new StoreWorld(seed);
+  private static ChannelTestCluster exchange(long seed, Fault fault, int commit, int victim) {
+    var world = new StoreChannelTestCluster(seed);
     for (int i = 0; i < 3; i++) {
       world.joined();
     }
@@ -71,7 +71,7 @@ class ChannelOnStoreTest {
       for (Fault fault : Fault.values()) {
         for (int commit = 1; commit <= 10; commit++) {
           for (int victim = 0; victim < 3; victim++) {
-            ChannelWorld world = exchange(seed, fault, commit, victim);
+            ChannelTestCluster world = exchange(seed, fault, commit, victim);
             String where = "seed %d, %s of n%d at %d".formatted(seed, fault, victim, commit);
             var applied = new HashSet<List<ClusterMessage>>();
             for (var node : world.alive()) {
@@ -81,7 +81,7 @@ class ChannelOnStoreTest {
               }
             }
             assertThat(applied).as(where).hasSizeLessThan(2);
-            if (world.nodes.stream().allMatch(ChannelWorld.Node::isAlive)) {
+            if (world.nodes.stream().allMatch(ChannelTestCluster.Node::isAlive)) {
               assertThat(applied)
                   .as(where)
                   .containsExactly(List.of(new Remove(1), new ChangeCapacity(2)));
@@ -107,7 +107,7 @@ class ChannelOnStoreTest {
 
   private static void anythingHappens(List<Long> seeds) {
     for (long seed : seeds) {
-      var world = new StoreWorld(seed);
+      var world = new StoreChannelTestCluster(seed);
       var random = new SplittableRandom(seed);
       int first = 2 + random.nextInt(4);
       for (int i = 0; i < first; i++) {
@@ -135,7 +135,7 @@ class ChannelOnStoreTest {
     }
   }
 
-  private static void storeFault(StoreWorld world, SplittableRandom random) {
+  private static void storeFault(StoreChannelTestCluster world, SplittableRandom random) {
     var alive = world.alive();
     if (alive.isEmpty()) {
       return;
@@ -161,7 +161,7 @@ class ChannelOnStoreTest {
   /** A11: the lock manager also detects this deadlock from the first version of md-cluster. */
   @Test
   void theDeadlockOfTheOriginalIsSeenByTheLockManager() {
-    var world = new StoreWorld(1, ChannelOnStoreTest::original);
+    var world = new StoreChannelTestCluster(1, ChannelOnStoreTest::original);
     var sender = world.joined();
     var others = List.of(world.joined(), world.joined());
 
@@ -174,6 +174,6 @@ class ChannelOnStoreTest {
   }
 
   private static MessageExchange original(ChannelState state) {
-    return new SharedAck(state, new Modes(LockMode.CR, LockMode.EX));
+    return new SharedAckExchange(state, new Modes(LockMode.CR, LockMode.EX));
   }
 }

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.dlm.lock.RecordPeek;
 import io.mirrorctl.dlm.store.Bytes;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -17,7 +17,7 @@ import java.util.function.BiPredicate;
 final class CommitLog {
   private static final String LOCKS = "/locks/";
 
-  private record Done(long order, boolean guessed, List<Op> ops) {
+  private record Done(long order, boolean guessed, List<StoreOp> ops) {
     /**
      * Returns whether this commit is at or before the given order. A commit whose position was
      * guessed comes after the commit whose order it shares.
@@ -31,16 +31,16 @@ final class CommitLog {
    * A commit whose response was lost. When its node submitted it, the node knew of the commits up
    * to the order {@code after}.
    */
-  private record Unknown(long after, List<Op> ops) {}
+  private record Unknown(long after, List<StoreOp> ops) {}
 
   private final List<Done> done = new ArrayList<>();
   private final List<Unknown> unknown = new ArrayList<>();
 
-  static boolean changesLocks(List<Op> ops) {
-    return ops.stream().anyMatch(op -> !(op instanceof Op.Check) && op.path().contains(LOCKS));
+  static boolean changesLocks(List<StoreOp> ops) {
+    return ops.stream().anyMatch(op -> !(op instanceof StoreOp.Check) && op.path().contains(LOCKS));
   }
 
-  synchronized void add(long order, List<Op> ops) {
+  synchronized void add(long order, List<StoreOp> ops) {
     done.add(new Done(order, false, ops));
   }
 
@@ -49,7 +49,7 @@ final class CommitLog {
    *
    * @param after the order of the last commit that the node knew of when it submitted this one
    */
-  synchronized void addUnknown(long after, List<Op> ops) {
+  synchronized void addUnknown(long after, List<StoreOp> ops) {
     unknown.add(new Unknown(after, ops));
   }
 
@@ -70,8 +70,8 @@ final class CommitLog {
     long generation = 0;
     for (Done commit : inOrder()) {
       long written = 0;
-      for (Op op : commit.ops()) {
-        if (!(op instanceof Op.Check) && op.path().contains(LOCKS)) {
+      for (StoreOp op : commit.ops()) {
+        if (!(op instanceof StoreOp.Check) && op.path().contains(LOCKS)) {
           Bytes data = data(op);
           now.put(op.path().substring(op.path().lastIndexOf('/') + 1), data);
           written = Math.max(written, RecordPeek.generation(data));
@@ -92,7 +92,7 @@ final class CommitLog {
   }
 
   private static ExchangeTable.Row row(Map<String, Bytes> now, int sender, int receiver) {
-    String ack = OwnAcks.ack(receiver);
+    String ack = PerReceiverAckExchange.ack(receiver);
     return new ExchangeTable.Row(
         mode(now, ChannelLocks.TOKEN, sender),
         mode(now, ChannelLocks.MESSAGE, sender),
@@ -114,11 +114,11 @@ final class CommitLog {
     };
   }
 
-  private static Bytes data(Op op) {
+  private static Bytes data(StoreOp op) {
     return switch (op) {
-      case Op.Create(_, var data, _) -> data;
-      case Op.Put(_, var data, _) -> data;
-      case Op.Check _, Op.Delete _ -> throw new AssertionError(op);
+      case StoreOp.Create(_, var data, _) -> data;
+      case StoreOp.Put(_, var data, _) -> data;
+      case StoreOp.Check _, StoreOp.Delete _ -> throw new AssertionError(op);
     };
   }
 
@@ -144,26 +144,26 @@ final class CommitLog {
     return all;
   }
 
-  private boolean isThere(BiPredicate<Op, Op> relation, Unknown lost) {
+  private boolean isThere(BiPredicate<StoreOp, StoreOp> relation, Unknown lost) {
     return done.stream().anyMatch(commit -> isAny(commit, lost, relation));
   }
 
-  private static boolean isAny(Done commit, Unknown lost, BiPredicate<Op, Op> relation) {
+  private static boolean isAny(Done commit, Unknown lost, BiPredicate<StoreOp, StoreOp> relation) {
     return commit.ops().stream()
         .anyMatch(op -> lost.ops().stream().anyMatch(of -> relation.test(op, of)));
   }
 
   /** Returns whether the operation changes what the other operation wrote. */
-  private static boolean follows(Op op, Op other) {
-    return op instanceof Op.Put(var path, _, int version)
+  private static boolean follows(StoreOp op, StoreOp other) {
+    return op instanceof StoreOp.Put(var path, _, int version)
         && path.contains(LOCKS)
         && path.equals(other.path())
         && version == after(other);
   }
 
   /** Returns whether the operation was applied in place of the lost operation. */
-  private static boolean isInsteadOf(Op op, Op lost) {
-    return !(op instanceof Op.Check)
+  private static boolean isInsteadOf(StoreOp op, StoreOp lost) {
+    return !(op instanceof StoreOp.Check)
         && op.path().contains(LOCKS)
         && op.path().equals(lost.path())
         && after(op) == after(lost);
@@ -173,11 +173,11 @@ final class CommitLog {
    * Returns the entry's version after the operation, or the value for "no version" if the operation
    * leaves none.
    */
-  private static int after(Op op) {
+  private static int after(StoreOp op) {
     return switch (op) {
-      case Op.Create _ -> 0;
-      case Op.Put(_, _, int version) -> version + 1;
-      case Op.Check _, Op.Delete _ -> -1;
+      case StoreOp.Create _ -> 0;
+      case StoreOp.Put(_, _, int version) -> version + 1;
+      case StoreOp.Check _, StoreOp.Delete _ -> -1;
     };
   }
 }

@@ -19,7 +19,7 @@ record ExchangeTable(List<Row> rows) {
     return read(Path.of("../docs/protocols/messages.md"), "## The exchange");
   }
 
-  /** Returns the table for {@link SharedAck}. */
+  /** Returns the table for {@link SharedAckExchange}. */
   static ExchangeTable withOneAck() {
     return read(
         Path.of("src/test/resources/exchange-with-one-ack.md"), "# The exchange with one ack");

@@ -5,9 +5,9 @@ import io.mirrorctl.dlm.lock.ForwardingStore;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.util.List;
@@ -75,12 +75,12 @@ final class FaultyStore extends ForwardingStore {
   }
 
   @Override
-  public CompletableFuture<CommitResult> commit(List<Op> ops) {
+  public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
     if (dead) {
       return new CompletableFuture<>();
     }
     if (!CommitLog.changesLocks(ops)) {
-      return told(store.commit(ops));
+      return unlessDead(store.commit(ops));
     }
     Optional<Fault> now = armed.filter(_ -> --left == 0);
     if (now.isPresent()) {
@@ -93,7 +93,7 @@ final class FaultyStore extends ForwardingStore {
       }
     }
     long known = last;
-    return told(
+    return unlessDead(
         store
             .commit(ops)
             .whenComplete((result, _) -> {
@@ -112,7 +112,7 @@ final class FaultyStore extends ForwardingStore {
   }
 
   /** Forwards a response unless the process is dead. */
-  private <T> CompletableFuture<T> told(CompletableFuture<T> answer) {
+  private <T> CompletableFuture<T> unlessDead(CompletableFuture<T> answer) {
     var told = new CompletableFuture<T>();
     var _ =
         answer.whenComplete((value, failure) -> {
@@ -127,19 +127,19 @@ final class FaultyStore extends ForwardingStore {
 
   @Override
   public CompletableFuture<Optional<Entry>> read(String path) {
-    return dead ? new CompletableFuture<>() : told(store.read(path));
+    return dead ? new CompletableFuture<>() : unlessDead(store.read(path));
   }
 
   @Override
   public CompletableFuture<List<String>> children(String path) {
-    return dead ? new CompletableFuture<>() : told(store.children(path));
+    return dead ? new CompletableFuture<>() : unlessDead(store.children(path));
   }
 
   @Override
   public CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange) {
     return dead
         ? new CompletableFuture<>()
-        : told(
+        : unlessDead(
             store.watch(
                 path,
                 depth,

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.lock.LockMode;
 import io.mirrorctl.dlm.lock.LockRequest;
-import io.mirrorctl.dlm.message.ChannelLocks.Ask;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
 import io.mirrorctl.dlm.message.ClusterMessage.ChangeCapacity;
 import io.mirrorctl.dlm.message.ClusterMessage.Remove;
 import io.mirrorctl.dlm.store.Bytes;
@@ -18,21 +18,23 @@ import org.junit.jupiter.api.Test;
  * implementation never would.
  */
 class ForeignMemberTest {
-  private final PlainWorld world = new PlainWorld(1);
-  private final ChannelWorld.Node sender = world.joined();
-  private final PlainLocks.Member foreign = world.locks.join(world.simulation.node("foreign"), 7);
+  private final InMemoryChannelTestCluster world = new InMemoryChannelTestCluster(1);
+  private final ChannelTestCluster.Node sender = world.joined();
+  private final InMemoryExchangeLocks.Member foreign =
+      world.locks.join(world.simulation.node("foreign"), 7);
 
   /** Joins the exchange and responds to the next message with the given note. */
   private void answer(Bytes note) {
     var _ =
         foreign
-            .run(List.of(Ask.of(OwnAcks.ack(7), LockMode.CR)))
+            .run(List.of(ResourceRequest.of(PerReceiverAckExchange.ack(7), LockMode.CR)))
             .thenCompose(_ -> later())
             .thenCompose(_ ->
                 foreign.run(
                     List.of(
-                        Ask.of(OwnAcks.ack(7), LockMode.NL).noting(note),
-                        Ask.of(OwnAcks.ack(7), LockMode.CR).noting(note))));
+                        ResourceRequest.of(PerReceiverAckExchange.ack(7), LockMode.NL).noting(note),
+                        ResourceRequest.of(PerReceiverAckExchange.ack(7), LockMode.CR)
+                            .noting(note))));
     world.simulation.run(Duration.ofMillis(500));
   }
 
@@ -44,7 +46,7 @@ class ForeignMemberTest {
 
   /** R14: when a fact is rejected, its sender keeps waiting. */
   @Test
-  void whoRefusesAFactIsReportedAndTheSenderWaitsUntilItIsOut() {
+  void aMemberThatRejectsAFactIsReportedAndTheSenderWaitsForItsRemoval() {
     answer(new AckNote(1, new Answer.Refused("cannot grow")).encode());
     var sent = sender.channel.send(new ChangeCapacity(9)).outcome();
     world.simulation.run(Duration.ofSeconds(5));
@@ -57,20 +59,20 @@ class ForeignMemberTest {
   }
 
   @Test
-  void anAnswerToAnotherMessageDoesNotCount() {
+  void aResponseToAnotherMessageIsIgnored() {
     answer(new AckNote(0, new Answer.Accepted()).encode());
     var sent = sender.channel.send(new ChangeCapacity(9)).outcome();
 
     world.simulation.run(Duration.ofSeconds(5));
 
     assertThat(sent).isNotDone();
-    assertThat(world.mode(sender.slot, OwnAcks.ack(7))).isEqualTo("NL->EX");
+    assertThat(world.mode(sender.slot, PerReceiverAckExchange.ack(7))).isEqualTo("NL->EX");
     world.locks.purge(7);
     assertThat(world.done(sent)).isInstanceOf(Delivery.Delivered.class);
   }
 
   @Test
-  void aNoteThatIsNoAnswerDoesNotCountEither() {
+  void aNoteThatIsNotAResponseIsIgnored() {
     answer(Bytes.utf8("hm"));
     var sent = sender.channel.send(new Remove(1)).outcome();
 
@@ -83,7 +85,7 @@ class ForeignMemberTest {
 
   /** R14. */
   @Test
-  void whatANewerVersionSendsIsRefusedIfItIsAProposalAndHaltsTheReceiverIfItIsAFact() {
+  void aProposalFromANewerVersionIsRejectedAndAFactHaltsTheReceiver() {
     byte[] unknown = new byte[MessageCodec.BYTES];
     unknown[MessageCodec.AT_VERSION] = 9;
     unknown[MessageCodec.AT_KIND] = 0x01;
@@ -100,8 +102,8 @@ class ForeignMemberTest {
 
   private Answer sendRaw(byte[] message) {
     Bytes note = world.done(raw(message));
-    assertThat(AckNote.isTo(message[MessageCodec.AT_SEQUENCE], note)).isTrue();
-    world.done(foreign.run(List.of(Ask.of(sender.channel.ownAck(), LockMode.NL))));
+    assertThat(AckNote.isReplyTo(message[MessageCodec.AT_SEQUENCE], note)).isTrue();
+    world.done(foreign.run(List.of(ResourceRequest.of(sender.channel.ownAck(), LockMode.NL))));
     return AckNote.answer(note);
   }
 
@@ -109,10 +111,10 @@ class ForeignMemberTest {
     return foreign
         .run(
             List.of(
-                Ask.message(LockMode.EX),
-                new Ask(
+                ResourceRequest.message(LockMode.EX),
+                new ResourceRequest(
                     ChannelLocks.MESSAGE, LockRequest.to(LockMode.NL).writing(Bytes.of(message))),
-                Ask.of(sender.channel.ownAck(), LockMode.EX)))
+                ResourceRequest.of(sender.channel.ownAck(), LockMode.EX)))
         .thenApply(ran -> ran.grants().getLast().notes().get(sender.slot));
   }
 }

@@ -37,7 +37,7 @@ class MessageCodecTest {
   private static final Map<String, Bytes> GOLDEN = GoldenMessages.read();
 
   /** Returns the messages that the golden vectors encode. */
-  private static Map<String, Envelope> spelled() {
+  private static Map<String, Envelope> expectedMessages() {
     var all = new LinkedHashMap<String, Envelope>();
     all.put(
         "NewDisk",
@@ -76,14 +76,14 @@ class MessageCodecTest {
   }
 
   static Stream<String> names() {
-    return spelled().keySet().stream();
+    return expectedMessages().keySet().stream();
   }
 
   @Test
   void thereIsAGoldenVectorOfEveryKind() {
-    assertThat(GOLDEN).containsOnlyKeys(spelled().keySet());
+    assertThat(GOLDEN).containsOnlyKeys(expectedMessages().keySet());
     var kinds = new HashSet<Class<?>>();
-    spelled().values().forEach(envelope -> kinds.add(envelope.message().getClass()));
+    expectedMessages().values().forEach(envelope -> kinds.add(envelope.message().getClass()));
     assertThat(kinds).containsExactlyInAnyOrder(kinds());
   }
 
@@ -95,32 +95,32 @@ class MessageCodecTest {
 
   @ParameterizedTest
   @MethodSource("names")
-  void aMessageIsWrittenAsTheVectorSays(String name) {
-    assertThat(MessageCodec.encode(spelled().get(name))).isEqualTo(GOLDEN.get(name));
+  void aMessageIsEncodedAsItsVector(String name) {
+    assertThat(MessageCodec.encode(expectedMessages().get(name))).isEqualTo(GOLDEN.get(name));
   }
 
   @ParameterizedTest
   @MethodSource("names")
-  void aVectorIsReadAsTheMessageItSpells(String name) {
+  void aVectorIsDecodedAsItsMessage(String name) {
     assertThat(MessageCodec.decode(GOLDEN.get(name)))
-        .isEqualTo(new MessageRead.Valid(spelled().get(name)));
+        .isEqualTo(new MessageRead.Valid(expectedMessages().get(name)));
   }
 
   @ParameterizedTest
   @MethodSource("names")
-  void theTopBitOfTheKindTellsFactsFromProposals(String name) {
-    boolean fact = spelled().get(name).message() instanceof Fact;
+  void theTopBitOfTheKindDistinguishesFactsFromProposals(String name) {
+    boolean fact = expectedMessages().get(name).message() instanceof Fact;
 
     assertThat((GOLDEN.get(name).buffer().get(1) & 0x80) != 0).isEqualTo(fact);
   }
 
   @Test
-  void aBlockOfZeroesIsNoMessage() {
+  void aBlockOfZeroesIsNotAMessage() {
     assertThat(MessageCodec.decode(Bytes.of(new byte[64]))).isEqualTo(new MessageRead.None());
   }
 
   @Test
-  void anUnknownKindTellsWhomToAnswerAndWhat() {
+  void anUnknownKindStillIdentifiesTheSenderAndTheResponse() {
     byte[] bytes = GOLDEN.get("NewDisk").toArray();
     bytes[1] = 0x7F;
 
@@ -132,7 +132,7 @@ class MessageCodecTest {
   }
 
   @Test
-  void anotherVersionTellsWhomToAnswerAndWhat() {
+  void anotherVersionStillIdentifiesTheSenderAndTheResponse() {
     byte[] bytes = GOLDEN.get("Remove").toArray();
     bytes[0] = 2;
 
@@ -159,7 +159,7 @@ class MessageCodecTest {
   }
 
   @Test
-  void aProgramsBytesFitOrAreRefusedWithTheLimit() {
+  void anApplicationPayloadFitsOrIsRejectedWithTheLimit() {
     var full = new Envelope(2, 20, new ClusterMessage.Application(Bytes.utf8("x".repeat(55))));
     assertThat(MessageCodec.decode(MessageCodec.encode(full)))
         .isEqualTo(new MessageRead.Valid(full));

@@ -24,7 +24,7 @@ class ResyncWindowsTest {
   }
 
   @Test
-  void aWindowThatCannotBeIsNotTaken() {
+  void anInvalidWindowIsRejected() {
     var range = new SectorRange(0, 100);
     assertThatIllegalArgumentException().isThrownBy(ResyncWindows::of);
     assertThatIllegalArgumentException().isThrownBy(() -> ResyncWindows.of(new SectorRange(7, 7)));
@@ -42,7 +42,7 @@ class ResyncWindowsTest {
   }
 
   @Test
-  void theMaskCoversWhatIsCopiedAndNoGranuleInWhichNothingIs() {
+  void theMaskCoversExactlyTheGranulesThatAreCopied() {
     long seed = Long.getLong("message.seed", Seeds.first());
     var random = new SplittableRandom(seed);
     for (int i = 0; i < Seeds.count(5_000); i++) {

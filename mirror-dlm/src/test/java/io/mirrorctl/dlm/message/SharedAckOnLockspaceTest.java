@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 class SharedAckOnLockspaceTest extends BroadcastContract {
   @Override
-  ChannelWorld world(long seed) {
-    return new StoreWorld(seed, state -> new SharedAck(state, Modes.CURED));
+  ChannelTestCluster world(long seed) {
+    return new StoreChannelTestCluster(seed, state -> new SharedAckExchange(state, Modes.CURED));
   }
 
   @Override
@@ -14,7 +14,7 @@ class SharedAckOnLockspaceTest extends BroadcastContract {
   }
 
   @Override
-  void assertWaits(ChannelWorld world, ChannelWorld.Node receiver) {
+  void assertWaits(ChannelTestCluster world, ChannelTestCluster.Node receiver) {
     assertThat(world.mode(receiver.slot, ChannelLocks.MESSAGE)).isEqualTo("CR->PR");
   }
 }

@@ -52,7 +52,7 @@ final class StateSearch {
       cluster.take(0);
       cluster.check();
     }
-    cluster.checkRest();
+    cluster.checkQuiescent();
   }
 
   private List<State> next(State state) {
@@ -60,7 +60,7 @@ final class StateSearch {
     SteppedCluster cluster = state.reached(start);
     int steps = cluster.steps().size();
     if (steps == 0) {
-      checked(state, cluster::checkRest);
+      checked(state, cluster::checkQuiescent);
     }
     for (int step = 0; step < steps; step++) {
       var after = new State(state, step);

@@ -25,7 +25,7 @@ class StateSearchTest {
   }
 
   @Test
-  void aNodeCopiesWhereAnotherWritesAndAnybodyDies() {
+  void aNodeCopiesWhereAnotherWritesAndAnyNodeDies() {
     assertThat(states(Rules.PRODUCT, 10, Event.WRITE, Event.DEATH)).isGreaterThan(5_000);
   }
 
@@ -37,7 +37,7 @@ class StateSearchTest {
   /** {@code -Dsearch.steps=N} searches deeper. */
   @Test
   @Tag("nightly")
-  void allOfItAtOnce() {
+  void allEventsCombined() {
     int steps = Integer.getInteger("search.steps", 10);
     int states = states(Rules.PRODUCT, steps, Event.values());
     System.getLogger(StateSearchTest.class.getName())
@@ -49,20 +49,21 @@ class StateSearchTest {
   @Test
   void theDeadlockOfTheFirstVersionIsFound() {
     var original =
-        new Rules(state -> new SharedAck(state, new Modes(LockMode.CR, LockMode.EX)), true, true);
+        new Rules(
+            state -> new SharedAckExchange(state, new Modes(LockMode.CR, LockMode.EX)), true, true);
     assertThatThrownBy(() -> states(original, ALL)).hasStackTraceContaining("deadlock");
   }
 
   @Test
-  void anAnswerOfTheDeadThatCountsBeforeItsLeaseIsOverIsFound() {
-    var hasty = new Rules(OwnAcks::new, false, true);
+  void countingADeadNodeAsRespondedBeforeItsLeaseExpiresIsFound() {
+    var hasty = new Rules(PerReceiverAckExchange::new, false, true);
     assertThatThrownBy(() -> states(hasty, ALL, Event.WRITE, Event.DEATH))
         .hasStackTraceContaining("goes on before");
   }
 
   @Test
-  void aWindowThatIsToldAfterCopyingBeginsIsFound() {
-    var late = new Rules(OwnAcks::new, true, false);
+  void aWindowThatIsAnnouncedAfterCopyingBeginsIsFound() {
+    var late = new Rules(PerReceiverAckExchange::new, true, false);
     assertThatThrownBy(() -> states(late, ALL, Event.WRITE))
         .hasStackTraceContaining("n1 writes where n0 copies");
   }

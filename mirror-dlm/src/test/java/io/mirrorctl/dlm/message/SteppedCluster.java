@@ -33,7 +33,7 @@ final class SteppedCluster {
       Function<ChannelState, MessageExchange> exchange,
       boolean leaseCounts,
       boolean copiesWhenTold) {
-    static final Rules PRODUCT = new Rules(OwnAcks::new, true, true);
+    static final Rules PRODUCT = new Rules(PerReceiverAckExchange::new, true, true);
   }
 
   /** An event that occurs in addition to the copying of the window. */
@@ -190,7 +190,7 @@ final class SteppedCluster {
   private void takeOver(SteppedNode dead) {
     takenOver = true;
     SteppedNode heir = alive().getFirst();
-    heir.locks.hear("takes over");
+    heir.locks.recordNotification("takes over");
     var _ =
         heir.channel
             .begin()
@@ -214,7 +214,7 @@ final class SteppedCluster {
     records.purge(dead.slot);
     for (SteppedNode survivor : alive()) {
       survivor.members.remove(dead.slot);
-      survivor.locks.hear("death");
+      survivor.locks.recordNotification("death");
       survivor.channel.prep(2);
       survivor.channel.slot(dead.slot, dead.slot, 2);
       survivor.channel.done(2);
@@ -226,7 +226,7 @@ final class SteppedCluster {
   }
 
   private void send(SteppedNode node, ClusterMessage message, Runnable next) {
-    node.locks.hear(message);
+    node.locks.recordNotification(message);
     open++;
     var _ =
         node.channel
@@ -265,12 +265,12 @@ final class SteppedCluster {
       for (SteppedNode node : nodes) {
         if (!node.dead) {
           changed |= node.runTasks();
-          changed |= node.locks.look();
+          changed |= node.locks.poll();
         }
       }
     }
     for (SteppedNode node : nodes) {
-      if (!node.dead && node.locks.rests() && !node.channel.holdsToken()) {
+      if (!node.dead && node.locks.isIdle() && !node.channel.holdsToken()) {
         node.locks.forget(Objects.hash(node.channel.sequence(), node.applied));
       }
     }
@@ -299,10 +299,10 @@ final class SteppedCluster {
   }
 
   /** Checks the conditions that must hold when no further step is possible. */
-  void checkRest() {
+  void checkQuiescent() {
     List<SteppedNode> alive = alive();
     for (SteppedNode node : alive) {
-      assertThat(node.locks.rests()).as("n%d waits for ever", node.slot).isTrue();
+      assertThat(node.locks.isIdle()).as("n%d waits for ever", node.slot).isTrue();
       assertThat(node.channel.sequence())
           .as("all stand at one message")
           .isEqualTo(alive.getFirst().channel.sequence());

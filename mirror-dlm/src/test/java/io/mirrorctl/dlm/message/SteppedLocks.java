@@ -51,7 +51,7 @@ final class SteppedLocks implements ChannelLocks {
 
   void listen(BroadcastChannel channel) {
     ownAck = channel.ownAck();
-    ackWanted = channel::ackWanted;
+    ackWanted = channel::onAckRequested;
   }
 
   /** Returns the number of requests in flight. */
@@ -63,7 +63,7 @@ final class SteppedLocks implements ChannelLocks {
    * Returns whether this node has no request in flight or waiting, and will be notified of the next
    * message.
    */
-  boolean rests() {
+  boolean isIdle() {
     return pending.isEmpty()
         && waiting.isEmpty()
         && heldUp == 0
@@ -80,7 +80,7 @@ final class SteppedLocks implements ChannelLocks {
    * different node may now be waiting for this one. Returns whether this node was notified of
    * anything.
    */
-  boolean look() {
+  boolean poll() {
     long before = heard;
     for (Run run : List.copyOf(waiting)) {
       run.look();
@@ -89,7 +89,7 @@ final class SteppedLocks implements ChannelLocks {
     if (now != heldUp) {
       heldUp = now;
       if (now != 0) {
-        hear("wanted");
+        recordNotification("wanted");
         ackWanted.run();
       }
     }
@@ -101,7 +101,7 @@ final class SteppedLocks implements ChannelLocks {
     heard = rest.hashCode();
   }
 
-  void hear(Object news) {
+  void recordNotification(Object news) {
     heard = heard * 0x9E3779B97F4A7C15L + news.hashCode() + 1;
     heard ^= heard >>> 29;
   }
@@ -112,16 +112,16 @@ final class SteppedLocks implements ChannelLocks {
 
   /** A sequence of lock requests that proceeds as far as they are granted. */
   private final class Run implements Work {
-    private final List<Ask> asks;
+    private final List<ResourceRequest> asks;
     private final List<Grant> grants = new ArrayList<>();
     private final CompletableFuture<RunOutcome> told = new CompletableFuture<>();
     private boolean cancelled;
 
-    private Run(List<Ask> asks) {
+    private Run(List<ResourceRequest> asks) {
       this.asks = asks;
     }
 
-    private Ask next() {
+    private ResourceRequest next() {
       return asks.get(grants.size());
     }
 
@@ -174,10 +174,10 @@ final class SteppedLocks implements ChannelLocks {
     }
 
     private void end(LockOutcome last) {
-      hear(last.getClass().getName());
+      recordNotification(last.getClass().getName());
       grants.forEach(grant -> {
-        hear(grant.value());
-        hear(grant.notes());
+        recordNotification(grant.value());
+        recordNotification(grant.notes());
       });
       told.complete(new RunOutcome(grants, last));
     }
@@ -194,7 +194,7 @@ final class SteppedLocks implements ChannelLocks {
   }
 
   @Override
-  public CompletableFuture<RunOutcome> run(List<Ask> asks) {
+  public CompletableFuture<RunOutcome> run(List<ResourceRequest> asks) {
     var run = new Run(List.copyOf(asks));
     pending.add(run);
     return run.told;
@@ -204,7 +204,7 @@ final class SteppedLocks implements ChannelLocks {
   public CompletableFuture<ValueBlock> read(String resource) {
     var told = new CompletableFuture<ValueBlock>();
     pending.add(() -> {
-      hear(records.value(resource));
+      recordNotification(records.value(resource));
       told.complete(records.value(resource));
     });
     return told;
@@ -226,7 +226,7 @@ final class SteppedLocks implements ChannelLocks {
   }
 
   @Override
-  public CompletableFuture<Set<Integer>> heldUpBy() {
+  public CompletableFuture<Set<Integer>> blockingSlots() {
     return CompletableFuture.completedFuture(Set.of());
   }
 

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.message;
 
 import io.mirrorctl.core.array.ArrayControl;
-import io.mirrorctl.core.array.WindowsOfOthers;
+import io.mirrorctl.core.array.PeerResyncWindows;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.core.schedule.Threads;
@@ -27,7 +27,7 @@ final class SteppedNode implements ChannelListener, Loop {
   final int slot;
   final SteppedLocks locks;
   final BroadcastChannel channel;
-  final WindowsOfOthers windows = new WindowsOfOthers();
+  final PeerResyncWindows windows = new PeerResyncWindows();
   final Set<Integer> members = new TreeSet<>();
   final List<Envelope> applied = new ArrayList<>();
   final Inboxes inbox;
@@ -93,7 +93,7 @@ final class SteppedNode implements ChannelListener, Loop {
         .receive(envelope)
         .thenApply(answer -> {
           applied.add(envelope);
-          locks.hear("applied");
+          locks.recordNotification("applied");
           return answer;
         });
   }

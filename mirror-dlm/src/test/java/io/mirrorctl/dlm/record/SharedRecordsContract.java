@@ -7,9 +7,9 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.dlm.lock.Standing;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePeers.Peer;
 import java.util.List;
 import java.util.Optional;
@@ -48,12 +48,12 @@ abstract class SharedRecordsContract {
               new Lockspace.Node(peer.store(), peer.loop(), peer.env(), this), "things");
     }
 
-    private static Op create(String path) {
-      return new Op.Create(path, Bytes.EMPTY, Op.Life.PERSISTENT);
+    private static StoreOp create(String path) {
+      return new StoreOp.Create(path, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT);
     }
 
     void eject() {
-      assertThat(answer(peer.store().commit(List.of(new Op.Put(entry, Bytes.EMPTY, 0)))))
+      assertThat(answer(peer.store().commit(List.of(new StoreOp.Put(entry, Bytes.EMPTY, 0)))))
           .isInstanceOf(CommitResult.Committed.class);
     }
 
@@ -76,8 +76,8 @@ abstract class SharedRecordsContract {
     }
 
     @Override
-    public Op.Check check() {
-      return new Op.Check(entry, 0);
+    public StoreOp.Check check() {
+      return new StoreOp.Check(entry, 0);
     }
 
     @Override
@@ -124,7 +124,7 @@ abstract class SharedRecordsContract {
   }
 
   @Test
-  void whoExpectsAnotherVersionChangesNothing() {
+  void aWriteThatExpectsAnotherVersionChangesNothing() {
     Member a = new Member("a");
     assertThat(a.put("x", at(0))).isEqualTo(new PutOutcome.Outdated());
     assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
@@ -137,7 +137,7 @@ abstract class SharedRecordsContract {
   }
 
   @Test
-  void whoIsOutOfTheClusterChangesNothing() {
+  void aNodeOutsideTheClusterChangesNothing() {
     Member a = new Member("a");
     assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
     a.eject();
@@ -151,7 +151,7 @@ abstract class SharedRecordsContract {
 
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void aLostAnswerIsMadeUpFor(boolean done) {
+  void aWriteRecoversFromALostResponse(boolean done) {
     Member a = new Member("a");
     assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
 
@@ -185,7 +185,7 @@ abstract class SharedRecordsContract {
   @Test
   void aTextThatIsTooLongIsRefused() {
     Member a = new Member("a");
-    String longest = "é".repeat(SharedRecords.MOST_BYTES / 2);
+    String longest = "é".repeat(SharedRecords.MAX_BYTES / 2);
     assertThat(a.put(longest, NONE)).isEqualTo(new PutOutcome.Done(0));
 
     assertThatThrownBy(() -> a.records.put("one", longest + "x", at(0)))
@@ -195,10 +195,10 @@ abstract class SharedRecordsContract {
   }
 
   @Test
-  void aRecordOfAnotherFormatIsNotTakenForText() {
+  void aRecordOfAnotherFormatIsNotMistakenForText() {
     Member a = new Member("a");
     assertThat(a.put("x", NONE)).isEqualTo(new PutOutcome.Done(0));
-    var next = new Op.Put("/things/one", Bytes.utf8("mirrorctl-record 2 \nx"), 0);
+    var next = new StoreOp.Put("/things/one", Bytes.utf8("mirrorctl-record 2 \nx"), 0);
     assertThat(answer(a.peer.store().commit(List.of(next))))
         .isInstanceOf(CommitResult.Committed.class);
 
@@ -210,7 +210,7 @@ abstract class SharedRecordsContract {
   }
 
   @Test
-  void aWatchTellsOfChangesOfOthersAlsoAfterTheConnectionWasLost() {
+  void aWatchReportsChangesByOthersEvenAfterALostConnection() {
     Member a = new Member("a");
     Member b = new Member("b");
     var told = new AtomicInteger();

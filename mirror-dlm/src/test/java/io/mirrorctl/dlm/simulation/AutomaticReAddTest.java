@@ -3,14 +3,14 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.readd.FailureCause;
 import io.mirrorctl.core.readd.ReAddStatus;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.dlm.cluster.ClusterArray;
-import io.mirrorctl.dlm.simulation.Moments.Moment;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -27,7 +27,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Scripted schedules for the automatic re-add and each of its guards, in a simulated cluster. */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class AutomaticReAddTest {
   private static final Duration LIMIT = Duration.ofMinutes(1);
 
@@ -35,11 +35,12 @@ class AutomaticReAddTest {
   private static final Duration LONG_ENOUGH = Duration.ofSeconds(16);
 
   private static final SectorRange DATA =
-      SectorRange.ofLength(World.DATA / 512, World.ARRAY_SECTORS);
+      SectorRange.ofLength(SimulatedCluster.DATA / 512, SimulatedCluster.ARRAY_SECTORS);
 
   private final Simulation simulation = new Simulation(6);
-  private final World world =
-      new World(Profile.find("unattended").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private final SimulatedCluster world =
+      new SimulatedCluster(
+          Profile.find("unattended").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
   private SharedDisk disk;
   private Host first;
   private Host last;
@@ -112,7 +113,7 @@ class AutomaticReAddTest {
   }
 
   private byte[] superblock() {
-    return disk.storage().peek(World.SUPERBLOCK, 512);
+    return disk.storage().peek(SimulatedCluster.SUPERBLOCK, 512);
   }
 
   private ReAddStatus assertStaysOut(Duration time) {

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import java.io.IOException;
 import java.time.Duration;
@@ -14,14 +14,15 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Simulates the loss of the path to a disk server. All times are virtual. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class CutWayLifeTest {
   private static final Duration NOTICED = Duration.ofMillis(1500);
   private static final Duration LIMIT = Duration.ofMinutes(1);
 
   private final Simulation simulation = new Simulation(6);
-  private final World world =
-      new World(Profile.find("cut-way").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private final SimulatedCluster world =
+      new SimulatedCluster(
+          Profile.find("cut-way").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
 
   private SharedDisk disk;
   private Host host;
@@ -64,7 +65,7 @@ class CutWayLifeTest {
   private void cut(List<Host> hosts, List<SharedDisk> disks) {
     hosts.forEach(one -> disks.forEach(one.ways()::clog));
     simulation.run(NOTICED);
-    hosts.forEach(one -> disks.forEach(one.ways()::notice));
+    hosts.forEach(one -> disks.forEach(one.ways()::detectDisconnection));
     world.hosts().forEach(Host::beginToServe);
   }
 
@@ -76,7 +77,7 @@ class CutWayLifeTest {
   }
 
   @Test
-  void theOthersGoOnWithinFiveSecondsAndNoDiskIsFailed() {
+  void theOtherNodesResumeWithinFiveSecondsAndNoDiskIsFailed() {
     cut(List.of(host), List.of(disk));
 
     assertThat(happens(() -> isGivenUp() && serve(others), Duration.ofSeconds(5).minus(NOTICED)))
@@ -87,7 +88,7 @@ class CutWayLifeTest {
   }
 
   @Test
-  void theyGoOnAlsoIfTheNodeHasLostAllItsWays() {
+  void theOtherNodesResumeEvenIfTheNodeHasLostAllItsPaths() {
     cut(List.of(host), world.disks());
 
     assertThat(happens(() -> isGivenUp() && serve(others), Duration.ofSeconds(5))).isTrue();
@@ -109,7 +110,7 @@ class CutWayLifeTest {
 
   @Tag("slow")
   @Test
-  void noNodeGivesUpWhileTheServerIsAwayForAll() {
+  void noNodeLeavesWhileTheServerIsUnreachableForAll() {
     List<ClusterArray> arrays =
         world.hosts().stream().map(one -> one.array().orElseThrow()).toList();
     cut(world.hosts(), List.of(disk));

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
@@ -13,7 +13,7 @@ import io.mirrorctl.dlm.member.MemberPorts;
 import io.mirrorctl.dlm.member.MemberSettings;
 import io.mirrorctl.dlm.member.Membership;
 import io.mirrorctl.dlm.member.MembershipListener;
-import io.mirrorctl.dlm.member.PastLives;
+import io.mirrorctl.dlm.member.PastIncarnations;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.UUID;
@@ -24,11 +24,12 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Simulates blackouts of three hosts after which only one disk returns. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class DegradedStartTest {
   private final Simulation simulation = new Simulation(6);
-  private final World world =
-      new World(Profile.find("nodes").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private final SimulatedCluster world =
+      new SimulatedCluster(
+          Profile.find("nodes").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
   private Host first;
   private Host second;
   private Host third;
@@ -123,7 +124,7 @@ class DegradedStartTest {
                     new MembershipListener() {},
                     Arbiter.zooKeeperMajority(),
                     FenceAgent.none(),
-                    new PastLives()))
+                    new PastIncarnations()))
             .join(Duration.ofMinutes(1));
     await(joined::isDone);
     assertThat(joined.join()).isInstanceOf(JoinResult.Joined.class);

@@ -22,7 +22,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "TimeoutException"),
           new DirectedCheck(
               "T2",
-              "core.array.internal.io.SuspendListTest#windowsAreTheirResyncersAndHalfOpen",
+              "core.array.internal.io.SuspendListTest#windowsArePerNodeAndHalfOpen",
               "in slot 2's window"),
           new DirectedCheck(
               "T4",
@@ -46,7 +46,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "raise a throwable"),
           new DirectedCheck(
               "R19",
-              "core.array.internal.sync.SharedCopyingTest#aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt",
+              "core.array.internal.sync.SharedCopyingTest#aParkedWriteIsRepeatedWhereOldDataWasCopiedOverIt",
               "bytes["),
           new DirectedCheck(
               "early",
@@ -62,11 +62,11 @@ record DirectedCheck(String id, String test, String symptom) {
               "[activated]"),
           new DirectedCheck(
               "result",
-              "core.block.LeasedDeviceTest#noResultIsUsedWhenTheLeaseEndedMeanwhileAndLateWritesAreTold",
+              "core.block.LeasedDeviceTest#noResultIsUsedWhenTheLeaseEndedMeanwhileAndLateWritesAreReported",
               "to have failed"),
           new DirectedCheck(
               "late",
-              "core.block.LeasedDeviceTest#aWriteThatFailedAfterTheLeaseEndedIsToldToo",
+              "core.block.LeasedDeviceTest#aWriteThatFailedAfterTheLeaseEndedIsAlsoReported",
               "disk 1..2"),
           new DirectedCheck(
               "path",
@@ -86,7 +86,7 @@ record DirectedCheck(String id, String test, String symptom) {
               "to contain exactly"),
           new DirectedCheck(
               "elsewhere",
-              "core.array.internal.io.ReaderChoiceTest#aSlowReadOfASharedArrayIsNotRedirected",
+              "core.array.internal.io.ReadMemberSelectorTest#aSlowReadOfASharedArrayIsNotRedirected",
               "may be redirected"),
           new DirectedCheck(
               "unknown",
@@ -98,11 +98,11 @@ record DirectedCheck(String id, String test, String symptom) {
               "the second disk"),
           new DirectedCheck(
               "logged",
-              "core.array.SharedLostSectorsTest#aWriteMendsALostSectorForAllNodes",
+              "core.array.SharedLostSectorsTest#aWriteRepairsALostSectorForAllNodes",
               "BadBlockLog"),
           new DirectedCheck(
               "others",
-              "core.array.internal.peer.SharedDisksTest#aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote",
+              "core.array.internal.peer.SharedDisksTest#aNodeThatHasNotWrittenDetectsAnOlderStateFromOtherNodesWrites",
               "raise a throwable"));
 
   static Optional<DirectedCheck> of(PlantedBug bug) {

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
 import io.mirrorctl.dlm.lock.Lockspace;
@@ -16,15 +16,16 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Scripted schedules in which disk servers shut down or die under load. Times are virtual. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class DiskServerLossTest {
   private static final Duration LIMIT = Duration.ofMinutes(1);
   private static final Duration TIMEOUT =
       Timeouts.unreachableDisk(Host.SETTINGS.heartbeat().sessionTimeout());
 
   private final Simulation simulation = new Simulation(6);
-  private final World world =
-      new World(Profile.find("cut-way").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private final SimulatedCluster world =
+      new SimulatedCluster(
+          Profile.find("cut-way").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
   private final SimulatedDiskServers servers = new SimulatedDiskServers(world);
   private SharedDisk disk;
   private List<SharedDisk> otherDisks;

@@ -3,19 +3,20 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class HostTest {
   private static final Duration LIMIT = Duration.ofSeconds(20);
 
   private final Simulation simulation = new Simulation(1);
-  private final World world = new World(Profile.of(1), simulation, RunTrace.unread(simulation));
+  private final SimulatedCluster world =
+      new SimulatedCluster(Profile.of(1), simulation, RunTrace.hashOnly(simulation));
 
   /** Changes the members after every event until the condition holds. */
   private boolean changeMembersUntil(BooleanSupplier end) {
@@ -32,7 +33,8 @@ class HostTest {
   }
 
   @Test
-  void aChangeOfMembersWaitsForWhoHasTheArrayInUseAndNotForWhoLooksAtTheDisks() throws IOException {
+  void aMemberChangeWaitsForNodesThatUseTheArrayButNotForNodesThatProbeTheDisks()
+      throws IOException {
     world.begin();
     assertThat(changeMembersUntil(this::isInUse)).isTrue();
     assertThatThrownBy(() -> changeMembersUntil(() -> false))

@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import java.io.IOException;
 import java.time.Duration;
@@ -13,15 +13,16 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Simulates a disk that stops responding to all nodes. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class HungDiskLifeTest {
   private static final Duration LIMIT = Duration.ofMinutes(2);
 
   private Simulation simulation = new Simulation(6);
-  private World world = newWorld(simulation);
+  private SimulatedCluster world = newWorld(simulation);
 
-  private static World newWorld(Simulation simulation) {
-    return new World(Profile.find("nodes").orElseThrow(), simulation, RunTrace.unread(simulation));
+  private static SimulatedCluster newWorld(Simulation simulation) {
+    return new SimulatedCluster(
+        Profile.find("nodes").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
   }
 
   private void await(BooleanSupplier condition) {
@@ -41,7 +42,7 @@ class HungDiskLifeTest {
   }
 
   /** Verifies that the nodes keep running without the disk, and that none has left the array. */
-  private void goOnWithout(SharedDisk disk, List<Host> hosts) {
+  private void assertContinueWithout(SharedDisk disk, List<Host> hosts) {
     List<ClusterArray> arrays = hosts.stream().map(host -> host.array().orElseThrow()).toList();
     await(() -> !world.bitmaps().isInSync(disk));
     hosts.forEach(Host::beginToServe);
@@ -50,23 +51,23 @@ class HungDiskLifeTest {
   }
 
   @Test
-  void allNodesGoOnWithoutIt() throws IOException {
+  void allNodesContinueWithoutTheDisk() throws IOException {
     world.begin();
-    goOnWithout(hang(world.hosts()), world.hosts());
+    assertContinueWithout(hang(world.hosts()), world.hosts());
   }
 
   /** The node dies before the disk is failed, and all I/O has to be paused at that point. */
   @Test
-  void theyDoAlsoIfOneDiesMeanwhile() throws IOException {
+  void theNodesContinueEvenIfOneDiesMeanwhile() throws IOException {
     world.begin();
     SharedDisk disk = hang(world.hosts());
     simulation.run(Duration.ofSeconds(5));
     world.hosts().getLast().crash();
-    goOnWithout(disk, world.hosts().subList(0, 2));
+    assertContinueWithout(disk, world.hosts().subList(0, 2));
   }
 
   @Test
-  void theyDoAlsoIfOneJoinsMeanwhile() throws IOException {
+  void theNodesContinueEvenIfOneJoinsMeanwhile() throws IOException {
     world.begin();
     List<Host> first = world.hosts().subList(0, 2);
     Host last = world.hosts().getLast();
@@ -74,25 +75,25 @@ class HungDiskLifeTest {
     SharedDisk disk = hang(first);
     simulation.run(Duration.ofSeconds(5));
     last.restart();
-    goOnWithout(disk, first);
+    assertContinueWithout(disk, first);
     assertThat(last.life()).isPresent();
   }
 
   /** The node probes the disk before it starts the array. */
   @Test
-  void whoWaitsForItHoldsUpNobody() throws IOException {
+  void aNodeThatWaitsForTheDiskBlocksNoOtherNode() throws IOException {
     world.begin();
     List<Host> first = world.hosts().subList(0, 2);
     Host last = world.hosts().getLast();
     last.crash();
     SharedDisk disk = hang(first);
-    goOnWithout(disk, first);
+    assertContinueWithout(disk, first);
     last.restart();
     await(() -> last.life().isPresent());
     simulation.run(Duration.ofSeconds(1));
     first.getLast().crash();
     simulation.run(Duration.ofSeconds(5));
-    goOnWithout(disk, first.subList(0, 1));
+    assertContinueWithout(disk, first.subList(0, 1));
   }
 
   /**
@@ -100,16 +101,16 @@ class HungDiskLifeTest {
    * overwrite newer data.
    */
   @Test
-  void allGoOnWithoutItAlsoIfItHangsForOneOfThem() throws IOException {
+  void allNodesContinueWithoutTheDiskEvenIfItHangsForOnlyOne() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
     SharedDisk disk = world.disks().getFirst();
     world.hosts().getFirst().ways().clog(disk);
-    goOnWithout(disk, world.hosts());
+    assertContinueWithout(disk, world.hosts());
   }
 
   @Test
-  void anOperatorNeedNotWaitUntilTheNodeFailsItByItself() throws IOException {
+  void anOperatorNeedNotWaitUntilTheNodeFailsTheDiskAutomatically() throws IOException {
     world.begin();
     await(() -> serve(world.hosts()));
     SharedDisk disk = world.disks().getFirst();
@@ -123,7 +124,7 @@ class HungDiskLifeTest {
               host.array().orElseThrow().array().members().fail(disk.name());
               return null;
             });
-    goOnWithout(disk, world.hosts());
+    assertContinueWithout(disk, world.hosts());
     assertThat(failed).isCompleted();
   }
 
@@ -135,7 +136,7 @@ class HungDiskLifeTest {
     SharedDisk disk = world.disks().getFirst();
     Host stopping = world.hosts().getFirst();
     stopping.ways().clog(disk);
-    goOnWithout(disk, world.hosts());
+    assertContinueWithout(disk, world.hosts());
     stopping.want(false);
     simulation.run(Duration.ofSeconds(10));
 

@@ -11,7 +11,7 @@ import java.util.function.BooleanSupplier;
 
 /** Sessions with simulated servers, for contract tests that other stores must also pass. */
 public final class MemoryPeers {
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
 
   private final Simulation simulation = new Simulation(seed());
   private final MemoryServers servers = new MemoryServers(simulation).patient();
@@ -28,7 +28,7 @@ public final class MemoryPeers {
 
   /** See {@link StorePeers}. */
   public boolean until(BooleanSupplier condition) {
-    return simulation.runUntil(condition, PATIENCE);
+    return simulation.runUntil(condition, TIMEOUT);
   }
 
   /** See {@link StorePeers}. */

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.Silent;
-import io.mirrorctl.dlm.member.MemberLife;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.dlm.member.MembershipRun;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
@@ -16,7 +16,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * arbitration bugs.
  */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedArbitrationBugsTest {
   private static final int SEEDS = 200;
 
@@ -50,6 +50,6 @@ class PlantedArbitrationBugsTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug, String symptom) throws Exception {
-    new SeedSearch(MemberLife.class, MemberLife.APART, SEEDS).assertFinds(bug, symptom);
+    new SeedSearch(MembershipRun.class, MembershipRun.APART, SEEDS).assertFinds(bug, symptom);
   }
 }

@@ -61,22 +61,22 @@ final class PlantedBugs {
           bug(
                   "A11",
                   "a receiver does not let go of what the sender waits for, and nobody puts it out",
-                  "dlm/message/OwnAcks",
-                  "Ask.of(ownAck(), LockMode.NL).noting(note), Ask",
-                  "Ask")
-              .with("dlm/message/Watchdog", "stop(); look(wait);", "stop();")
+                  "dlm/message/PerReceiverAckExchange",
+                  "ResourceRequest.of(ownAck(), LockMode.NL).noting(note), ResourceRequest",
+                  "ResourceRequest")
+              .with("dlm/message/Watchdog", "stop(); scheduleCheck(wait);", "stop();")
               .hanging(),
           bug(
                   "A12",
                   "who waits for its turn to change something answers no messages",
                   "dlm/message/MessageSender",
-                  "return !holds && !asksForAll;",
+                  "return !holds && !combinedRequestPending;",
                   "return !holds && !asks;")
               .hanging(),
           bug(
                   "A14",
                   "who waits for its turn to copy cannot be stopped",
-                  "dlm/cluster/ResyncTurns",
+                  "dlm/cluster/ResyncPermits",
                   "stopped = true; lock.cancel();",
                   "stopped = true;")
               .with("core/resync/SyncThread", "if (waiting != null) { waiting.interrupt(); }", "")
@@ -84,7 +84,7 @@ final class PlantedBugs {
           bug(
               "T1",
               "a dead node's slot is cleared before its bits are durable elsewhere",
-              "core/array/internal/peer/SharedControl",
+              "core/array/internal/peer/SharedArrayControl",
               "bitmap.rewriteAll(); storage.clear(slot, bitmap.header());",
               "storage.clear(slot, bitmap.header());"),
           bug(
@@ -133,8 +133,8 @@ final class PlantedBugs {
           bug(
               "R1",
               "a death counts before the lease is over",
-              "dlm/member/Deaths",
-              "return wait.plus(wait.dividedBy(DRIFT)).minus(peers.leaseAge(member.id()));",
+              "dlm/member/DeathDetector",
+              "return wait.plus(wait.dividedBy(CLOCK_DRIFT_DIVISOR)).minus(peers.leaseAge(member.id()));",
               "return Duration.ZERO;"),
           bug(
               "R2",
@@ -157,7 +157,7 @@ final class PlantedBugs {
           bug(
               "R5",
               "bits are cleared without a flush of the members",
-              "core/bitmap/Sweep",
+              "core/bitmap/BitmapSweep",
               "storage.flushMembers();",
               ""),
           bug(
@@ -187,7 +187,7 @@ final class PlantedBugs {
           bug(
                   "R12",
                   "a lock is changed though the nodes have changed since it was looked at",
-                  "dlm/lock/Attempt",
+                  "dlm/lock/LockCommitPlan",
                   "ops.add(member.viewCheck());",
                   "")
               .hanging(),
@@ -206,7 +206,7 @@ final class PlantedBugs {
               "R14",
               "who does not answer a message is not put out",
               "dlm/message/Watchdog",
-              "stop(); look(wait);",
+              "stop(); scheduleCheck(wait);",
               "stop();"),
           bug(
                   "R15",
@@ -233,13 +233,13 @@ final class PlantedBugs {
               "R24",
               "a flush does not reach every member",
               "core/array/internal/io/MemberWrites",
-              "Durable.EVERYTHING, () -> {}, new Legs.Flush()).toAcknowledge();",
-              "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } }).toAcknowledge();"),
+              "Durable.EVERYTHING, () -> {}, new LegIo.Flush()).runUntilAcknowledgeable();",
+              "Durable.EVERYTHING, () -> {}, leg -> { if (leg.role() == 0) { leg.member().flush(); } }).runUntilAcknowledgeable();"),
           bug(
               "bit",
               "data is written before its bit is durable",
-              "core/bitmap/OpenWrites",
-              "if (!slot.isResting() && slot.bits().areStable(first, last)) {",
+              "core/bitmap/ChunkWriteTracker",
+              "if (!slot.isIdle() && slot.bits().areStable(first, last)) {",
               "if (first <= last) {"),
           bug(
               "page",
@@ -256,13 +256,13 @@ final class PlantedBugs {
           bug(
               "absent",
               "an array starts without members that are not at hand",
-              "core/array/internal/assembly/Absentees",
-              "if (alone && isWhole()) {",
+              "core/array/internal/assembly/MissingMembers",
+              "if (alone && areAllRolesInSync()) {",
               "if (numbers != null) {"),
           bug(
               "window",
               "the others are not told what is copied",
-              "dlm/cluster/ResyncTurns",
+              "dlm/cluster/ResyncPermits",
               "tell(new Resyncing(ResyncWindows.of(windows)));",
               ""),
           bug(
@@ -298,7 +298,7 @@ final class PlantedBugs {
           bug(
               "settle",
               "the others are not told that the members have changed",
-              "dlm/cluster/Changes",
+              "dlm/cluster/MemberChangeCoordinator",
               "var _ = held.send(new MetadataUpdated(told.events(), told.source()));",
               ""),
           bug(
@@ -317,7 +317,7 @@ final class PlantedBugs {
               "late",
               "writes that came back too late are forgotten",
               "core/block/LeasedDevice",
-              "lease.late(name(), SectorRange.coveringBytes(offset, length));",
+              "lease.reportLateWrite(name(), SectorRange.coveringBytes(offset, length));",
               ""),
           bug(
                   "grant",
@@ -330,7 +330,7 @@ final class PlantedBugs {
               "back",
               "a disk is taken back while what it was sent before it failed is still out",
               "core/array/internal/member/MemberDevice",
-              "if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) { throw writesOut(); }",
+              "if (!awaitDrained(detector::changes, DRAIN_TIMEOUT_NANOS) || isInDoubt()) { throw writesInFlightError(); }",
               ""),
           bug(
               "stopped",
@@ -346,18 +346,18 @@ final class PlantedBugs {
                   "if (false) {")
               .with(
                   "dlm/cluster/DiskPaths",
-                  "if (array.withLeftWrites().contains(number) && array.canDoWithout(Set.of(number))) {",
+                  "if (array.withAbandonedWrites().contains(number) && array.canDoWithout(Set.of(number))) {",
                   "if (false) {"),
           bug(
               "kept",
               "a disk that a node had given up stays, and nobody waits for what is out there",
-              "core/array/internal/peer/SharedControl",
-              "while (member.device().owesAnswers() && !gate.isClosed()) {",
+              "core/array/internal/peer/SharedArrayControl",
+              "while (member.device().hasUnfinishedRequests() && !gate.isClosed()) {",
               "while (member == null) {"),
           bug(
                   "hung",
                   "a regroup waits for what hangs at a disk",
-                  "core/array/internal/member/DiskWatch",
+                  "core/array/internal/member/DiskWatchdog",
                   "device.leaveBehind();",
                   "")
               .with(
@@ -367,12 +367,12 @@ final class PlantedBugs {
           bug(
                   "elsewhere",
                   "a read that takes long goes where another node may be writing",
-                  "core/array/internal/io/ReaderChoice",
-                  "set.inSync().size() > 1 && policy.asksWhatIsSettled() && isSettled(",
+                  "core/array/internal/io/ReadMemberSelector",
+                  "set.inSync().size() > 1 && policy.dependsOnSettled() && isSettled(",
                   "set.inSync().size() > 1 && isSettled(")
               .with(
-                  "core/array/internal/io/ReaderChoice",
-                  "!policy.asksWhatIsSettled() || !leg.member().device().isLagging()",
+                  "core/array/internal/io/ReadMemberSelector",
+                  "!policy.dependsOnSettled() || !leg.member().device().isLagging()",
                   "!leg.member().device().isLagging()"),
           bug(
               "R22",
@@ -412,6 +412,6 @@ final class PlantedBugs {
           .addAll(PlantedReAddBugs.ALL)
           .addAll(PlantedDiskBugs.ALL)
           .addAll(PlantedChecksumBugs.ALL)
-          .addAll(PlantedWayBugs.ALL)
+          .addAll(PlantedPathLossBugs.ALL)
           .build();
 }

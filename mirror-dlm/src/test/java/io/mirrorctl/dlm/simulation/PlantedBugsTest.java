@@ -2,7 +2,7 @@ package io.mirrorctl.dlm.simulation;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.PlantedClasses;
 import io.mirrorctl.planted.SeedSearch;
@@ -21,14 +21,14 @@ import org.junit.jupiter.params.provider.MethodSource;
 /**
  * Plants bugs in shared arrays, and checks that {@link SystemSimulation} or a test detects each.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedBugsTest {
   /** The rarest bugs appear in one of several hundred runs of their profile. */
   private static final SeedSearch SEARCH =
-      new SeedSearch(PlantedLife.class, Profile.ALL.stream().map(Profile::name).toList(), 1000);
+      new SeedSearch(PlantedBugRun.class, Profile.ALL.stream().map(Profile::name).toList(), 1000);
 
   @Test
-  void everyBugHasItsPlaceInTheSource() {
+  void everyBugMatchesTheSource() {
     assertThat(PlantedBugs.ALL)
         .allSatisfy(bug ->
             assertThat(bug.files()).allSatisfy(file -> assertThat(bug.source(file)).isNotEmpty()));
@@ -40,11 +40,11 @@ class PlantedBugsTest {
    */
   @Tag("slow")
   @Test
-  void aLifeTakesNoLinuxAioFromOthers() throws Exception {
+  void aSimulationRunConsumesNoLinuxAioCapacity() throws Exception {
     long before = aioContexts();
     String _ =
         new PlantedClasses(PlantedBugs.ALL.getFirst())
-            .simulation(PlantedLife.class)
+            .simulation(PlantedBugRun.class)
             .apply("disks", 1L);
     assertThat(aioContexts()).isEqualTo(before);
   }

@@ -1,6 +1,6 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
@@ -11,7 +11,7 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /** Removes each guard of an automatic degraded start. */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedDegradedStartBugsTest {
   static Stream<Arguments> bugs() {
     return Stream.of(

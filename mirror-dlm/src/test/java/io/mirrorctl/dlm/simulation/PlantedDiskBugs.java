@@ -18,7 +18,7 @@ final class PlantedDiskBugs {
               "unlogged",
               "a member is filled without sectors that no disk can read, and does not log them",
               "core/array/internal/sync/RangeCopy",
-              "return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;",
+              "return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;",
               "return Result.DONE;"),
           bug(
               "unwritten",
@@ -35,19 +35,19 @@ final class PlantedDiskBugs {
           bug(
               "half-known",
               "any disk of the array passes for the member",
-              "core/array/internal/metadata/MemberProof",
+              "core/array/internal/metadata/MemberVerifier",
               "s.setUuid().equals(array) && s.deviceUuid().equals(uuid)",
               "s.setUuid().equals(array)"),
           bug(
               "age",
               "an older state of a disk passes for the disk",
-              "core/array/internal/metadata/MemberProof",
+              "core/array/internal/metadata/MemberVerifier",
               "if (used.isEmpty()) {",
               "if (used.isEmpty() || known.isPresent()) {"),
           bug(
               "others",
               "a disk passes that has all of this node's writes, and lacks those of others",
-              "core/array/internal/metadata/MemberProof",
+              "core/array/internal/metadata/MemberVerifier",
               "closely && isShared ? onAll(member, geometry)",
               "!closely && isShared ? onAll(member, geometry)"));
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.dlm.simulation;
 
-import io.mirrorctl.core.Silent;
-import io.mirrorctl.dlm.member.MemberLife;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.dlm.member.MembershipRun;
 import io.mirrorctl.planted.PlantedBug;
 import io.mirrorctl.planted.SeedSearch;
 import java.util.List;
@@ -15,7 +15,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * no fence agent has confirmed.
  */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedFencingBugsTest {
   private static final int SEEDS = 600;
 
@@ -23,12 +23,12 @@ class PlantedFencingBugsTest {
     return List.of(
         PlantedBug.of(
             "a node without an agent says yes for all",
-            "dlm/member/Deaths",
+            "dlm/member/DeathDetector",
             "return !agent.isNone() || !fencing.isRequired();",
             "return true;"),
         PlantedBug.of(
             "a node without an agent tells the others that the dead is fenced",
-            "dlm/member/Deaths",
+            "dlm/member/DeathDetector",
             "return !agent.isNone() && fenceState(id) == FenceState.FENCED;",
             "return fenceState(id) == FenceState.FENCED;"),
         PlantedBug.of(
@@ -43,36 +43,36 @@ class PlantedFencingBugsTest {
     return List.of(
         PlantedBug.of(
             "nobody gets the time to come back",
-            "dlm/member/Deaths",
-            "return RESPITE.minus(peers.sinceAway(id));",
+            "dlm/member/DeathDetector",
+            "return OUTAGE_GRACE_PERIOD.minus(peers.sinceUnableToRenew(id));",
             "return Duration.ZERO;"),
         PlantedBug.of(
             "only who has just come gives others the time to come back",
-            "dlm/member/Peers",
+            "dlm/member/PeerLiveness",
             ".anyMatch(other ->",
             ".limit(0).anyMatch(other ->"),
         PlantedBug.of(
             "who comes back does not vouch for its earlier life",
-            "dlm/member/Deaths",
-            "if (hasAgentsYes(member.id()) || hasEnded(member.id())) {",
-            "if (hasAgentsYes(member.id())) {"),
+            "dlm/member/DeathDetector",
+            "if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {",
+            "if (isConfirmedByAgent(member.id())) {"),
         PlantedBug.of(
             "the dead are never fenced after an outage",
-            "dlm/member/Deaths",
-            "Duration left = respiteLeft(member);",
-            "Duration left = isSpared(id) ? RESPITE : respiteLeft(member);"));
+            "dlm/member/DeathDetector",
+            "Duration left = gracePeriodLeft(member);",
+            "Duration left = isInGracePeriod(id) ? OUTAGE_GRACE_PERIOD : gracePeriodLeft(member);"));
   }
 
   @ParameterizedTest
   @MethodSource("bugsOfOutages")
   void isFoundInAnOutage(PlantedBug bug) throws Exception {
-    new SeedSearch(MemberLife.class, MemberLife.OUTAGE, SEEDS)
+    new SeedSearch(MembershipRun.class, MembershipRun.OUTAGE, SEEDS)
         .assertFinds(bug, "fenced, which lives", "not all nodes");
   }
 
   @ParameterizedTest
   @MethodSource("bugs")
   void isFound(PlantedBug bug) throws Exception {
-    new SeedSearch(MemberLife.class, "default", SEEDS).assertFinds(bug, "fenced");
+    new SeedSearch(MembershipRun.class, "default", SEEDS).assertFinds(bug, "fenced");
   }
 }

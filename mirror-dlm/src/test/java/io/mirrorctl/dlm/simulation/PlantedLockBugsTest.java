@@ -33,7 +33,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a kept lock is taken after the end of the lease",
-                "dlm/lock/KeptGrant",
+                "dlm/lock/CachedGrant",
                 "|| !lock.hasLease()",
                 ""),
             "faults",
@@ -41,7 +41,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a lock is given back that was taken again",
-                "dlm/lock/KeptLocks",
+                "dlm/lock/LockCache",
                 "LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;",
                 "LockMode inUse = LockMode.NL;"),
             "faults",
@@ -49,7 +49,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a value is not written as the lock is kept",
-                "dlm/lock/KeptGrant",
+                "dlm/lock/CachedGrant",
                 "return asked.value().isEmpty() && ",
                 "return "),
             "faults",
@@ -57,10 +57,10 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                     "nobody hears who wants a kept lock, and it is kept for ever",
-                    "dlm/lock/KeptLocks",
+                    "dlm/lock/LockCache",
                     "if (lock.isKept()) {",
                     "if (false) {")
-                .with("dlm/lock/KeptLocks", "if (lock.kept().isIdle()) {", "if (false) {"),
+                .with("dlm/lock/LockCache", "if (lock.kept().isIdle()) {", "if (false) {"),
             "faults",
             "I9"),
         new Planted(
@@ -74,7 +74,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "a kept lock has the numbers of other nodes' grants",
-                "dlm/lock/KeptGrant",
+                "dlm/lock/CachedGrant",
                 "|| number >= lastNumber",
                 ""),
             "long",
@@ -82,7 +82,7 @@ class PlantedLockBugsTest {
         new Planted(
             PlantedBug.of(
                 "numbers go on though another node had the lock",
-                "dlm/lock/KeptGrant",
+                "dlm/lock/CachedGrant",
                 "byThisNode && now - 1 == version && number",
                 "number"),
             "long",

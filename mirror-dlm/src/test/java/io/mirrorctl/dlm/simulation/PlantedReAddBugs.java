@@ -44,7 +44,7 @@ final class PlantedReAddBugs {
           bug(
               "readd-removed",
               "a disk that another node has removed is re-added",
-              "core/array/internal/metadata/SetSwitch",
+              "core/array/internal/metadata/MemberSetSwitcher",
               "FailureCause.REMOVED",
               "FailureCause.UNREACHABLE"),
           bug(

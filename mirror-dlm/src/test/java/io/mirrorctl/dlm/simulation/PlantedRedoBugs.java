@@ -15,8 +15,8 @@ final class PlantedRedoBugs {
               "half",
               "a node reads where a dead one has left half of an atomic write",
               "dlm/cluster/CoherentRange",
-              "half = mode != LockMode.NL && unfinished.getAsBoolean();",
-              "half = false;"),
+              "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
+              "mayBeTorn = false;"),
           bug(
               "left",
               "nobody finishes what a dead node wrote atomically",

@@ -14,14 +14,14 @@ final class PlantedStartBugs {
           bug(
                   "first",
                   "a started write ends with the first member that has done it",
-                  "core/array/internal/member/Legs",
-                  "new Ends(legs.size(), ended);",
-                  "new Ends(1, ended);")
-              .with("core/array/internal/member/Legs", "if (--left > 0) {", "if (--left != 0) {"),
+                  "core/array/internal/member/LegIo",
+                  "new ResultCollector(legs.size(), ended);",
+                  "new ResultCollector(1, ended);")
+              .with("core/array/internal/member/LegIo", "if (--left > 0) {", "if (--left != 0) {"),
           bug(
               "account",
               "a started write is counted out of the bitmap when it begins",
-              "core/array/internal/io/StartedRequests",
+              "core/array/internal/io/AsyncRequests",
               "if (!started) { counted.end(true); }",
               "counted.end(true);"),
           bug(
@@ -35,7 +35,7 @@ final class PlantedStartBugs {
                   "} else { env.ioWhenPossible(() -> {",
                   "} else { then.repeated(); env.ioWhenPossible(() -> {")
               .with(
-                  "core/array/internal/io/StartedRequests",
+                  "core/array/internal/io/AsyncRequests",
                   "@Override public void done() { try { counted.done(); } finally { held.close();",
                   """
                   private boolean free;
@@ -44,7 +44,7 @@ final class PlantedStartBugs {
                   @Override public void done() { try { counted.done(); } finally { free();
                   """)
               .with(
-                  "core/array/internal/io/StartedRequests",
+                  "core/array/internal/io/AsyncRequests",
                   "counted.failed(cause); held.close();",
                   "counted.failed(cause); free();"),
           bug(
@@ -57,7 +57,7 @@ final class PlantedStartBugs {
               "completion",
               "the lease is not asked when a started request ends",
               "core/block/LeasedDevice",
-              "!begun || lease.isValid() ? outcome : new Transfer.Unsure(() -> usable(outcome))",
+              "!begun || lease.isValid() ? outcome : new Transfer.Deferred(() -> usable(outcome))",
               "outcome"),
           bug(
                   "buffer",
@@ -94,7 +94,7 @@ final class PlantedStartBugs {
           bug(
               "raced",
               "a started read does not ask at its end whether what it read may be undone",
-              "core/array/internal/io/StartedRequests",
+              "core/array/internal/io/AsyncRequests",
               "failure == null && !mayBeUndone();",
               "failure == null;"),
           bug(
@@ -107,17 +107,17 @@ final class PlantedStartBugs {
           bug(
                   "unmarked",
                   "a write is started before its bit is durable",
-                  "core/bitmap/OpenWrites",
-                  "if (slot.isResting() || !slot.bits().areStable(first, last)) { return false; }",
-                  "if (slot.isResting()) { return false; }")
+                  "core/bitmap/ChunkWriteTracker",
+                  "if (slot.isIdle() || !slot.bits().areStable(first, last)) { return false; }",
+                  "if (slot.isIdle()) { return false; }")
               .with(
-                  "core/bitmap/OpenWrites",
+                  "core/bitmap/ChunkWriteTracker",
                   "counted && slot.bits().areStable(first, last);",
                   "counted;"),
           bug(
               "hasty",
               "the first write of a chunk goes to the members beside its bit",
-              "core/bitmap/FirstWrites",
+              "core/bitmap/BitmapWaitQueue",
               "parked.add(new Parked(durable, write));",
               "ready.add(write::marked);"));
 }

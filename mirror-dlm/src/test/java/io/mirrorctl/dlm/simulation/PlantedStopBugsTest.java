@@ -56,7 +56,7 @@ class PlantedStopBugsTest {
         Arguments.of(
             PlantedBug.of(
                 "a disk is failed early although another node reaches it",
-                "dlm/cluster/LostWays",
+                "dlm/cluster/LostConnectionHandler",
                 "inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()",
                 "inUse"),
             "aServerThatAnotherNodeReachesIsNotFailed",
@@ -113,7 +113,7 @@ class PlantedStopBugsTest {
   void aTraceThatAFailedDiskMissedIsFound() throws Exception {
     PlantedBug.of(
             "a sweep requires a trace that a failed disk has missed",
-            "core/bitmap/Sweep",
+            "core/bitmap/BitmapSweep",
             "slot.advance();",
             "slot.advance(); slot.clearsBehindTrace();")
         .assertFoundBy(

@@ -152,7 +152,7 @@ class SectorHistoryTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void itFindsAnOrderWhereThereIsOneAndNoneElse(boolean losesPower) {
+  void theHistoryFindsAnOrderIfAndOnlyIfOneExists(boolean losesPower) {
     int[] count = new int[2];
     for (int seed = 0; seed < 30_000; seed++) {
       var run = new Run(seed);
@@ -165,7 +165,7 @@ class SectorHistoryTest {
   }
 
   @Test
-  void ofEachVersionAtMostOneUpdateIsMade() {
+  void eachVersionIsUpdatedAtMostOnce() {
     var history = new SectorHistory(0);
     int first = history.write();
     int second = history.write();
@@ -190,7 +190,7 @@ class SectorHistoryTest {
 
   /** The first version preceded the second, which remained until the third was written. */
   @Test
-  void whatWasReplacedLongBeforeADurableWriteDoesNotComeBack() {
+  void dataOverwrittenLongBeforeADurableWriteDoesNotReappear() {
     var history = new SectorHistory(0);
     int first = history.write();
     int second = history.write();

@@ -4,10 +4,10 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
 import io.mirrorctl.core.env.Timeouts;
-import io.mirrorctl.dlm.simulation.Moments.Moment;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.List;
@@ -24,11 +24,11 @@ import org.junit.jupiter.params.provider.MethodSource;
 
 /**
  * Checks the liveness of a cluster whose disks are on disk servers. Once the faults end, {@link
- * World#end} requires that the array regains full redundancy without a command and has lost
- * nothing.
+ * SimulatedCluster#end} requires that the array regains full redundancy without a command and has
+ * lost nothing.
  */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class SelfHealingTest {
   private static final Duration LIMIT = Duration.ofMinutes(2);
 
@@ -42,7 +42,7 @@ class SelfHealingTest {
   }
 
   private Simulation simulation;
-  private World world;
+  private SimulatedCluster world;
   private SimulatedDiskServers servers;
 
   private void begin(long seed) throws IOException {
@@ -65,7 +65,7 @@ class SelfHealingTest {
             base.isNew(),
             base.startsRequests());
     simulation = new Simulation(seed);
-    world = new World(profile, simulation, RunTrace.unread(simulation));
+    world = new SimulatedCluster(profile, simulation, RunTrace.hashOnly(simulation));
     servers = new SimulatedDiskServers(world);
     world.begin();
     assertThat(simulation.runUntil(() -> world.hosts().stream().allMatch(Host::hasServed), LIMIT))
@@ -81,7 +81,7 @@ class SelfHealingTest {
   @MethodSource("seeds")
   void redundancyReturnsAfterRandomFaults(long seed) throws IOException {
     begin(seed);
-    world.live();
+    world.injectFaults();
     world.end();
   }
 

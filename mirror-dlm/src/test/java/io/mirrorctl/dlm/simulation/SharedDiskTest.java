@@ -20,7 +20,7 @@ class SharedDiskTest {
   }
 
   @Test
-  void aDiskThatAnswersHasNotFailed() {
+  void aDiskThatRespondsHasNotFailed() {
     write();
     simulation.run(TIMEOUT.multipliedBy(3));
     assertThat(answered).isTrue();

@@ -9,7 +9,7 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /** Stops and starts the disk servers of a simulated cluster. */
-record SimulatedDiskServers(World world) {
+record SimulatedDiskServers(SimulatedCluster world) {
   private static Stream<ShutdownListener> listeners(Host host, SharedDisk member) {
     return host.life().stream()
         .flatMap(life -> member.pathsOf(life).stream())
@@ -38,7 +38,7 @@ record SimulatedDiskServers(World world) {
   void disconnect(List<Host> hosts, SharedDisk member) {
     for (Host host : hosts) {
       host.ways().clog(member);
-      host.ways().notice(member);
+      host.ways().detectDisconnection(member);
       listeners(host, member).forEach(ShutdownListener::ended);
     }
   }

@@ -5,9 +5,9 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -25,8 +25,8 @@ class SimulationTest {
   private final MemoryServers servers = new MemoryServers(simulation);
   private final SimulatedNode node = simulation.node("n");
 
-  private static Op.Create create(String path, Op.Life life) {
-    return new Op.Create(path, Bytes.EMPTY, life);
+  private static StoreOp.Create create(String path, StoreOp.Lifetime life) {
+    return new StoreOp.Create(path, Bytes.EMPTY, life);
   }
 
   /** Returns the events of three nodes that watch each other and are disconnected and paused. */
@@ -50,7 +50,7 @@ class SimulationTest {
                 .after(
                     Duration.ofMillis(moment),
                     () -> {
-                      var _ = store.commit(List.of(create(path, Op.Life.EPHEMERAL)));
+                      var _ = store.commit(List.of(create(path, StoreOp.Lifetime.EPHEMERAL)));
                     });
       }
       simulation.after(Duration.ofMillis(simulation.random().nextLong(20_000)), node::cut);
@@ -68,20 +68,20 @@ class SimulationTest {
   }
 
   @Test
-  void whatATaskThrowsEndsTheRunAndNamesSeedAndNode() {
+  void anExceptionInATaskAbortsTheRunAndNamesSeedAndNode() {
     node.loop()
         .execute(() -> {
           throw new IllegalStateException("bug");
         });
     assertThatThrownBy(simulation::runUntilIdle)
-        .isInstanceOf(Simulation.Broken.class)
+        .isInstanceOf(Simulation.RunFailure.class)
         .hasMessageContaining("seed " + seed)
         .hasMessageContaining("node n")
         .hasRootCauseMessage("bug");
   }
 
   @Test
-  void timersGoByTheNodesOwnClock() {
+  void timersUseTheNodesOwnClock() {
     node.drift(10_000);
     long before = node.env().ticker().read();
     var fired = new AtomicInteger();
@@ -104,7 +104,7 @@ class SimulationTest {
   }
 
   @Test
-  void aPausedNodeRunsNothingUntilItGoesOn() {
+  void aPausedNodeRunsNothingUntilItResumes() {
     var ran = new AtomicInteger();
     var _ = node.loop().after(Duration.ofSeconds(1), ran::incrementAndGet);
     node.loop().execute(ran::incrementAndGet);
@@ -128,11 +128,11 @@ class SimulationTest {
   }
 
   @Test
-  void aNodePausedBeyondItsTimeoutLosesItsSessionAndLearnsItWhenItGoesOn() {
+  void aNodePausedBeyondItsTimeoutLosesItsSessionAndNoticesWhenItResumes() {
     MemoryStore store = servers.connect(node, TIMEOUT);
     var events = new ArrayList<SessionEvent>();
     store.onSession(events::add);
-    var _ = store.commit(List.of(create("/mine", Op.Life.EPHEMERAL)));
+    var _ = store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)));
     simulation.run(Duration.ofSeconds(1));
     node.pause();
     simulation.run(Duration.ofSeconds(10));
@@ -144,11 +144,14 @@ class SimulationTest {
   }
 
   @Test
-  void theSessionOfAStalledNodeLivesOn() {
+  void theSessionOfAStalledNodeSurvives() {
     MemoryStore store = servers.connect(node, TIMEOUT);
     var answered = new ArrayList<CommitResult>();
     node.stall();
-    var _ = store.commit(List.of(create("/mine", Op.Life.EPHEMERAL))).thenAccept(answered::add);
+    var _ =
+        store
+            .commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)))
+            .thenAccept(answered::add);
     simulation.run(Duration.ofMinutes(1));
     assertThat(servers.peek("/mine")).isPresent();
     assertThat(answered).isEmpty();
@@ -158,10 +161,10 @@ class SimulationTest {
   }
 
   @Test
-  void theEphemeralEntriesOfAKilledNodeGoWhenItsTimeIsOver() {
+  void theEphemeralEntriesOfAKilledNodeAreDeletedWhenItsSessionExpires() {
     servers.patient();
     MemoryStore store = servers.connect(node, TIMEOUT);
-    var _ = store.commit(List.of(create("/mine", Op.Life.EPHEMERAL)));
+    var _ = store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)));
     simulation.run(Duration.ofSeconds(1));
     node.kill();
     simulation.run(TIMEOUT.minusMillis(1));
@@ -171,7 +174,7 @@ class SimulationTest {
   }
 
   @Test
-  void noSessionEndsWhileTheServersAreAwayUnlessItsOwnerGivesUp() {
+  void noSessionEndsWhileTheServersAreDownUnlessItsOwnerAbandonsIt() {
     MemoryStore store = servers.connect(node, TIMEOUT);
     var events = new ArrayList<SessionEvent>();
     store.onSession(events::add);
@@ -185,7 +188,7 @@ class SimulationTest {
   }
 
   @Test
-  void aCommitMayBeDoneAfterItsOwnerSawTheConnectionLost() {
+  void aCommitMayBeAppliedAfterItsOwnerSawTheConnectionLost() {
     servers.patient();
     MemoryStore store = servers.connect(node, TIMEOUT);
     boolean late = false;
@@ -193,7 +196,7 @@ class SimulationTest {
       String path = "/n" + i;
       store.loseAnswer(1, MemoryStore.Fate.DONE_LATE);
       CompletableFuture<Throwable> failure =
-          store.commit(List.of(create(path, Op.Life.PERSISTENT))).handle((_, e) -> e);
+          store.commit(List.of(create(path, StoreOp.Lifetime.PERSISTENT))).handle((_, e) -> e);
       assertThat(simulation.runUntil(failure::isDone, TIMEOUT)).isTrue();
       assertThat(failure.join()).isInstanceOf(OutcomeUnknownException.class);
       late |= servers.peek(path).isEmpty();

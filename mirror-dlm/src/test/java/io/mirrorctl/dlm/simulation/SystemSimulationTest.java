@@ -4,18 +4,18 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.primitives.Longs;
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.Silent;
-import io.mirrorctl.dlm.simulation.SystemSimulation.Life;
+import io.mirrorctl.core.SuppressLogging;
+import io.mirrorctl.dlm.simulation.SystemSimulation.RunResult;
 import java.util.stream.LongStream;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class SystemSimulationTest {
   private static final int SEEDS = 700;
 
-  private static Life run(long seed) {
+  private static RunResult run(long seed) {
     return SystemSimulation.run(Profile.of(seed), seed);
   }
 
@@ -50,7 +50,7 @@ class SystemSimulationTest {
 
   @Tag("slow")
   @Test
-  void aSeedHasTheSameLifeWhateverRunsBeforeAndBesideIt() {
+  void aSeedGivesTheSameRunRegardlessOfEarlierAndConcurrentRuns() {
     int last = Seeds.count(40) - 1;
     long[] alone = LongStream.rangeClosed(0, last).map(seed -> run(seed).hash()).toArray();
     long[] beside =

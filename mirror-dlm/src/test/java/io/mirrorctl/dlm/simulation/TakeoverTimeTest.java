@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.Seeds;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.dlm.lock.SlotState;
 import java.io.IOException;
 import java.time.Duration;
@@ -15,7 +15,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
 /** Tests how long it takes, in virtual time, until another node takes over a dead node's bitmap. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class TakeoverTimeTest {
   private static final Duration SESSION = Host.SETTINGS.heartbeat().sessionTimeout();
 
@@ -29,10 +29,11 @@ class TakeoverTimeTest {
 
   @ParameterizedTest
   @MethodSource("seeds")
-  void theyAreTakenOverWithinTwoSessions(long seed) throws IOException {
+  void theBitsAreTakenOverWithinTwoSessionTimeouts(long seed) throws IOException {
     var simulation = new Simulation(seed);
     var world =
-        new World(Profile.find("nodes").orElseThrow(), simulation, RunTrace.unread(simulation));
+        new SimulatedCluster(
+            Profile.find("nodes").orElseThrow(), simulation, RunTrace.hashOnly(simulation));
     world.begin();
     List<Host> survivors = world.hosts().subList(1, world.hosts().size());
     Host victim = world.hosts().getFirst();

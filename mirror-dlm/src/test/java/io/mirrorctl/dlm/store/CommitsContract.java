@@ -5,11 +5,11 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.dlm.store.CommitResult.Reason;
 import io.mirrorctl.dlm.store.CommitResult.Refused;
-import io.mirrorctl.dlm.store.Op.Check;
-import io.mirrorctl.dlm.store.Op.Create;
-import io.mirrorctl.dlm.store.Op.Delete;
-import io.mirrorctl.dlm.store.Op.Life;
-import io.mirrorctl.dlm.store.Op.Put;
+import io.mirrorctl.dlm.store.StoreOp.Check;
+import io.mirrorctl.dlm.store.StoreOp.Create;
+import io.mirrorctl.dlm.store.StoreOp.Delete;
+import io.mirrorctl.dlm.store.StoreOp.Lifetime;
+import io.mirrorctl.dlm.store.StoreOp.Put;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Test;
 /** Tests the contract of {@link Store} for entries and commits. */
 abstract class CommitsContract extends StorePeers {
   @Test
-  void whatIsNotThereReadsAsEmptyAndHasNoChildren() {
+  void aMissingEntryReadsAsEmptyAndHasNoChildren() {
     Peer a = peer();
     assertThat(answer(a.store().read("/a/b"))).isEmpty();
     assertThat(answer(a.store().children("/a/b"))).isEmpty();
@@ -40,7 +40,7 @@ abstract class CommitsContract extends StorePeers {
   }
 
   @Test
-  void anEntryCreatedAnewBeginsAtVersionZeroAgain() {
+  void aRecreatedEntryBeginsAtVersionZeroAgain() {
     Peer a = peer();
     done(a, create("/a"), new Put("/a", TWO, 0));
     done(a, new Delete("/a", 1));
@@ -52,7 +52,7 @@ abstract class CommitsContract extends StorePeers {
   @Test
   void anEntryMayBeEmpty() {
     Peer a = peer();
-    done(a, new Create("/a", Bytes.EMPTY, Life.PERSISTENT));
+    done(a, new Create("/a", Bytes.EMPTY, Lifetime.PERSISTENT));
     assertThat(entry(a, "/a").data()).isEqualTo(Bytes.EMPTY);
   }
 
@@ -75,7 +75,7 @@ abstract class CommitsContract extends StorePeers {
 
   /** The list is larger than the response that ZooKeeper's client accepts by default. */
   @Test
-  void allChildrenAreToldHoweverManyThereAre() {
+  void allChildrenAreListedHoweverManyThereAre() {
     Peer a = peer();
     done(a, create("/a"));
     int children = 16_000;
@@ -84,16 +84,16 @@ abstract class CommitsContract extends StorePeers {
           a,
           IntStream.range(from, from + 250)
               .mapToObj(number -> create("/a/%064d".formatted(number)))
-              .toArray(Op[]::new));
+              .toArray(StoreOp[]::new));
     }
     assertThat(answer(a.store().children("/a"))).hasSize(children);
   }
 
   @Test
-  void aRefusalNamesTheFirstPartThatDidNotStandAndNothingIsDone() {
+  void aRejectedCommitNamesTheFirstFailedOperationAndChangesNothing() {
     Peer a = peer();
     done(a, create("/a"), create("/a/b"), ephemeral("/e"));
-    Op fine = new Put("/a", TWO, 0);
+    StoreOp fine = new Put("/a", TWO, 0);
     assertThat(refused(a, fine, new Check("/a", 0)))
         .isEqualTo(new Refused(1, Reason.OTHER_VERSION));
     assertThat(refused(a, fine, new Check("/x", 0))).isEqualTo(new Refused(1, Reason.NO_ENTRY));
@@ -114,7 +114,7 @@ abstract class CommitsContract extends StorePeers {
   }
 
   @Test
-  void partsOfACommitBuildOnThoseBeforeThem() {
+  void operationsOfACommitSeeTheEarlierOperations() {
     Peer a = peer();
     done(
         a,
@@ -130,7 +130,7 @@ abstract class CommitsContract extends StorePeers {
   }
 
   @Test
-  void aCommitOfNothingAndWhatIsNoPathAreRefusedAtOnce() {
+  void anEmptyCommitAndAnInvalidPathAreRejectedImmediately() {
     Store store = peer().store();
     assertThatThrownBy(() -> store.commit(List.of())).isInstanceOf(IllegalArgumentException.class);
     assertThatThrownBy(() -> store.commit(List.of(new Check("/a", -1))))
@@ -147,7 +147,10 @@ abstract class CommitsContract extends StorePeers {
   void aCommitMayBeLargeButNotLargerThanTheLimit() {
     Peer a = peer();
     Bytes half = Bytes.of(new byte[Store.COMMIT_BYTES / 2 - 300]);
-    done(a, new Create("/a", half, Life.PERSISTENT), new Create("/b", half, Life.PERSISTENT));
+    done(
+        a,
+        new Create("/a", half, Lifetime.PERSISTENT),
+        new Create("/b", half, Lifetime.PERSISTENT));
     assertThat(entry(a, "/b").data()).isEqualTo(half);
     Bytes more = Bytes.of(new byte[Store.COMMIT_BYTES]);
     assertThatThrownBy(() -> a.store().commit(List.of(new Put("/a", more, 0))))
@@ -158,14 +161,14 @@ abstract class CommitsContract extends StorePeers {
                 .commit(
                     IntStream.range(0, 5000)
                         .mapToObj(i -> create("/" + i))
-                        .map(Op.class::cast)
+                        .map(StoreOp.class::cast)
                         .toList()))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("5000 parts");
   }
 
   @Test
-  void commitsOfAllSessionsHaveOneOrderWhateverTheyAreMadeOf() {
+  void commitsOfAllSessionsAreTotallyOrderedWhateverTheyContain() {
     Peer a = peer();
     Peer b = peer();
     done(a, create("/n"), create("/still"));
@@ -180,7 +183,7 @@ abstract class CommitsContract extends StorePeers {
   }
 
   @Test
-  void aSessionReadsItsOwnCommitsAlsoWithoutWaitingForTheirAnswers() {
+  void aSessionReadsItsOwnCommitsWithoutWaitingForTheirResponses() {
     Peer a = peer();
     done(a, create("/n"));
     var reads = new ArrayList<CompletableFuture<Optional<Entry>>>();
@@ -194,7 +197,7 @@ abstract class CommitsContract extends StorePeers {
   }
 
   @Test
-  void answersComeInOrderAndReadsNeverGoBack() {
+  void responsesArriveInOrderAndReadsAreMonotonic() {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));

@@ -2,8 +2,8 @@ package io.mirrorctl.dlm.store;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.store.Op.Check;
-import io.mirrorctl.dlm.store.Op.Put;
+import io.mirrorctl.dlm.store.StoreOp.Check;
+import io.mirrorctl.dlm.store.StoreOp.Put;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -21,7 +21,7 @@ public abstract class StoreContract extends WatchesContract {
    * Verifies that the response is delivered on the loop. The request is made on the loop, so that
    * the response cannot already have arrived.
    */
-  private <T> void answersOnTheLoop(Peer peer, Supplier<CompletableFuture<T>> request) {
+  private <T> void assertRespondsOnTheLoop(Peer peer, Supplier<CompletableFuture<T>> request) {
     var onLoop = new CompletableFuture<Boolean>();
     peer.loop()
         .execute(() -> {
@@ -31,37 +31,37 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void everythingIsToldAndAnsweredOnTheLoop() {
+  void allEventsAndResponsesAreDeliveredOnTheLoop() {
     Peer a = peer();
     Store store = a.store();
     var toldOnLoop = new CopyOnWriteArrayList<Boolean>();
     List<SessionEvent> events = events(a);
     store.onSession(_ -> toldOnLoop.add(a.loop().isCurrent()));
-    answersOnTheLoop(
+    assertRespondsOnTheLoop(
         a, () -> store.watch("/", WatchDepth.SUBTREE, _ -> toldOnLoop.add(a.loop().isCurrent())));
-    answersOnTheLoop(a, () -> store.commit(List.of(create("/a"))));
-    answersOnTheLoop(a, () -> store.commit(List.of(create("/a"))));
-    answersOnTheLoop(a, () -> store.read("/a"));
-    answersOnTheLoop(a, () -> store.children("/a"));
+    assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/a"))));
+    assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/a"))));
+    assertRespondsOnTheLoop(a, () -> store.read("/a"));
+    assertRespondsOnTheLoop(a, () -> store.children("/a"));
     a.cut();
     assertThat(until(() -> events.contains(SessionEvent.SUSPENDED))).isTrue();
-    answersOnTheLoop(a, () -> store.commit(List.of(create("/b"))));
+    assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/b"))));
     a.expire();
     a.restore();
-    answersOnTheLoop(a, () -> store.read("/a"));
-    answersOnTheLoop(a, () -> store.commit(List.of(create("/b"))));
+    assertRespondsOnTheLoop(a, () -> store.read("/a"));
+    assertRespondsOnTheLoop(a, () -> store.commit(List.of(create("/b"))));
     assertThat(toldOnLoop).hasSize(3).doesNotContain(false);
   }
 
   @Test
-  void sessionsHaveNumbersOfTheirOwnAndATimeoutThatWasGranted() {
+  void sessionsHaveUniqueIdsAndAGrantedTimeout() {
     List<Store> stores = IntStream.range(0, 3).mapToObj(_ -> peer().store()).toList();
     assertThat(stores.stream().map(Store::sessionId)).doesNotHaveDuplicates().doesNotContain(0L);
     assertThat(stores).allMatch(store -> store.sessionTimeout().isPositive());
   }
 
   @Test
-  void aSessionLivesThroughALostConnection() {
+  void aSessionSurvivesALostConnection() {
     Peer a = peer();
     Peer b = peer();
     done(a, ephemeral("/mine"), create("/n"));
@@ -90,7 +90,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void whatWasCommittedWhileTheConnectionWasLostIsReadOnceItIsBack() {
+  void commitsMadeDuringADisconnectionAreReadAfterReconnecting() {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));
@@ -115,7 +115,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void aCommitThatLostItsAnswerIsUnknownWhetherDoneOrNot() {
+  void aCommitWithALostResponseIsUnknownWhetherAppliedOrNot() {
     for (boolean done : List.of(true, false)) {
       Peer a = peer();
       List<SessionEvent> events = events(a);
@@ -131,7 +131,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void aLostSessionFailsAllUnderWayAndAllAskedLater() {
+  void aLostSessionFailsAllInFlightAndLaterRequests() {
     Peer a = peer();
     Peer b = peer();
     done(a, ephemeral("/mine"), create("/n"));
@@ -172,7 +172,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void aSessionThatHearsNothingForTooLongIsLostThoughNobodySaysSo() {
+  void aSessionThatReceivesNothingForTooLongIsLostWithoutANotification() {
     Peer a = shortLivedPeer();
     List<SessionEvent> events = events(a);
     a.cut();
@@ -183,7 +183,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void closingEndsTheSessionAndItsEphemeralEntriesAndIsNotToldAsAnEvent() {
+  void closingEndsTheSessionAndItsEphemeralEntriesWithoutAnEvent() {
     Peer a = peer();
     Peer b = peer();
     done(a, ephemeral("/mine"), create("/kept"));
@@ -202,7 +202,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void closingFailsWhatIsUnderWay() {
+  void closingFailsTheRequestsInFlight() {
     Peer a = peer();
     List<SessionEvent> events = events(a);
     a.cut();
@@ -215,7 +215,7 @@ public abstract class StoreContract extends WatchesContract {
   }
 
   @Test
-  void whatASessionCostsIsCounted() {
+  void theCostOfASessionIsCounted() {
     Peer a = peer();
     Peer b = peer();
     done(a, create("/a"));

@@ -10,20 +10,20 @@ import org.junit.jupiter.params.provider.ValueSource;
 class StorePathTest {
   @ParameterizedTest
   @ValueSource(strings = {"/a", "/a/b", "/a-1/b_2/c.d", "/..a", "/a/..."})
-  void pathsOfEntriesAreTakenAsTheyAre(String path) {
+  void validPathsAreAcceptedUnchanged(String path) {
     assertThat(StorePath.entry(path)).isEqualTo(path);
   }
 
   @ParameterizedTest
   @ValueSource(strings = {"", "a", "a/b", "/a/", "//a", "/a//b", "/.", "/a/..", "/a b", "/ä"})
-  void whatIsNoPathIsRefusedAndNamed(String path) {
+  void anInvalidPathIsRejectedAndNamed(String path) {
     assertThatThrownBy(() -> StorePath.any(path))
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContaining("\"" + path + "\"");
   }
 
   @Test
-  void theRootIsAPathButNoEntry() {
+  void theRootIsAPathButNotAnEntry() {
     assertThat(StorePath.any("/")).isEqualTo("/");
     assertThatThrownBy(() -> StorePath.entry("/")).isInstanceOf(IllegalArgumentException.class);
   }
@@ -36,7 +36,7 @@ class StorePathTest {
   }
 
   @Test
-  void anEntryIsWithinItselfAndWhatIsAboveItButNoNeighbour() {
+  void anEntryIsWithinItselfAndItsAncestorsButNotItsSiblings() {
     assertThat(StorePath.isWithin("/a/b", "/")).isTrue();
     assertThat(StorePath.isWithin("/a/b", "/a")).isTrue();
     assertThat(StorePath.isWithin("/a", "/a")).isTrue();

@@ -6,9 +6,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.CommitResult.Committed;
 import io.mirrorctl.dlm.store.CommitResult.Refused;
-import io.mirrorctl.dlm.store.Op.Check;
-import io.mirrorctl.dlm.store.Op.Create;
-import io.mirrorctl.dlm.store.Op.Life;
+import io.mirrorctl.dlm.store.StoreOp.Check;
+import io.mirrorctl.dlm.store.StoreOp.Create;
+import io.mirrorctl.dlm.store.StoreOp.Lifetime;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
@@ -71,13 +71,13 @@ public abstract class StorePeers {
     return future.handle((_, e) -> e).join();
   }
 
-  final Committed done(Peer peer, Op... ops) {
+  final Committed done(Peer peer, StoreOp... ops) {
     CommitResult result = answer(peer.store().commit(List.of(ops)));
     assertThat(result).isInstanceOf(Committed.class);
     return (Committed) result;
   }
 
-  final Refused refused(Peer peer, Op... ops) {
+  final Refused refused(Peer peer, StoreOp... ops) {
     CommitResult result = answer(peer.store().commit(List.of(ops)));
     assertThat(result).isInstanceOf(Refused.class);
     return (Refused) result;
@@ -88,11 +88,11 @@ public abstract class StorePeers {
   }
 
   static Create create(String path) {
-    return new Create(path, ONE, Life.PERSISTENT);
+    return new Create(path, ONE, Lifetime.PERSISTENT);
   }
 
   static Create ephemeral(String path) {
-    return new Create(path, ONE, Life.EPHEMERAL);
+    return new Create(path, ONE, Lifetime.EPHEMERAL);
   }
 
   final List<Change> watch(Peer peer, String path, WatchDepth depth) {

@@ -2,9 +2,9 @@ package io.mirrorctl.dlm.store;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.store.Op.Check;
-import io.mirrorctl.dlm.store.Op.Delete;
-import io.mirrorctl.dlm.store.Op.Put;
+import io.mirrorctl.dlm.store.StoreOp.Check;
+import io.mirrorctl.dlm.store.StoreOp.Delete;
+import io.mirrorctl.dlm.store.StoreOp.Put;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Test;
 /** Tests the contract of {@link Store} for watches. */
 abstract class WatchesContract extends CommitsContract {
   @Test
-  void aChangeIsToldBeforeTheAnswerOfAReadThatSawIt() {
+  void aChangeIsReportedBeforeTheResponseToAReadThatSawIt() {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));
@@ -40,7 +40,7 @@ abstract class WatchesContract extends CommitsContract {
   }
 
   @Test
-  void aChangeIsToldBeforeTheAnswerOfACommitBehindIt() {
+  void aChangeIsReportedBeforeTheResponseToALaterCommit() {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));
@@ -48,14 +48,14 @@ abstract class WatchesContract extends CommitsContract {
       List<Change> told = watch(b, "/n", WatchDepth.ENTRY);
       done(a, new Put("/n", ONE, i));
       var behind = new ArrayList<Integer>();
-      Op op = i % 2 == 0 ? new Check("/n", i + 1) : new Check("/n", i);
+      StoreOp op = i % 2 == 0 ? new Check("/n", i + 1) : new Check("/n", i);
       answer(b.store().commit(List.of(op)).thenAccept(_ -> behind.add(told.size())));
       assertThat(behind).containsExactly(1);
     }
   }
 
   @Test
-  void theChangesOfOnesOwnCommitAreToldBeforeItsAnswerAndInTheirOrder() {
+  void theChangesOfASessionsOwnCommitAreReportedInOrderBeforeItsResponse() {
     Peer a = peer();
     List<Change> told = watch(a, "/", WatchDepth.SUBTREE);
     var before = new CopyOnWriteArrayList<Change>();
@@ -71,7 +71,7 @@ abstract class WatchesContract extends CommitsContract {
   }
 
   @Test
-  void aWatchOfAnEntryTellsOfItAloneAndOfEveryChangeOfIt() {
+  void anEntryWatchReportsEveryChangeOfOnlyThatEntry() {
     Peer a = peer();
     Peer b = peer();
     List<Change> told = watch(b, "/a", WatchDepth.ENTRY);
@@ -92,7 +92,7 @@ abstract class WatchesContract extends CommitsContract {
   }
 
   @Test
-  void aWatchOfASubtreeTellsOfAllBelowAndOfNoNeighbour() {
+  void aSubtreeWatchReportsAllDescendantsAndNoSibling() {
     Peer a = peer();
     Peer b = peer();
     List<Change> told = watch(b, "/a", WatchDepth.SUBTREE);
@@ -110,7 +110,7 @@ abstract class WatchesContract extends CommitsContract {
   }
 
   @Test
-  void aCheckTellsNothing() {
+  void aCheckTriggersNoWatch() {
     Peer a = peer();
     done(a, create("/a"));
     List<Change> told = watch(a, "/", WatchDepth.SUBTREE);
@@ -120,7 +120,7 @@ abstract class WatchesContract extends CommitsContract {
   }
 
   @Test
-  void severalWatchesOfOnePathAreToldEachUntilItIsClosed() {
+  void eachWatchOfOnePathIsNotifiedUntilItIsClosed() {
     Peer a = peer();
     done(a, create("/a"));
     var first = new CopyOnWriteArrayList<Change>();
@@ -139,7 +139,7 @@ abstract class WatchesContract extends CommitsContract {
   }
 
   @Test
-  void aClosedWatchTellsNothingMoreAlsoOfWhatIsUnderWay() {
+  void aClosedWatchReportsNothingNotEvenEventsInFlight() {
     Peer a = peer();
     Peer b = peer();
     done(b, create("/n"));

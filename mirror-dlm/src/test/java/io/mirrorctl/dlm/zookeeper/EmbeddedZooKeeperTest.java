@@ -7,8 +7,8 @@ import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
@@ -28,7 +28,7 @@ class EmbeddedZooKeeperTest {
   private static final String SMALL = "-Xmx96m";
 
   @TempDir Path directory;
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
 
   @AfterEach
   void close() {
@@ -44,17 +44,17 @@ class EmbeddedZooKeeperTest {
         ZooKeeperOptions.of(servers, "/embedded").withConnectTimeout(Duration.ofSeconds(30)));
   }
 
-  private static CommitResult commit(ZooKeeperStore store, Op... ops) {
+  private static CommitResult commit(ZooKeeperStore store, StoreOp... ops) {
     return store.commit(List.of(ops)).orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
   }
 
-  private static Op.Create create(String path) {
-    return new Op.Create(path, Bytes.utf8("kept"), Op.Life.PERSISTENT);
+  private static StoreOp.Create create(String path) {
+    return new StoreOp.Create(path, Bytes.utf8("kept"), StoreOp.Lifetime.PERSISTENT);
   }
 
   @Tag("slow")
   @Test
-  void whatWasAnsweredIsThereAfterTheProcessWasKilled() throws Exception {
+  void acknowledgedCommitsSurviveAKillOfTheProcess() throws Exception {
     try (var child = ChildJvm.start(EmbeddedServer.class, List.of(SMALL), directory.toString())) {
       ZooKeeperStore store = connect(child.output().readLine());
       for (int i = 0; i < 50; i++) {
@@ -64,7 +64,7 @@ class EmbeddedZooKeeperTest {
     try (var server = start()) {
       ZooKeeperStore store = connect(server.connectString());
       for (int i = 0; i < 50; i++) {
-        assertThat(commit(store, new Op.Check("/n" + i, 0)))
+        assertThat(commit(store, new StoreOp.Check("/n" + i, 0)))
             .isInstanceOf(CommitResult.Committed.class);
       }
       store.close();
@@ -107,7 +107,7 @@ class EmbeddedZooKeeperTest {
   }
 
   @Test
-  void aDirectoryWithOtherThingsIsRefused() throws IOException {
+  void aDirectoryWithOtherFilesIsRejected() throws IOException {
     Files.writeString(directory.resolve("letter.txt"), "dear");
     assertThatThrownBy(this::start)
         .isInstanceOf(StoreException.class)
@@ -125,7 +125,7 @@ class EmbeddedZooKeeperTest {
   }
 
   @Test
-  void itIsFoundAtTheSamePortAgain() throws Exception {
+  void aRestartedServerUsesTheSamePort() throws Exception {
     int port = FreePorts.next(); // No other process takes this port in the meantime.
     EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory).withPort(port)).close();
     try (var server = start()) {
@@ -140,7 +140,7 @@ class EmbeddedZooKeeperTest {
   }
 
   @Test
-  void aTakenPortIsNamed() throws IOException {
+  void aPortInUseIsNamed() throws IOException {
     try (var taken = new ServerSocket(0, 1, InetAddress.getLoopbackAddress())) {
       int port = taken.getLocalPort();
       assertThatThrownBy(

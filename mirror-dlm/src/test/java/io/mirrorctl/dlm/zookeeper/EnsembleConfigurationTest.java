@@ -20,7 +20,7 @@ class EnsembleConfigurationTest {
       """;
 
   @Test
-  void addressesThatSayNothingToClientsAreLeftOut() {
+  void addressesThatClientsCannotUseAreOmitted() {
     var configuration = EnsembleConfiguration.parse(TOLD, Optional.empty(), false);
 
     assertThat(configuration.version()).isEqualTo(0x10000000aL);
@@ -29,20 +29,20 @@ class EnsembleConfigurationTest {
   }
 
   @Test
-  void serversOfThisHostCountWhereTheOthersAreHereToo() {
+  void localServersAreIncludedIfTheOthersAreAlsoLocal() {
     assertThat(EnsembleConfiguration.parse(TOLD, Optional.empty(), true).members())
         .contains("127.0.0.1:2181")
         .doesNotContain("0.0.0.0:2181");
   }
 
   @Test
-  void thePortForTlsIsNotTheOneThatTheyTell() {
+  void theTlsPortIsNotTheAdvertisedPort() {
     assertThat(EnsembleConfiguration.parse(TOLD, Optional.of("2281"), false).members())
         .contains("10.0.0.1:2281", "10.1.0.2:2281", "10.0.0.7:2281");
   }
 
   @Test
-  void whatIsNoConfigurationNamesNobody() {
+  void anInvalidConfigurationYieldsNoServers() {
     var configuration =
         EnsembleConfiguration.parse("server.x=;;\nversion=", Optional.empty(), true);
     assertThat(configuration).isEqualTo(new EnsembleConfiguration(0, Set.of()));

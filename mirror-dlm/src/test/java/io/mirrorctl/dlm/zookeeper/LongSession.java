@@ -1,15 +1,15 @@
 package io.mirrorctl.dlm.zookeeper;
 
 import io.mirrorctl.core.env.Loop;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.dlm.lock.ForwardingStore;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 
 /**
  * A session whose real timeout is longer than the one reported to its node. It is for nodes that
- * use {@link SteadyTime}: the servers use real time, and would otherwise expire their sessions when
- * the machine stalls for a while.
+ * use {@link StallTolerantClock}: the servers use real time, and would otherwise expire their
+ * sessions when the machine stalls for a while.
  */
 public final class LongSession extends ForwardingStore {
   private static final Duration LENGTH = Duration.ofSeconds(20);

@@ -7,9 +7,9 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -36,7 +36,7 @@ class OverloadedServerTest {
   private static final int BURST = 200;
 
   @TempDir Path directory;
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
   private ZooKeeperStore store;
 
   @BeforeEach
@@ -67,12 +67,13 @@ class OverloadedServerTest {
   }
 
   private CompletableFuture<CommitResult> create(String path) {
-    return store.commit(List.of(new Op.Create(path, Bytes.EMPTY, Op.Life.PERSISTENT)));
+    return store.commit(
+        List.of(new StoreOp.Create(path, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT)));
   }
 
   @Tag("slow")
   @Test
-  void readsAreAskedAgain() {
+  void readsAreRetried() {
     assertThat(answered(create("/there")).join()).isInstanceOf(CommitResult.Committed.class);
     overload();
     List<CompletableFuture<Optional<Entry>>> reads = new ArrayList<>();
@@ -86,7 +87,7 @@ class OverloadedServerTest {
   }
 
   @Test
-  void commitsAreToldAsUnknownUntilTheServerTakesThemAgain() throws Exception {
+  void commitsAreReportedAsUnknownUntilTheServerAcceptsThemAgain() throws Exception {
     BlockingQueue<SessionEvent> events = new LinkedBlockingQueue<>();
     store.onSession(events::add);
     overload();

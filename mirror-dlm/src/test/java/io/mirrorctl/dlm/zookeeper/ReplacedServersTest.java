@@ -7,7 +7,7 @@ import io.mirrorctl.core.FreePorts;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -27,7 +27,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class ReplacedServersTest {
   @TempDir Path directory;
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
 
   /**
    * A server of the ensemble.
@@ -79,13 +79,13 @@ class ReplacedServersTest {
             settings.toString()));
   }
 
-  private static CommitResult commit(ZooKeeperStore store, Op op) {
+  private static CommitResult commit(ZooKeeperStore store, StoreOp op) {
     return store.commit(List.of(op)).orTimeout(GiveUp.SECONDS, TimeUnit.SECONDS).join();
   }
 
   @Test
   @SuppressWarnings("try") // ZooKeeper declares that close can be interrupted.
-  void aSessionAndThoseAfterItFollowToTheNewServer() throws Exception {
+  void existingAndLaterSessionsMoveToTheNewServer() throws Exception {
     Server old = Server.plan(1, "127.0.0.1");
     Server young = Server.plan(2, "0.0.0.0"); // Servers use this address by default.
     ChildJvm first = start(old, List.of(old));
@@ -93,7 +93,7 @@ class ReplacedServersTest {
         ZooKeeperOptions.of(old.connectString(), "/followed")
             .withSessionTimeout(Duration.ofSeconds(10));
     ZooKeeperStore store = sessions.connect(options);
-    commit(store, new Op.Create("/mine", Bytes.EMPTY, Op.Life.EPHEMERAL));
+    commit(store, new StoreOp.Create("/mine", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL));
     await().atMost(GiveUp.AFTER).until(() -> EnsembleServers.isKnown(old.connectString()));
 
     start(young, List.of(old, young));
@@ -126,7 +126,7 @@ class ReplacedServersTest {
 
   @Test
   @SuppressWarnings("try") // ZooKeeper declares that close can be interrupted.
-  void whoLosesItsConnectionWhileItAsksForTheServersAsksAgain() throws Exception {
+  void aQueryForTheServersIsRetriedAfterALostConnection() throws Exception {
     Server server = Server.plan(1, "127.0.0.1");
     start(server, List.of(server));
     try (var way = new TcpProxy(server.connectString());
@@ -138,7 +138,7 @@ class ReplacedServersTest {
               way.connectString(),
               session,
               options,
-              new Diagnosis(options, session.getClientConfig()));
+              new EnsembleDiagnosis(options, session.getClientConfig()));
       way.loseNextAnswer();
       servers.follow();
       await().atMost(GiveUp.AFTER).until(() -> EnsembleServers.isKnown(way.connectString()));

@@ -23,7 +23,7 @@ class SaslTest {
   private static final String JAAS = "java.security.auth.login.config";
 
   @TempDir Path directory;
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
 
   @AfterEach
   void close() {

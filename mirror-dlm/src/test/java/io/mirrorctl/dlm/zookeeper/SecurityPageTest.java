@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.block.HostNeeds;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -32,7 +32,7 @@ class SecurityPageTest {
   @TempDir static Path directory;
   private static String page;
 
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
 
   /** This host's name and file locations differ from those on the page. */
   @BeforeAll
@@ -76,7 +76,7 @@ class SecurityPageTest {
   /** Debian 12 has a server that accepts TLS 1.2 only. */
   @ParameterizedTest
   @ValueSource(strings = {"TLSv1.2", "TLSv1.3"})
-  void aNodeConnectsWithWhatThePageMakes(String protocol, @TempDir Path data) {
+  void aNodeConnectsWithTheFilesThatThePageCreates(String protocol, @TempDir Path data) {
     List<String> settings = new ArrayList<>(block("ZooKeeper", "properties").lines().toList());
     assertThat(settings.removeFirst()).startsWith("secureClientPort=");
     settings.add("ssl.enabledProtocols=" + protocol);
@@ -93,7 +93,7 @@ class SecurityPageTest {
       ZooKeeperStore store =
           sessions.connect(ZooKeeperOptions.of(server.connectString(host), "/page").withTls(tls));
 
-      var entry = new Op.Create("/n", Bytes.EMPTY, Op.Life.EPHEMERAL);
+      var entry = new StoreOp.Create("/n", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
       assertThat(store.commit(List.of(entry)).join()).isInstanceOf(CommitResult.Committed.class);
       store.close();
       store.closed().join();

@@ -5,9 +5,9 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
+import io.mirrorctl.dlm.store.StoreOp;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -24,7 +24,7 @@ import org.junit.jupiter.api.io.TempDir;
 /** Tests a server that accepts only TLS and requires a client certificate. */
 class TlsTest {
   private static final Duration GIVE_UP = Duration.ofSeconds(2);
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
 
   @TempDir static Path directory;
   private static TlsFiles files;
@@ -34,7 +34,7 @@ class TlsTest {
   private static Path strangerKey;
   private static StandaloneServer server;
 
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
 
   @BeforeAll
   static void start() throws Exception {
@@ -66,7 +66,7 @@ class TlsTest {
   private ZooKeeperStore connect() {
     return sessions.connect(
         options(server.connectString(), serverTrust, Optional.of(clientKey))
-            .withConnectTimeout(PATIENCE));
+            .withConnectTimeout(TIMEOUT));
   }
 
   private String refusal(Kind kind, ZooKeeperOptions options) {
@@ -88,13 +88,16 @@ class TlsTest {
     CompletableFuture<Throwable> failure =
         ZooKeeperStore.connect(options.withConnectTimeout(giveUp), sessions.loop("refused"))
             .handle((_, e) -> e);
-    return failure.orTimeout(PATIENCE.toSeconds(), TimeUnit.SECONDS).join();
+    return failure.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
 
   @Test
   void aSessionWorksOverTls() {
     ZooKeeperStore store = connect();
-    var result = store.commit(List.of(new Op.Create("/n", Bytes.EMPTY, Op.Life.EPHEMERAL))).join();
+    var result =
+        store
+            .commit(List.of(new StoreOp.Create("/n", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL)))
+            .join();
     assertThat(result).isInstanceOf(CommitResult.Committed.class);
     assertThat(store.read("/n").join()).isPresent();
   }
@@ -114,7 +117,7 @@ class TlsTest {
 
   @Tag("slow")
   @Test
-  void distrustOfAFewIsAWantOfTheOthers() {
+  void anUntrustedServerAndAnUnreachableOneAreReportedAsUnreachable() {
     connect();
     var two =
         options(server.connectString() + ",127.0.0.1:1", strangerTrust, Optional.of(clientKey));
@@ -133,7 +136,7 @@ class TlsTest {
 
   @Tag("slow")
   @Test
-  void aClientWithoutTheRightCertificateIsToldThatTlsFailed() {
+  void aClientWithoutTheRightCertificateReportsThatTlsFailed() {
     connect();
     assertThat(
             refusal(
@@ -150,7 +153,7 @@ class TlsTest {
 
   @Tag("slow")
   @Test
-  void aClientWithoutTlsIsAskedWhetherItWantsIt() {
+  void theErrorOfAClientWithoutTlsSuggestsTls() {
     connect();
     var plain = ZooKeeperOptions.of(server.connectString(), "/tls");
     assertThat(refusal(Kind.UNREACHABLE, failure(plain, GIVE_UP)))

@@ -5,8 +5,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.Versions;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
@@ -24,7 +24,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 /** Conditional writes stay conditional while the version counter of a real server overflows. */
 class VersionOverflowTest {
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
   private ZooKeeperServer server;
   private Store store;
 
@@ -41,7 +41,7 @@ class VersionOverflowTest {
         sessions.connect(
             ZooKeeperOptions.of("127.0.0.1:" + listener.getLocalPort(), "/root")
                 .withSessionTimeout(Duration.ofSeconds(30)));
-    commit(new Op.Create("/a", Bytes.utf8("first"), Op.Life.PERSISTENT));
+    commit(new StoreOp.Create("/a", Bytes.utf8("first"), StoreOp.Lifetime.PERSISTENT));
   }
 
   @AfterEach
@@ -49,7 +49,7 @@ class VersionOverflowTest {
     sessions.close();
   }
 
-  private CommitResult commit(Op op) {
+  private CommitResult commit(StoreOp op) {
     return store.commit(List.of(op)).join();
   }
 
@@ -62,12 +62,12 @@ class VersionOverflowTest {
   @CsvSource({"2147483647, -2147483648", "-3, -2", "-2, 0"})
   void onlyTheFirstOfTwoWritersSucceeds(int before, int after) throws Exception {
     setVersion(before);
-    assertThat(commit(new Op.Put("/a", Bytes.utf8("winner"), before)))
+    assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("winner"), before)))
         .isInstanceOf(CommitResult.Committed.class);
-    assertThat(commit(new Op.Put("/a", Bytes.utf8("loser"), before)))
+    assertThat(commit(new StoreOp.Put("/a", Bytes.utf8("loser"), before)))
         .isEqualTo(new CommitResult.Refused(0, CommitResult.Reason.OTHER_VERSION));
     assertThat(Versions.next(before)).isEqualTo(after);
-    assertThat(commit(new Op.Check("/a", after))).isInstanceOf(CommitResult.Committed.class);
+    assertThat(commit(new StoreOp.Check("/a", after))).isInstanceOf(CommitResult.Committed.class);
     assertThat(store.read("/a").join()).contains(new Entry(Bytes.utf8("winner"), after, 0));
   }
 

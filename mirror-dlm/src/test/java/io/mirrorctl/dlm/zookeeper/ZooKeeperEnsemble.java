@@ -26,7 +26,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
   private static final int SIZE = 3;
   private static final int PORTS_EACH = 3;
   private static final Duration TICK = Duration.ofMillis(500);
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static final int SOCKET_MILLIS = 1000;
   private static final List<String> OPTIONS =
       List.of(
@@ -155,7 +155,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
 
   /** Waits until the server serves clients. */
   public void awaitServing(int server) {
-    await().atMost(PATIENCE).until(() -> mode(server).isPresent());
+    await().atMost(TIMEOUT).until(() -> mode(server).isPresent());
   }
 
   /** Waits until all servers serve clients. */
@@ -165,7 +165,7 @@ public final class ZooKeeperEnsemble implements AutoCloseable {
 
   private int awaitMode(String wanted) {
     return await()
-        .atMost(PATIENCE)
+        .atMost(TIMEOUT)
         .until(
             () ->
                 IntStream.range(0, SIZE)

@@ -7,11 +7,11 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -33,10 +33,10 @@ import org.junit.jupiter.api.io.TempDir;
 class ZooKeeperEnsembleTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
   private static final Duration SESSION = Duration.ofSeconds(10);
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static ZooKeeperEnsemble ensemble;
 
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
   private final String root = "/ensemble-" + ROOTS.incrementAndGet();
 
   @BeforeAll
@@ -65,13 +65,11 @@ class ZooKeeperEnsembleTest {
 
   private ZooKeeperStore connect(String servers, Duration session) {
     return sessions.connect(
-        ZooKeeperOptions.of(servers, root)
-            .withSessionTimeout(session)
-            .withConnectTimeout(PATIENCE));
+        ZooKeeperOptions.of(servers, root).withSessionTimeout(session).withConnectTimeout(TIMEOUT));
   }
 
   private static <T> T answer(CompletableFuture<T> future) {
-    return future.orTimeout(PATIENCE.toSeconds(), TimeUnit.SECONDS).join();
+    return future.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
 
   private static Throwable failure(CompletableFuture<?> future) {
@@ -79,11 +77,11 @@ class ZooKeeperEnsembleTest {
     return answer(failure);
   }
 
-  private static Op.Create create(String path) {
-    return new Op.Create(path, Bytes.EMPTY, Op.Life.PERSISTENT);
+  private static StoreOp.Create create(String path) {
+    return new StoreOp.Create(path, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT);
   }
 
-  private static void done(ZooKeeperStore store, Op... ops) {
+  private static void done(ZooKeeperStore store, StoreOp... ops) {
     assertThat(answer(store.commit(List.of(ops)))).isInstanceOf(CommitResult.Committed.class);
   }
 
@@ -99,12 +97,12 @@ class ZooKeeperEnsembleTest {
     ZooKeeperStore reader = connect(ensemble.connectString(ensemble.follower()));
     done(writer, create("/n"));
     var told = new CopyOnWriteArrayList<Change>();
-    answer(reader.commit(List.of(new Op.Check("/n", 0))));
+    answer(reader.commit(List.of(new StoreOp.Check("/n", 0))));
     answer(reader.watch("/n", WatchDepth.ENTRY, told::add));
     var late = new CopyOnWriteArrayList<String>();
     var reads = new CopyOnWriteArrayList<CompletableFuture<?>>();
     for (int i = 0; i < 100; i++) {
-      var _ = writer.commit(List.of(new Op.Put("/n", Bytes.EMPTY, i)));
+      var _ = writer.commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, i)));
       reads.add(
           reader
               .read("/n")
@@ -121,23 +119,23 @@ class ZooKeeperEnsembleTest {
 
   @Test
   void aSessionLivesThroughTheDeathOfTheLeader() {
-    ZooKeeperStore store = connect(ensemble.connectString(), PATIENCE);
+    ZooKeeperStore store = connect(ensemble.connectString(), TIMEOUT);
     List<SessionEvent> events = events(store);
-    done(store, new Op.Create("/mine", Bytes.EMPTY, Op.Life.EPHEMERAL), create("/n"));
+    done(store, new StoreOp.Create("/mine", Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL), create("/n"));
     int leader = ensemble.leader();
     ensemble.kill(leader);
     try {
       var version = new AtomicInteger();
       await()
-          .atMost(PATIENCE)
+          .atMost(TIMEOUT)
           .until(() -> {
             var entry = answer(store.read("/n")).orElseThrow();
             version.set(entry.version());
             CommitResult result =
                 store
-                    .commit(List.of(new Op.Put("/n", Bytes.EMPTY, version.get())))
+                    .commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, version.get())))
                     .exceptionally(_ -> null)
-                    .get(PATIENCE.toSeconds(), TimeUnit.SECONDS);
+                    .get(TIMEOUT.toSeconds(), TimeUnit.SECONDS);
             return result instanceof CommitResult.Committed && ensemble.leader() != leader;
           });
       assertThat(events).doesNotContain(SessionEvent.LOST);
@@ -163,18 +161,18 @@ class ZooKeeperEnsembleTest {
     ensemble.pause(follower);
     try {
       CompletableFuture<CommitResult> stuck =
-          store.commit(List.of(new Op.Put("/n", Bytes.EMPTY, 0)));
+          store.commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, 0)));
       proxy.cut();
       assertThat(failure(stuck)).isInstanceOf(OutcomeUnknownException.class);
-      await().atMost(PATIENCE).until(() -> events.contains(SessionEvent.RECONNECTED));
+      await().atMost(TIMEOUT).until(() -> events.contains(SessionEvent.RECONNECTED));
       assertThat(answer(store.read("/n")).orElseThrow().version()).isZero();
     } finally {
       ensemble.resume(follower);
     }
     ensemble.awaitServing(follower);
-    done(watcher, new Op.Check("/n", 0));
+    done(watcher, new StoreOp.Check("/n", 0));
     ZooKeeperStore late = connect(ensemble.connectString(follower));
-    done(late, new Op.Check("/n", 0));
+    done(late, new StoreOp.Check("/n", 0));
   }
 
   @Test
@@ -211,9 +209,9 @@ class ZooKeeperEnsembleTest {
     ZooKeeperStore store = connect(ensemble.connectString(follower));
     List<SessionEvent> events = events(store);
     ensemble.pause(follower);
-    await().atMost(PATIENCE).until(() -> events.contains(SessionEvent.SUSPENDED));
+    await().atMost(TIMEOUT).until(() -> events.contains(SessionEvent.SUSPENDED));
     ensemble.resume(follower);
-    await().atMost(PATIENCE).until(() -> events.size() > 1);
+    await().atMost(TIMEOUT).until(() -> events.size() > 1);
     assertThat(events).startsWith(SessionEvent.SUSPENDED);
   }
 }

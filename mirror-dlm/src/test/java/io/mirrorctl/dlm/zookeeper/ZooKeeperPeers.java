@@ -19,7 +19,7 @@ public final class ZooKeeperPeers implements AutoCloseable {
   private static final AtomicInteger ROOTS = new AtomicInteger();
 
   private final String server;
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
   private final String root = "/contract/" + ROOTS.incrementAndGet();
 
   public ZooKeeperPeers(EmbeddedZooKeeper server) {
@@ -93,7 +93,7 @@ public final class ZooKeeperPeers implements AutoCloseable {
 
       @Override
       public void expire() {
-        Sessions.expire(store, server);
+        ZooKeeperTestSessions.expire(store, server);
       }
     };
   }

@@ -10,10 +10,10 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.SessionLostException;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -61,10 +61,10 @@ import org.junit.jupiter.api.io.TempDir;
 @Tag("slow")
 class ZooKeeperPitfallsTest {
   private static final AtomicInteger ROOTS = new AtomicInteger();
-  private static final Duration PATIENCE = GiveUp.AFTER;
+  private static final Duration TIMEOUT = GiveUp.AFTER;
   private static EmbeddedZooKeeper server;
 
-  private final Sessions sessions = new Sessions();
+  private final ZooKeeperTestSessions sessions = new ZooKeeperTestSessions();
   private final String root = "/pitfalls/" + ROOTS.incrementAndGet();
   private final TcpProxy proxy = sessions.also(new TcpProxy(server.connectString()));
   private final ZooKeeperStore store = connect(proxy.connectString(), sessions.loop("store"));
@@ -101,7 +101,7 @@ class ZooKeeperPitfallsTest {
   }
 
   private static <T> T answer(CompletableFuture<T> future) {
-    return future.orTimeout(PATIENCE.toSeconds(), TimeUnit.SECONDS).join();
+    return future.orTimeout(TIMEOUT.toSeconds(), TimeUnit.SECONDS).join();
   }
 
   private static Throwable failure(CompletableFuture<?> future) {
@@ -109,16 +109,16 @@ class ZooKeeperPitfallsTest {
     return answer(failure);
   }
 
-  private static void done(ZooKeeperStore store, Op... ops) {
+  private static void done(ZooKeeperStore store, StoreOp... ops) {
     assertThat(answer(store.commit(List.of(ops)))).isInstanceOf(CommitResult.Committed.class);
   }
 
-  private static Op.Create create(String path, Op.Life life) {
-    return new Op.Create(path, Bytes.EMPTY, life);
+  private static StoreOp.Create create(String path, StoreOp.Lifetime life) {
+    return new StoreOp.Create(path, Bytes.EMPTY, life);
   }
 
   private void awaitEvent(SessionEvent event) {
-    await().atMost(PATIENCE).until(() -> events.contains(event));
+    await().atMost(TIMEOUT).until(() -> events.contains(event));
   }
 
   private void cutUntilSuspended() {
@@ -129,30 +129,33 @@ class ZooKeeperPitfallsTest {
   /** R12. */
   @Test
   void z1NothingOfALostSessionIsSentOnAnotherOrTakenForAnothersOwn() {
-    done(store, create("/mine", Op.Life.EPHEMERAL), create("/n", Op.Life.PERSISTENT));
+    done(
+        store,
+        create("/mine", StoreOp.Lifetime.EPHEMERAL),
+        create("/n", StoreOp.Lifetime.PERSISTENT));
     cutUntilSuspended();
     var waiting = store.read("/n");
-    assertThat(failure(store.commit(List.of(new Op.Put("/n", Bytes.EMPTY, 0)))))
+    assertThat(failure(store.commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, 0)))))
         .isInstanceOf(OutcomeUnknownException.class);
-    Sessions.expire(store, server.connectString());
+    ZooKeeperTestSessions.expire(store, server.connectString());
     proxy.restore();
     awaitEvent(SessionEvent.LOST);
     assertThat(failure(waiting)).isInstanceOf(SessionLostException.class);
-    assertThat(failure(store.commit(List.of(new Op.Put("/n", Bytes.EMPTY, 0)))))
+    assertThat(failure(store.commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, 0)))))
         .isInstanceOf(SessionLostException.class);
     ZooKeeperStore again = connect(proxy.connectString(), sessions.loop("again"));
     assertThat(again.sessionId()).isNotEqualTo(store.sessionId());
-    done(again, new Op.Check("/n", 0));
+    done(again, new StoreOp.Check("/n", 0));
     assertThat(answer(again.read("/mine"))).isEmpty();
     assertThat(events).containsExactly(SessionEvent.SUSPENDED, SessionEvent.LOST);
   }
 
   @Test
   void z1TheEntryOfAPreviousSessionThatHasNotGoneYetShowsThatSession() {
-    done(store, create("/mine", Op.Life.EPHEMERAL));
+    done(store, create("/mine", StoreOp.Lifetime.EPHEMERAL));
     proxy.cut();
     ZooKeeperStore again = connect(server.connectString(), sessions.loop("again"));
-    answer(again.commit(List.of(new Op.Check("/mine", 0))));
+    answer(again.commit(List.of(new StoreOp.Check("/mine", 0))));
     assertThat(answer(again.read("/mine")).orElseThrow().session())
         .isEqualTo(store.sessionId())
         .isNotEqualTo(again.sessionId());
@@ -160,33 +163,33 @@ class ZooKeeperPitfallsTest {
 
   @Test
   void z3WhileSuspendedACommitFailsAtOnceAndIsNotSentLater() {
-    done(store, create("/n", Op.Life.PERSISTENT));
+    done(store, create("/n", StoreOp.Lifetime.PERSISTENT));
     cutUntilSuspended();
     for (int i = 0; i < 10; i++) {
-      assertThat(failure(store.commit(List.of(new Op.Put("/n", Bytes.EMPTY, 0)))))
+      assertThat(failure(store.commit(List.of(new StoreOp.Put("/n", Bytes.EMPTY, 0)))))
           .isInstanceOf(OutcomeUnknownException.class);
     }
     proxy.restore();
     awaitEvent(SessionEvent.RECONNECTED);
-    done(store, new Op.Check("/n", 0));
+    done(store, new StoreOp.Check("/n", 0));
   }
 
   @Test
   void z5WhetherARemovalWhoseAnswerWasLostWasDoneCanBeReadAfterwards() {
     for (boolean done : List.of(true, false)) {
       events.clear();
-      done(store, create("/held", Op.Life.EPHEMERAL));
+      done(store, create("/held", StoreOp.Lifetime.EPHEMERAL));
       if (done) {
         proxy.loseNextAnswer();
       } else {
         proxy.loseNextRequest();
       }
-      assertThat(failure(store.commit(List.of(new Op.Delete("/held", 0)))))
+      assertThat(failure(store.commit(List.of(new StoreOp.Delete("/held", 0)))))
           .isInstanceOf(OutcomeUnknownException.class);
       awaitEvent(SessionEvent.RECONNECTED);
       assertThat(answer(store.read("/held")).isEmpty()).isEqualTo(done);
     }
-    done(store, new Op.Delete("/held", 0));
+    done(store, new StoreOp.Delete("/held", 0));
   }
 
   @Test
@@ -209,7 +212,7 @@ class ZooKeeperPitfallsTest {
   @Test
   void z7AClientKnowsTheEntryThatItCreatedWithoutHearingOfIt() {
     proxy.loseNextAnswer();
-    assertThat(failure(store.commit(List.of(create("/mine", Op.Life.EPHEMERAL)))))
+    assertThat(failure(store.commit(List.of(create("/mine", StoreOp.Lifetime.EPHEMERAL)))))
         .isInstanceOf(OutcomeUnknownException.class);
     awaitEvent(SessionEvent.RECONNECTED);
     assertThat(answer(store.read("/mine")).orElseThrow().session()).isEqualTo(store.sessionId());
@@ -220,31 +223,31 @@ class ZooKeeperPitfallsTest {
     List<ZooKeeperStore> waiters = new ArrayList<>();
     for (int i = 0; i < 5; i++) {
       ZooKeeperStore waiter = connect(server.connectString(), sessions.loop("waiter"));
-      done(waiter, create("/n" + i, Op.Life.PERSISTENT));
+      done(waiter, create("/n" + i, StoreOp.Lifetime.PERSISTENT));
       answer(waiter.watch("/n" + i, WatchDepth.ENTRY, _ -> {}));
       waiters.add(waiter);
     }
-    done(store, new Op.Put("/n3", Bytes.EMPTY, 0));
+    done(store, new StoreOp.Put("/n3", Bytes.EMPTY, 0));
     for (int i = 0; i < 5; i++) {
-      answer(waiters.get(i).commit(List.of(new Op.Check("/n3", 0))));
+      answer(waiters.get(i).commit(List.of(new StoreOp.Check("/n3", 0))));
       assertThat(waiters.get(i).counts().changes()).isEqualTo(i == 3 ? 1 : 0);
     }
   }
 
   @Test
   void z9WhatWasReadLateIsNoGroundForACommit() {
-    done(store, create("/n", Op.Life.PERSISTENT));
+    done(store, create("/n", StoreOp.Lifetime.PERSISTENT));
     for (int i = 0; i < 50; i++) {
       int version = answer(store.read("/n")).orElseThrow().version();
-      done(other, new Op.Put("/n", Bytes.EMPTY, version));
-      assertThat(answer(store.commit(List.of(new Op.Check("/n", version)))))
+      done(other, new StoreOp.Put("/n", Bytes.EMPTY, version));
+      assertThat(answer(store.commit(List.of(new StoreOp.Check("/n", version)))))
           .isEqualTo(new CommitResult.Refused(0, CommitResult.Reason.OTHER_VERSION));
     }
   }
 
   @Test
   void z9AReconnectionIsToldOnTheAnswerOfACommitOfItsOwn() {
-    done(store, create("/n", Op.Life.PERSISTENT));
+    done(store, create("/n", StoreOp.Lifetime.PERSISTENT));
     long before = order(other);
     assertThat(order(other)).isEqualTo(before + 1);
     cutUntilSuspended();
@@ -254,7 +257,7 @@ class ZooKeeperPitfallsTest {
   }
 
   private static long order(ZooKeeperStore store) {
-    CommitResult result = answer(store.commit(List.of(new Op.Check("/n", 0))));
+    CommitResult result = answer(store.commit(List.of(new StoreOp.Check("/n", 0))));
     return ((CommitResult.Committed) result).order();
   }
 
@@ -264,7 +267,10 @@ class ZooKeeperPitfallsTest {
     // The session must also survive a machine that stalls for 5 s.
     ZooKeeperStore blocks = connect(server.connectString(), loop, Duration.ofSeconds(14));
     blocks.onSession(events::add);
-    done(blocks, create("/n", Op.Life.PERSISTENT), create("/mine", Op.Life.EPHEMERAL));
+    done(
+        blocks,
+        create("/n", StoreOp.Lifetime.PERSISTENT),
+        create("/mine", StoreOp.Lifetime.EPHEMERAL));
     var blocked = new CountDownLatch(1);
     var free = new CountDownLatch(1);
     answer(
@@ -275,14 +281,14 @@ class ZooKeeperPitfallsTest {
               blocked.countDown();
               awaitQuietly(free);
             }));
-    done(other, new Op.Put("/n", Bytes.EMPTY, 0));
-    assertThat(blocked.await(PATIENCE.toSeconds(), TimeUnit.SECONDS)).isTrue();
+    done(other, new StoreOp.Put("/n", Bytes.EMPTY, 0));
+    assertThat(blocked.await(TIMEOUT.toSeconds(), TimeUnit.SECONDS)).isTrue();
     var gone = new CopyOnWriteArrayList<Change>();
     answer(other.watch("/mine", WatchDepth.ENTRY, gone::add));
     boolean ended = free.await(blocks.sessionTimeout().toSeconds() + 2, TimeUnit.SECONDS);
     free.countDown();
     assertThat(ended).isFalse();
-    done(blocks, new Op.Check("/mine", 0));
+    done(blocks, new StoreOp.Check("/mine", 0));
     assertThat(gone).isEmpty();
     assertThat(events).isEmpty();
   }
@@ -297,7 +303,7 @@ class ZooKeeperPitfallsTest {
 
   @Test
   void z11ABlipSuspendsAndResumesButEndsNothing() {
-    done(store, create("/mine", Op.Life.EPHEMERAL));
+    done(store, create("/mine", StoreOp.Lifetime.EPHEMERAL));
     for (int i = 0; i < 3; i++) {
       events.clear();
       cutUntilSuspended();

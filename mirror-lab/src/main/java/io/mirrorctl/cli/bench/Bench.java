@@ -149,7 +149,8 @@ public final class Bench {
       BlockDevice device, long bytes, Load load, Duration turn, SplittableGenerator random)
       throws IOException {
     long start = env.millis();
-    long done = new Requests(device, bytes, load, random.split(), env).run(start + turn.toMillis());
+    long done =
+        new LoadGenerator(device, bytes, load, random.split(), env).run(start + turn.toMillis());
     return done * 1000.0 / Math.max(1, env.millis() - start);
   }
 }

@@ -26,7 +26,7 @@ import picocli.CommandLine.Option;
           + " docs/evidence.md."
     })
 public final class BenchCommand extends Subcommand {
-  private static final ByteSize LEAST = new ByteSize(16 << 20);
+  private static final ByteSize MIN_SIZE = new ByteSize(16 << 20);
 
   @Option(
       names = "--dir",
@@ -55,14 +55,14 @@ public final class BenchCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    if (size.isMax() || size.bytes() < LEAST.bytes()) {
+    if (size.isMax() || size.bytes() < MIN_SIZE.bytes()) {
       throw usage(
-          "--size %s: specify a size of at least %s that fits in the free space", size, LEAST);
+          "--size %s: specify a size of at least %s that fits in the free space", size, MIN_SIZE);
     }
     Duration turn = time("--time", time);
     Path files = Files.createTempDirectory(directory, "mirrorctl-bench-");
     try (var _ = new ShutdownHook("mirror-bench-cleaner", () -> removeLeftover(files))) {
-      long bytes = size.bytes() / LEAST.bytes() * LEAST.bytes();
+      long bytes = size.bytes() / MIN_SIZE.bytes() * MIN_SIZE.bytes();
       List<Bench.Result> results = new Bench(Env.system()).run(files, bytes, turn);
       console.print(
           Report.builder()

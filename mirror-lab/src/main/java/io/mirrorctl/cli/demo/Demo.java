@@ -5,14 +5,14 @@ import com.google.common.io.RecursiveDeleteOption;
 import io.mirrorctl.cli.command.base.ShutdownHook;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.soak.MemberFilePair;
 import io.mirrorctl.cli.soak.TrialServers;
-import io.mirrorctl.cli.soak.TwoDisks;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
-import io.mirrorctl.node.daemon.process.OwnJava;
+import io.mirrorctl.node.daemon.process.JavaCommandLine;
 import java.io.IOException;
 import java.nio.file.FileSystemException;
 import java.nio.file.Files;
@@ -34,13 +34,13 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
 
   /** JVM options that make the nodes start quickly. */
   private static final List<String> JAVA_OPTIONS =
-      List.of("-XX:TieredStopAtLevel=1", OwnJava.SERIAL);
+      List.of("-XX:TieredStopAtLevel=1", JavaCommandLine.SERIAL);
 
   /** A demo scenario. */
   @FunctionalInterface
-  interface Story {
+  interface Scenario {
     /** Runs the scenario, and returns a machine-readable report of its results. */
-    Report tell(DemoScenes scenes) throws IOException, InterruptedException;
+    Report tell(DemoSteps scenes) throws IOException, InterruptedException;
   }
 
   /**
@@ -49,22 +49,22 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
    *
    * @param nodes the number of nodes that use the mirror
    */
-  Report run(int nodes, Story story) throws IOException, InterruptedException {
+  Report run(int nodes, Scenario story) throws IOException, InterruptedException {
     Path scratch = Files.createTempDirectory("mirrorctl-demo-");
     Path place = keep.orElse(scratch);
     var servers = new TrialServers(scratch, JAVA_OPTIONS);
     var hook = new ShutdownHook("mirror-demo-cleaner", () -> clean(servers, scratch));
     try {
-      make(place);
+      createDirectory(place);
       checkRoom(place, input.bytes());
-      var disks = new TwoDisks(place, nodes);
+      var disks = new MemberFilePair(place, nodes);
       for (Path file : disks.files()) {
         checkFree(file);
       }
-      for (String node : DemoScenes.NODES) {
-        checkFree(DemoScenes.log(place, node));
+      for (String node : DemoSteps.NODES) {
+        checkFree(DemoSteps.log(place, node));
       }
-      return story.tell(new DemoScenes(disks, servers, place, console, Env.system()));
+      return story.tell(new DemoSteps(disks, servers, place, console, Env.system()));
     } catch (IOException | RuntimeException | Error e) {
       if (servers.isClosed()) {
         // A signal is terminating this process, so the resulting failures are not reported.
@@ -77,14 +77,14 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
     }
   }
 
-  private static void make(Path directory) throws IOException {
+  private static void createDirectory(Path directory) throws IOException {
     try {
       Files.createDirectories(directory);
     } catch (FileSystemException e) {
       throw new CommandException(
           ExitCode.FAILED,
           "cannot create directory %s for the disks: %s; choose another directory with --keep"
-              .formatted(directory, Failure.of(e).text()),
+              .formatted(directory, CommandFailure.of(e).text()),
           e);
     }
   }
@@ -115,7 +115,7 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
         MoreFiles.deleteRecursively(scratch, RecursiveDeleteOption.ALLOW_INSECURE);
       }
     } catch (IOException e) {
-      DemoScenes.tell(console, "could not remove " + scratch + ": " + e.getMessage());
+      DemoSteps.print(console, "could not remove " + scratch + ": " + e.getMessage());
     }
   }
 }

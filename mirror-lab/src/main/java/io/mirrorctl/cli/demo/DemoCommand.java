@@ -81,12 +81,12 @@ public final class DemoCommand extends Subcommand {
       var demo = new Demo(text, keep.map(path -> path.toAbsolutePath().normalize()), console);
       report =
           checksums
-              ? demo.run(1, scenes -> new ChecksumsStory(text, scenes).tell())
+              ? demo.run(1, scenes -> new ChecksumScenario(text, scenes).run())
               : ha
-                  ? demo.run(2, scenes -> new HeadsStory(text, scenes).tell())
-                  : demo.run(2, scenes -> new DemoStory(text, scenes).tell());
+                  ? demo.run(2, scenes -> new IscsiFailoverScenario(text, scenes).run())
+                  : demo.run(2, scenes -> new NodeFailureScenario(text, scenes).run());
     }
-    if (console.isForPeople()) {
+    if (console.isHumanReadable()) {
       console.out().print(checksums ? NEXT.replace("create vol", "create --checksums vol") : NEXT);
       console.out().flush();
     } else {

@@ -17,9 +17,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 final class DemoCopy {
   static final int BLOCK = 256 << 10;
-  private static final int AT_ONCE = 4;
+  private static final int MAX_IN_FLIGHT = 4;
 
-  private final DemoText text;
+  private final DemoData text;
   private final long bytes;
   private final Env env;
   private final BitSet sent = new BitSet();
@@ -33,7 +33,7 @@ final class DemoCopy {
    *
    * @param bytes the number of bytes to write
    */
-  DemoCopy(DemoText text, long bytes, Env env) {
+  DemoCopy(DemoData text, long bytes, Env env) {
     this.text = text;
     this.bytes = bytes;
     this.env = env;
@@ -132,7 +132,7 @@ final class DemoCopy {
       sent.and(acknowledged);
     }
     List<CompletableFuture<Void>> writers = new ArrayList<>();
-    for (int i = 0; i < AT_ONCE; i++) {
+    for (int i = 0; i < MAX_IN_FLIGHT; i++) {
       writers.add(CompletableFuture.runAsync(() -> writeBlocks(mirror, afterEach), env.io()));
     }
     Await.joined(CompletableFuture.allOf(writers.toArray(CompletableFuture[]::new)));
@@ -142,8 +142,8 @@ final class DemoCopy {
     ByteBuffer buffer = ByteBuffer.allocateDirect(BLOCK);
     for (int block = next(); block >= 0; block = next()) {
       try {
-        long units = Math.ceilDiv(length(block), (long) DemoText.UNIT);
-        buffer.clear().limit((int) units * DemoText.UNIT);
+        long units = Math.ceilDiv(length(block), (long) DemoData.UNIT);
+        buffer.clear().limit((int) units * DemoData.UNIT);
         text.read((long) block * BLOCK, buffer);
         mirror.write((long) block * BLOCK, buffer.flip());
       } catch (IOException e) {

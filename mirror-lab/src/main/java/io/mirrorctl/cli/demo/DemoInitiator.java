@@ -19,16 +19,16 @@ import java.time.Duration;
  */
 final class DemoInitiator implements Closeable {
   /** The block size of the LUN, in bytes. */
-  static final int BLOCK = DemoText.UNIT;
+  static final int BLOCK = DemoData.UNIT;
 
   /** The maximum size of a write. */
-  static final int LONGEST_WRITE = 256 << 10;
+  static final int MAX_WRITE_BYTES = 256 << 10;
 
   /**
    * The socket timeout. The target sends pings while a command is in flight, so only a dead target
    * is silent for this long.
    */
-  private static final Duration SILENCE = Duration.ofSeconds(30);
+  private static final Duration TIMEOUT = Duration.ofSeconds(30);
 
   private static final int HEADER = 48;
   private static final int NO_TAG = -1;
@@ -55,7 +55,7 @@ final class DemoInitiator implements Closeable {
   private int commandNumber = 1;
 
   /** The maximum number of bytes that may be sent with a command as immediate data. */
-  private int mostAlong;
+  private int maxImmediateBytes;
 
   private int expectedStatus;
 
@@ -89,7 +89,8 @@ final class DemoInitiator implements Closeable {
 
   private DemoInitiator(Socket socket) throws IOException {
     this.socket = socket;
-    this.in = new DataInputStream(new BufferedInputStream(socket.getInputStream(), LONGEST_WRITE));
+    this.in =
+        new DataInputStream(new BufferedInputStream(socket.getInputStream(), MAX_WRITE_BYTES));
   }
 
   /**
@@ -101,8 +102,8 @@ final class DemoInitiator implements Closeable {
       throws IOException {
     var socket = new Socket();
     try {
-      socket.connect(portal, (int) SILENCE.toMillis());
-      socket.setSoTimeout((int) SILENCE.toMillis());
+      socket.connect(portal, (int) TIMEOUT.toMillis());
+      socket.setSoTimeout((int) TIMEOUT.toMillis());
       socket.setTcpNoDelay(true);
       var session = new DemoInitiator(socket);
       session.negotiate(target, initiator, path);
@@ -122,9 +123,9 @@ final class DemoInitiator implements Closeable {
             "SessionType=Normal",
             "InitialR2T=No",
             "ImmediateData=Yes",
-            "FirstBurstLength=" + LONGEST_WRITE,
-            "MaxBurstLength=" + LONGEST_WRITE,
-            "MaxRecvDataSegmentLength=" + LONGEST_WRITE,
+            "FirstBurstLength=" + MAX_WRITE_BYTES,
+            "MaxBurstLength=" + MAX_WRITE_BYTES,
+            "MaxRecvDataSegmentLength=" + MAX_WRITE_BYTES,
             "");
     // Go directly from the operational stage to the full feature phase. The ISID is of the random
     // type.
@@ -138,7 +139,7 @@ final class DemoInitiator implements Closeable {
     }
     expectedStatus = answer.header.getInt(24) + 1;
     String agreed = UTF_8.decode(answer.data).toString();
-    mostAlong = Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
+    maxImmediateBytes = Integer.parseInt(agreed.split("FirstBurstLength=", 2)[1].split("\0", 2)[0]);
   }
 
   /** Sends TEST UNIT READY. */
@@ -169,7 +170,7 @@ final class DemoInitiator implements Closeable {
     int direction = into.hasRemaining() ? READS : out.hasRemaining() ? WRITES : 0;
     ByteBuffer header = header(COMMAND, FINAL | direction, tag);
     header.putInt(20, Math.max(out.remaining(), into.remaining())).putInt(24, tag);
-    int along = Math.min(mostAlong, out.remaining());
+    int along = Math.min(maxImmediateBytes, out.remaining());
     send(header.put(32, cdb, 0, cdb.capacity()), out.slice(out.position(), along));
     while (true) {
       Message message = receive();

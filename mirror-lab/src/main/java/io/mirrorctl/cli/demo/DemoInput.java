@@ -15,7 +15,7 @@ import java.nio.file.StandardOpenOption;
  *
  * <p>Threading: safe to call from any thread.
  */
-final class DemoInput implements DemoText, Closeable {
+final class DemoInput implements DemoData, Closeable {
   private final Path path;
   private final FileChannel channel;
   private final long bytes;

@@ -27,7 +27,7 @@ final class DemoMultipath implements Closeable {
   private static final Duration RECOVERY = Duration.ofSeconds(5);
 
   private static final Duration PAUSE = Duration.ofMillis(100);
-  private static final long PATIENCE_MILLIS = 120_000;
+  private static final long TIMEOUT_MILLIS = 120_000;
 
   private static final int BUSY = 0x08;
   private static final int TASK_SET_FULL = 0x28;
@@ -138,17 +138,17 @@ final class DemoMultipath implements Closeable {
 
   /** Fills the buffer from the given offset. */
   void read(long offset, ByteBuffer into) throws IOException {
-    carryOut(session -> session.read(offset, into));
+    execute(session -> session.read(offset, into));
     into.position(into.limit());
   }
 
   /** Writes the buffer. The write is acknowledged when this method returns. */
   void write(long offset, ByteBuffer from) throws IOException {
-    carryOut(session -> session.write(offset, from));
+    execute(session -> session.write(offset, from));
     from.position(from.limit());
   }
 
-  private void carryOut(Command command) throws IOException {
+  private void execute(Command command) throws IOException {
     long since = env.millis();
     while (true) {
       Optional<DemoInitiator.Answer> answer = tryOnce(command);
@@ -156,7 +156,7 @@ final class DemoMultipath implements Closeable {
         if (answer.get().isGood()) {
           return;
         }
-        if (!passes(answer.get())) {
+        if (!isTransient(answer.get())) {
           throw new IOException("the disk rejected a command: " + answer.get());
         }
         pause(since, "the disk still returns " + answer.get());
@@ -206,7 +206,7 @@ final class DemoMultipath implements Closeable {
     return isThere;
   }
 
-  private static boolean passes(DemoInitiator.Answer answer) {
+  private static boolean isTransient(DemoInitiator.Answer answer) {
     return answer.status() == BUSY
         || answer.status() == TASK_SET_FULL
         || answer.sense().startsWith(NOT_READY)
@@ -214,8 +214,8 @@ final class DemoMultipath implements Closeable {
   }
 
   private void pause(long since, String trouble) throws IOException {
-    if (env.millis() - since > PATIENCE_MILLIS) {
-      throw new IOException("%s after %d s".formatted(trouble, PATIENCE_MILLIS / 1000));
+    if (env.millis() - since > TIMEOUT_MILLIS) {
+      throw new IOException("%s after %d s".formatted(trouble, TIMEOUT_MILLIS / 1000));
     }
     sleep(PAUSE);
   }

@@ -2,7 +2,7 @@ package io.mirrorctl.cli.simulate;
 
 import io.mirrorctl.dlm.simulation.Profile;
 import io.mirrorctl.dlm.simulation.SystemSimulation;
-import io.mirrorctl.dlm.simulation.SystemSimulation.Life;
+import io.mirrorctl.dlm.simulation.SystemSimulation.RunResult;
 import java.time.Duration;
 import java.util.Optional;
 import java.util.concurrent.ExecutorService;
@@ -22,7 +22,7 @@ final class SeedRange {
   private long steps;
   private long faults;
   private Duration time = Duration.ZERO;
-  private Optional<Life> finding = Optional.empty();
+  private Optional<RunResult> finding = Optional.empty();
 
   /**
    * Starts the simulations.
@@ -54,7 +54,7 @@ final class SeedRange {
     return next == end || finding.isPresent() ? Optional.empty() : Optional.of(next++);
   }
 
-  private synchronized void add(Life life) {
+  private synchronized void add(RunResult life) {
     done++;
     steps += life.steps();
     faults += life.faults();
@@ -86,7 +86,7 @@ final class SeedRange {
     return time;
   }
 
-  synchronized Optional<Life> finding() {
+  synchronized Optional<RunResult> finding() {
     return finding;
   }
 }

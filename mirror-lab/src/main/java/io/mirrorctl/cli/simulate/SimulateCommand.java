@@ -8,7 +8,7 @@ import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.simulation.Profile;
 import io.mirrorctl.dlm.simulation.SystemSimulation;
-import io.mirrorctl.dlm.simulation.SystemSimulation.Life;
+import io.mirrorctl.dlm.simulation.SystemSimulation.RunResult;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.answer.PlainText;
@@ -74,7 +74,7 @@ public final class SimulateCommand extends Subcommand {
       if (count > 1) {
         throw usage("--trace shows a single run; omit --seeds or set it to 1");
       }
-      Life life =
+      RunResult life =
           SystemSimulation.run(
               chosen.orElseGet(() -> Profile.of(first)),
               first,
@@ -100,7 +100,7 @@ public final class SimulateCommand extends Subcommand {
     var lives = new SeedRange(chosen, first, count);
     try (Progress progress = console.progress(env)) {
       while (!lives.awaitEnd(Duration.ofMillis(200))) {
-        progress.at("simulating", 100.0 * lives.done() / count, told(lives, begin, env));
+        progress.at("simulating", 100.0 * lives.done() / count, progressText(lives, begin, env));
       }
     }
     double seconds = seconds(begin, env);
@@ -111,12 +111,12 @@ public final class SimulateCommand extends Subcommand {
             .field("faults", "faults", lives.faults())
             .field("virtualSeconds", "virtual time", lives.time().toSeconds(), hours(lives.time()))
             .field("seconds", "took", seconds, "%.1f s".formatted(seconds))
-            .data("finding", lives.finding().map(Life::seed))
+            .data("finding", lives.finding().map(RunResult::seed))
             .build());
     return verdict(console, lives.finding());
   }
 
-  private static String told(SeedRange lives, long begin, Env env) {
+  private static String progressText(SeedRange lives, long begin, Env env) {
     return "%d runs, %d faults, %s, %.0f steps/s"
         .formatted(
             lives.done(),
@@ -133,13 +133,13 @@ public final class SimulateCommand extends Subcommand {
     return "%.1f h".formatted(time.toSeconds() / 3600.0);
   }
 
-  private static ExitCode verdict(Console console, Optional<Life> finding) {
+  private static ExitCode verdict(Console console, Optional<RunResult> finding) {
     if (finding.isEmpty()) {
       return ExitCode.DONE;
     }
     long found = finding.get().seed();
     Deque<String> last = new ArrayDeque<>();
-    Life again =
+    RunResult again =
         SystemSimulation.run(
             finding.get().profile(),
             found,

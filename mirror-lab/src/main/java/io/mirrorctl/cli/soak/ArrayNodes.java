@@ -27,9 +27,9 @@ import java.util.concurrent.TimeoutException;
  */
 public abstract class ArrayNodes implements AutoCloseable {
   /** A timeout that only a hang exceeds, however busy the machine is. */
-  public static final Duration PATIENCE = Duration.ofMinutes(5);
+  public static final Duration TIMEOUT = Duration.ofMinutes(5);
 
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
   private static final long ANSWER_SECONDS = 5;
 
   private final String array;
@@ -86,7 +86,7 @@ public abstract class ArrayNodes implements AutoCloseable {
         NbdUri.parse(uri(node)),
         NbdClientConfig.DEFAULT
             .withRetryLimit(Duration.ZERO)
-            .withTimeouts(Duration.ofSeconds(10), PATIENCE),
+            .withTimeouts(Duration.ofSeconds(10), TIMEOUT),
         env);
   }
 
@@ -212,7 +212,7 @@ public abstract class ArrayNodes implements AutoCloseable {
     change(
         node,
         new NodeRequest.Wait(
-            array, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(PATIENCE.toMillis())));
+            array, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.of(TIMEOUT.toMillis())));
   }
 
   /**
@@ -223,10 +223,10 @@ public abstract class ArrayNodes implements AutoCloseable {
   public final void await(String what, Condition condition) throws InterruptedException {
     long since = env.millis();
     while (!condition.holds()) {
-      if (env.millis() - since > PATIENCE.toMillis()) {
-        throw new Violation("timed out after %d s waiting until %s", PATIENCE.toSeconds(), what);
+      if (env.millis() - since > TIMEOUT.toMillis()) {
+        throw new Violation("timed out after %d s waiting until %s", TIMEOUT.toSeconds(), what);
       }
-      env.sleep(LOOK_AGAIN);
+      env.sleep(POLL_INTERVAL);
     }
   }
 }

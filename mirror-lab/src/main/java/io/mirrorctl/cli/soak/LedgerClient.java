@@ -19,9 +19,9 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  */
 public final class LedgerClient extends RovingClient {
   private static final int THREADS = 4;
-  private static final int LONGEST = 8;
-  private static final int LONGEST_STAY_MILLIS = 20_000;
-  private static final int LONGEST_REST_MILLIS = 40;
+  private static final int MAX_WRITE_BLOCKS = 8;
+  private static final int MAX_VISIT_MILLIS = 20_000;
+  private static final int MAX_PAUSE_MILLIS = 40;
 
   private final BlockLedger ledger;
   private final AtomicLong writes = new AtomicLong();
@@ -68,8 +68,8 @@ public final class LedgerClient extends RovingClient {
     Writing(NbdDevice connection, SplittableGenerator chance) {
       this.connection = connection;
       this.chance = chance;
-      this.end = nodes.env().millis() + chance.nextInt(LONGEST_STAY_MILLIS);
-      this.restMillis = chance.nextInt(4) == 0 ? 0 : chance.nextInt(LONGEST_REST_MILLIS);
+      this.end = nodes.env().millis() + chance.nextInt(MAX_VISIT_MILLIS);
+      this.restMillis = chance.nextInt(4) == 0 ? 0 : chance.nextInt(MAX_PAUSE_MILLIS);
     }
 
     @Override
@@ -96,7 +96,7 @@ public final class LedgerClient extends RovingClient {
       try {
         while (!failed && !abandoned && !isStopped() && nodes.env().millis() < end) {
           int stripe = ownChance.nextInt(stripes) * THREADS + thread;
-          int count = 1 + ownChance.nextInt(LONGEST);
+          int count = 1 + ownChance.nextInt(MAX_WRITE_BLOCKS);
           int first =
               stripe * BlockLedger.STRIPE_BLOCKS
                   + ownChance.nextInt(BlockLedger.STRIPE_BLOCKS - count + 1);

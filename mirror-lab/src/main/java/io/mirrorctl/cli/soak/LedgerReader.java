@@ -12,9 +12,9 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  * verifies all data.
  */
 public final class LedgerReader {
-  private static final int STAY = 200;
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(50);
-  private static final Duration REST = Duration.ofMillis(5);
+  private static final int READS_PER_VISIT = 200;
+  private static final Duration RETRY_DELAY = Duration.ofMillis(50);
+  private static final Duration READ_INTERVAL = Duration.ofMillis(5);
 
   private final ArrayNodes nodes;
   private final List<LedgerClient> writers;
@@ -44,20 +44,20 @@ public final class LedgerReader {
 
   private void visit(int node) throws InterruptedException {
     try (NbdDevice connection = nodes.open(node)) {
-      for (int read = 0; read < STAY && !stopped; read++) {
+      for (int read = 0; read < READS_PER_VISIT && !stopped; read++) {
         LedgerClient writer = writers.get(random.nextInt(writers.size()));
         int stripes = writer.ledger().blocks() / BlockLedger.STRIPE_BLOCKS;
         int first = random.nextInt(stripes) * BlockLedger.STRIPE_BLOCKS;
         writer.readStripe(connection, first, ArrayNodes.name(node));
-        nodes.env().sleep(REST);
+        nodes.env().sleep(READ_INTERVAL);
       }
     } catch (IOException e) {
-      nodes.env().sleep(LOOK_AGAIN); // The node is unreachable.
+      nodes.env().sleep(RETRY_DELAY); // The node is unreachable.
     }
   }
 
   /** Throws the reader's failure, if it has failed. */
-  public void assertWell() {
+  public void rethrowFailure() {
     if (ended.isCompletedExceptionally()) {
       RovingClient.rethrow(ended);
     }

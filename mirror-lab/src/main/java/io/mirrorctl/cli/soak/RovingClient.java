@@ -15,13 +15,13 @@ import java.util.random.RandomGenerator.SplittableGenerator;
  * the cluster. Until then, its last requests may still be executed.
  */
 public abstract class RovingClient implements AutoCloseable {
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(100);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
    * The duration of a visit after which the client starts checking whether the node has left the
    * cluster.
    */
-  private static final long LONG_MILLIS = 5_000;
+  private static final long LONG_VISIT_MILLIS = 5_000;
 
   /** The nodes that the client visits. */
   protected final ArrayNodes nodes;
@@ -93,7 +93,7 @@ public abstract class RovingClient implements AutoCloseable {
     while (!stopped) {
       Optional<Incarnation> host = nodes.incarnation(random.nextInt(nodes.count()));
       if (host.isEmpty()) {
-        env.sleep(LOOK_AGAIN);
+        env.sleep(POLL_INTERVAL);
         continue;
       }
       stayWith(host.get());
@@ -106,7 +106,7 @@ public abstract class RovingClient implements AutoCloseable {
     try {
       visit = visit(host.node(), random.split());
     } catch (IOException e) {
-      env.sleep(LOOK_AGAIN); // The node is down, or has not assembled the array yet.
+      env.sleep(POLL_INTERVAL); // The node is down, or has not assembled the array yet.
       return;
     }
     try (visit) {
@@ -118,8 +118,8 @@ public abstract class RovingClient implements AutoCloseable {
       long since = env.millis();
       boolean out = false;
       while (!working.isDone() && !out) {
-        env.sleep(LOOK_AGAIN);
-        out = env.millis() - since > LONG_MILLIS && nodes.isOut(host);
+        env.sleep(POLL_INTERVAL);
+        out = env.millis() - since > LONG_VISIT_MILLIS && nodes.isOut(host);
       }
       if (out && !working.isDone()) {
         losses++;
@@ -182,7 +182,7 @@ public abstract class RovingClient implements AutoCloseable {
   }
 
   /** Throws the client's failure, if it has failed. */
-  public final void assertWell() {
+  public final void rethrowFailure() {
     if (ended.isCompletedExceptionally()) {
       rethrow(ended);
     }

@@ -21,10 +21,10 @@ final class Soak {
   private static final int CLIENTS = 3;
   private static final int BLOCKS = 1024;
   private static final long ARRAY_BYTES = (long) CLIENTS * BLOCKS * BlockLedger.BLOCK;
-  private static final int LONGEST_REST_MILLIS = 3000;
+  private static final int MAX_PAUSE_MILLIS = 3000;
 
   private final Env env;
-  private final Consumer<String> teller;
+  private final Consumer<String> faultLog;
 
   /**
    * The parameters of a run.
@@ -33,7 +33,7 @@ final class Soak {
    * @param seed the seed for the choice of faults
    * @param directory an existing, empty directory for disks, sockets and logs
    */
-  record Wish(Duration length, long seed, Path directory) {}
+  record Parameters(Duration length, long seed, Path directory) {}
 
   /**
    * The result of a run.
@@ -57,7 +57,7 @@ final class Soak {
    * @param teller receives a line for each fault
    */
   Soak(Consumer<String> teller, Env env) {
-    this.teller = teller;
+    this.faultLog = teller;
     this.env = env;
   }
 
@@ -65,7 +65,7 @@ final class Soak {
    * Runs the test to the end or to the first violation. All processes have exited when this method
    * returns.
    */
-  Outcome run(Wish wish) throws IOException, InterruptedException {
+  Outcome run(Parameters wish) throws IOException, InterruptedException {
     var cluster = new SoakCluster(wish.directory(), env);
     try (var _ = new ShutdownHook("soak-cleaner", cluster::close);
         cluster) {
@@ -73,10 +73,11 @@ final class Soak {
     }
   }
 
-  private Outcome run(SoakCluster cluster, Wish wish) throws IOException, InterruptedException {
+  private Outcome run(SoakCluster cluster, Parameters wish)
+      throws IOException, InterruptedException {
     SplittableGenerator random = Env.seeded(wish.seed());
     cluster.start(ARRAY_BYTES);
-    var faults = new SoakFaults(cluster, random.split(), teller);
+    var faults = new SoakFaults(cluster, random.split(), faultLog);
     List<LedgerClient> clients = new ArrayList<>();
     Optional<String> violation = Optional.empty();
     try {
@@ -87,13 +88,13 @@ final class Soak {
       var reader = new LedgerReader(cluster, clients, random.split());
       long end = env.millis() + wish.length().toMillis();
       while (env.millis() < end) {
-        env.sleep(Duration.ofMillis(random.nextInt(LONGEST_REST_MILLIS)));
-        faults.strike();
+        env.sleep(Duration.ofMillis(random.nextInt(MAX_PAUSE_MILLIS)));
+        faults.injectFault();
         if (random.nextInt(3) > 0) {
           faults.mend();
         }
-        clients.forEach(LedgerClient::assertWell);
-        reader.assertWell();
+        clients.forEach(LedgerClient::rethrowFailure);
+        reader.rethrowFailure();
       }
       judge(cluster, faults, clients, reader);
     } catch (Violation e) {
@@ -122,7 +123,7 @@ final class Soak {
       }
     }
     cluster.endCleanly();
-    TwoDisks.Traces traces = cluster.files().inspect();
+    MemberFilePair.Inspection traces = cluster.files().inspect();
     if (!traces.differing().isEmpty()) {
       throw new Violation("the disks differ in chunks %s", traces.differing());
     }

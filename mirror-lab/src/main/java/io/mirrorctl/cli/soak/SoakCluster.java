@@ -24,7 +24,7 @@ final class SoakCluster extends ArrayNodes {
       List.of("-XX:+ExitOnOutOfMemoryError", "-Xmx512m");
 
   private final Path directory;
-  private final TwoDisks disks;
+  private final MemberFilePair disks;
   private final List<ServerProcess> diskServers = new ArrayList<>();
   private final List<ServerProcess> nodes = new ArrayList<>();
   private final TrialServers servers;
@@ -38,7 +38,7 @@ final class SoakCluster extends ArrayNodes {
   SoakCluster(Path directory, Env env) {
     super(ARRAY, env);
     this.directory = directory;
-    this.disks = new TwoDisks(directory, NODES);
+    this.disks = new MemberFilePair(directory, NODES);
     this.servers = new TrialServers(directory, JAVA_OPTIONS);
   }
 
@@ -72,7 +72,7 @@ final class SoakCluster extends ArrayNodes {
   }
 
   /** Returns the disk files, for direct access while no node uses them. */
-  TwoDisks files() {
+  MemberFilePair files() {
     return disks;
   }
 
@@ -135,7 +135,7 @@ final class SoakCluster extends ArrayNodes {
   void endCleanly() throws InterruptedException {
     for (List<ServerProcess> some : List.of(nodes, diskServers)) {
       for (ServerProcess process : some) {
-        int status = process.terminate(PATIENCE).orElse(-1);
+        int status = process.terminate(TIMEOUT).orElse(-1);
         if (status != 0) {
           throw new Violation(
               "a process exited with status %d instead of 0 (PID %d)", status, process.pid());

@@ -53,8 +53,9 @@ public final class SoakCommand extends Subcommand {
     long chosen = seed.orElseGet(() -> (long) env.random().nextInt(1_000_000_000));
     Path directory = Files.createTempDirectory("soak-");
     console.note("seed %d, files in %s", chosen, directory);
-    var soak = new Soak(line -> tell(console, env.millis() - start, line), env);
-    Soak.Outcome outcome = soak.run(new Soak.Wish(Duration.ofMinutes(minutes), chosen, directory));
+    var soak = new Soak(line -> printFault(console, env.millis() - start, line), env);
+    Soak.Outcome outcome =
+        soak.run(new Soak.Parameters(Duration.ofMinutes(minutes), chosen, directory));
     console.print(report(outcome, chosen, directory));
     if (outcome.violation().isPresent()) {
       return ExitCode.FAILED;
@@ -63,7 +64,7 @@ public final class SoakCommand extends Subcommand {
     return ExitCode.DONE;
   }
 
-  private void tell(Console console, long millis, String line) {
+  private void printFault(Console console, long millis, String line) {
     if (verbose) {
       console.err().printf("%6.1f s  %s%n", millis / 1000.0, PlainText.of(line));
       console.err().flush();

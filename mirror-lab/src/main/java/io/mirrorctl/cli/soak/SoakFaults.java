@@ -26,9 +26,9 @@ final class SoakFaults {
 
   private final SoakCluster cluster;
   private final RandomGenerator random;
-  private final Consumer<String> teller;
+  private final Consumer<String> faultLog;
   private final Map<Fault, Integer> count = new EnumMap<>(Fault.class);
-  private final Map<Integer, Incarnation> lives = new HashMap<>();
+  private final Map<Integer, Incarnation> incarnations = new HashMap<>();
   private int takeovers;
 
   /** The faults, under the names with which they are reported. */
@@ -61,7 +61,7 @@ final class SoakFaults {
   SoakFaults(SoakCluster cluster, RandomGenerator random, Consumer<String> teller) {
     this.cluster = cluster;
     this.random = random;
-    this.teller = teller;
+    this.faultLog = teller;
   }
 
   /**
@@ -69,13 +69,13 @@ final class SoakFaults {
    * returns. Both disks are brought in sync before a disk fault, because the last in-sync disk is
    * never failed.
    */
-  void strike() throws IOException, InterruptedException {
+  void injectFault() throws IOException, InterruptedException {
     Fault fault = Fault.values()[random.nextInt(Fault.values().length)];
     int node = random.nextInt(cluster.count());
     int other = (node + 1 + random.nextInt(cluster.count() - 1)) % cluster.count();
     int disk = random.nextInt(2);
     int millis = random.nextInt(2 * SESSION_MILLIS);
-    teller.accept(
+    faultLog.accept(
         "%s: %s, %s, disk %d, %d ms"
             .formatted(
                 fault.text(), ArrayNodes.name(node), ArrayNodes.name(other), disk + 1, millis));
@@ -95,7 +95,7 @@ final class SoakFaults {
       case NODE_LEAVES -> leave(node);
       case NODE_EJECTED -> command(other, new NodeRequest.Eject(ArrayNodes.name(node), false));
       case ZOOKEEPER_AWAY -> cluster.interruptZooKeeper(Duration.ofMillis(millis));
-      case DISK_BLINKS -> blink(disk, millis / 4);
+      case DISK_BLINKS -> interruptDiskServer(disk, millis / 4);
       case DISK_FAILS -> fail(node, disk);
       case DISK_TAKEN_OUT -> {
         mend();
@@ -131,20 +131,20 @@ final class SoakFaults {
   private void leave(int node) throws IOException, InterruptedException {
     countTakeover(node); // Count a takeover of the node's previous incarnation.
     ServerProcess process = cluster.node(node);
-    Optional<Integer> status = process.terminate(ArrayNodes.PATIENCE);
+    Optional<Integer> status = process.terminate(ArrayNodes.TIMEOUT);
     if (status.isEmpty()) {
       throw new Violation("process %d did not exit after SIGTERM", process.pid());
     }
     if (status.get()
         == 0) { // A node that has lost ZooKeeper cannot leave cleanly, and reports that in its exit
-                // status.
-      lives.remove(node);
+      // status.
+      incarnations.remove(node);
     }
     cluster.restart(process);
   }
 
   /** Kills a disk server and restarts it before any node fails the disk. */
-  private void blink(int disk, int millis) throws IOException, InterruptedException {
+  private void interruptDiskServer(int disk, int millis) throws IOException, InterruptedException {
     mend();
     cluster.diskServer(disk).kill();
     rest(millis);
@@ -201,7 +201,7 @@ final class SoakFaults {
     try {
       return Optional.of(cluster.change(node, request));
     } catch (IOException e) {
-      teller.accept("  refused: " + e.getMessage());
+      faultLog.accept("  refused: " + e.getMessage());
       return Optional.empty();
     }
   }
@@ -212,10 +212,10 @@ final class SoakFaults {
    * @throws Violation if the cluster does not reach that state
    */
   void mend() throws InterruptedException {
-    cluster.await("all nodes share the array, and its disks are in sync", this::isMended);
+    cluster.await("all nodes share the array, and its disks are in sync", this::tryRecover);
   }
 
-  private boolean isMended() throws InterruptedException {
+  private boolean tryRecover() throws InterruptedException {
     cluster.awaitAll();
     for (int node = 0; node < cluster.count(); node++) {
       countTakeover(node);
@@ -236,7 +236,7 @@ final class SoakFaults {
   private void countTakeover(int node) throws InterruptedException {
     Optional<Incarnation> now = cluster.incarnation(node);
     if (now.isPresent()) {
-      Incarnation before = lives.put(node, now.get());
+      Incarnation before = incarnations.put(node, now.get());
       if (before != null && !before.equals(now.get())) {
         takeovers++;
       }

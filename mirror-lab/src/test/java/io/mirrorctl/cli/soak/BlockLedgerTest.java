@@ -24,7 +24,7 @@ class BlockLedgerTest {
   }
 
   @Test
-  void whatWasReadOnceIsNotTakenBack() {
+  void dataThatWasReadOnceMustNotRevert() {
     var acknowledged = ledger.write(0, 1);
     ledger.acknowledged(acknowledged);
     var unanswered = ledger.write(0, 1);
@@ -58,7 +58,7 @@ class BlockLedgerTest {
   }
 
   @Test
-  void sectorsOfAWriteOnItsWayMayBeOldAndNew() {
+  void sectorsOfAWriteInFlightMayBeOldOrNew() {
     var before = ledger.write(5, 1);
     ledger.acknowledged(before);
     byte[] mixed = ledger.data(before);

@@ -28,7 +28,7 @@ final class ArbiterCommand implements Arbiter {
   private static final System.Logger LOG = System.getLogger(ArbiterCommand.class.getName());
 
   private final String node;
-  private final ShellQuestion question;
+  private final ShellCommandCheck question;
   private final IntFunction<String> names;
   private final Executor io;
 
@@ -41,7 +41,8 @@ final class ArbiterCommand implements Arbiter {
    */
   ArbiterCommand(String node, String command, IntFunction<String> names, Executor io) {
     this.node = node;
-    this.question = new ShellQuestion("arbiter", command, ShellQuestion.LIMIT, io);
+    this.question =
+        new ShellCommandCheck("arbiter", command, ShellCommandCheck.DEFAULT_TIMEOUT, io);
     this.names = names;
     this.io = io;
   }
@@ -61,7 +62,7 @@ final class ArbiterCommand implements Arbiter {
 
   private Optional<String> refusal(Question lost) {
     try {
-      return question.ask(
+      return question.run(
           Map.of(
               "MIRRORCTL_BY", node,
               "MIRRORCTL_QUESTION", "stay",
@@ -86,6 +87,6 @@ final class ArbiterCommand implements Arbiter {
    * This method blocks.
    */
   Optional<String> refusesReturn() {
-    return question.ask(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));
+    return question.run(Map.of("MIRRORCTL_BY", node, "MIRRORCTL_QUESTION", "return"));
   }
 }

@@ -46,7 +46,7 @@ public record ClusterConfig(
   /** The number of lease renewals per session timeout. */
   private static final int RENEWALS = 6;
 
-  private static final int LONGEST_TICK_MILLIS = 10_000;
+  private static final int MAX_TICK_MILLIS = 10_000;
 
   /** The default session timeout. */
   public static final Duration DEFAULT_SESSION = Duration.ofSeconds(10);
@@ -73,7 +73,7 @@ public record ClusterConfig(
         cluster,
         node,
         OptionalInt.empty(),
-        Optional.of(ZooKeeperPlace.of(zookeeper, Optional.empty()).cluster(cluster)),
+        Optional.of(ZooKeeperLocation.of(zookeeper, Optional.empty()).cluster(cluster)),
         Optional.empty(),
         Optional.empty(),
         Optional.empty(),
@@ -147,7 +147,7 @@ public record ClusterConfig(
         millis >= 1_000 && millis <= 600_000,
         "a session timeout of %s ms: it must be 1 s to 10 min",
         millis);
-    int send = (int) Math.ceilDiv(millis, (long) RENEWALS * LONGEST_TICK_MILLIS);
+    int send = (int) Math.ceilDiv(millis, (long) RENEWALS * MAX_TICK_MILLIS);
     return new Heartbeat((int) Math.ceilDiv(millis, (long) send * RENEWALS), send, RENEWALS);
   }
 

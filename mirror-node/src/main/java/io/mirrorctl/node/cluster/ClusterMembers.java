@@ -108,11 +108,11 @@ public record ClusterMembers(
         slots,
         peer.state(),
         peer.node().number(),
-        peer.waiting().map(why -> peer.unfenced() ? why + "; " + vouching(name) : why));
+        peer.waiting().map(why -> peer.unfenced() ? why + "; " + manualFencingAdvice(name) : why));
   }
 
   /** Returns the operator's instructions for a dead node that no other node fences. */
-  static String vouching(String name) {
+  static String manualFencingAdvice(String name) {
     return "power the node off first, because it corrupts data if it can still write, and then run mirrorctl eject %s --fenced"
         .formatted(name);
   }

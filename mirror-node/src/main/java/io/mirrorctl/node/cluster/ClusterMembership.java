@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.LateWrites;
 import io.mirrorctl.dlm.lock.LockTable;
-import io.mirrorctl.dlm.member.PastLives;
+import io.mirrorctl.dlm.member.PastIncarnations;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.EnsembleProbe;
@@ -40,7 +40,7 @@ public final class ClusterMembership implements Closeable {
   private static final String STOPPING = "it is stopping so that its host can shut down";
 
   /** The timeout for status queries, whose callers need a quick response. */
-  private static final Duration LOOK_LIMIT = Duration.ofSeconds(5);
+  private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(5);
 
   /**
    * A component that uses the cluster. It is notified, on a single thread, when the membership is
@@ -58,19 +58,19 @@ public final class ClusterMembership implements Closeable {
   }
 
   /** The membership state of the node. */
-  private sealed interface Place {
-    record In(ClusterNode node, Life life) implements Place {
-      In(Incarnations.Joined joined) {
+  private sealed interface MembershipState {
+    record In(ClusterNode node, IncarnationListener life) implements MembershipState {
+      In(IncarnationStarter.Joined joined) {
         this(joined.node(), joined.life());
       }
     }
 
-    record Out(String reason, long sinceMillis) implements Place {}
+    record Out(String reason, long sinceMillis) implements MembershipState {}
 
     /** The node's host is about to shut down. */
-    record Stopping(ClusterNode node, long sinceMillis) implements Place {}
+    record Stopping(ClusterNode node, long sinceMillis) implements MembershipState {}
 
-    record Left(long sinceMillis) implements Place {}
+    record Left(long sinceMillis) implements MembershipState {}
   }
 
   private final ClusterConfig config;
@@ -81,9 +81,9 @@ public final class ClusterMembership implements Closeable {
   private final ZooKeeperOptions servers;
   private final CompletableFuture<Void> closing = new CompletableFuture<>();
   private final ReentrantLock lock = new ReentrantLock();
-  private final Incarnations incarnations;
-  private volatile Place place;
-  private volatile @Nullable LeaveLimit limit;
+  private final IncarnationStarter incarnations;
+  private volatile MembershipState state;
+  private volatile @Nullable LeaveWatchdog limit;
   private CompletableFuture<Void> keeper = CompletableFuture.completedFuture(null);
 
   private ClusterMembership(
@@ -97,14 +97,14 @@ public final class ClusterMembership implements Closeable {
     this.events = events;
     this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
     this.embedded = embedded;
-    this.place = new Place.Out("it has not joined yet", env.millis());
+    this.state = new MembershipState.Out("it has not joined yet", env.millis());
     this.servers =
         config
             .servers()
             .orElseGet(() ->
                 ZooKeeperOptions.of(
                     embedded.orElseThrow().connectString(), ClusterConfig.root(config.cluster())));
-    this.incarnations = new Incarnations(config, self, servers, env, events, sequence);
+    this.incarnations = new IncarnationStarter(config, self, servers, env, events, sequence);
     embedded.ifPresent(zookeeper -> {
       Background.onSuccess(zookeeper.ended(), _ -> zookeeperEnded());
     });
@@ -123,7 +123,8 @@ public final class ClusterMembership implements Closeable {
 
   /** Creates the state that outlives the incarnations of a node in this process. */
   public static ClusterNode.Self newSelf(ClusterConfig config) {
-    return new ClusterNode.Self(config.cluster(), config.node(), new LateWrites(), new PastLives());
+    return new ClusterNode.Self(
+        config.cluster(), config.node(), new LateWrites(), new PastIncarnations());
   }
 
   /**
@@ -132,7 +133,7 @@ public final class ClusterMembership implements Closeable {
    * @param self the state shared by all successive memberships of the node in this process
    * @param events receives the events; must not block
    * @param unwanted polled periodically; the join fails once it returns true
-   * @throws PutOutException if a retry may succeed
+   * @throws MembershipLostException if a retry may succeed
    * @throws IOException if the node cannot join; the message gives the reason, and nothing is left
    *     running
    */
@@ -146,7 +147,7 @@ public final class ClusterMembership implements Closeable {
     var membership = new ClusterMembership(config, self, env, events, startEmbedded(config));
     boolean taken = false;
     try {
-      membership.moveTo(new Place.In(membership.incarnations.first(unwanted)));
+      membership.moveTo(new MembershipState.In(membership.incarnations.first(unwanted)));
       taken = true;
       return membership;
     } finally {
@@ -171,10 +172,11 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Returns the error message for a failed startup if the first incarnation has ended. Must be
-   * called before {@link #keep}.
+   * called before {@link #startAutoRejoin}.
    */
-  public Optional<String> over() {
-    return place instanceof Place.In(var _, Life life) && life.halted().isDone()
+  public Optional<String> startupFailure() {
+    return state instanceof MembershipState.In(var _, IncarnationListener life)
+            && life.halted().isDone()
         ? Optional.of(
             "node %s lost its membership of cluster %s during startup: %s"
                 .formatted(config.node(), config.cluster(), life.halted().join()))
@@ -183,10 +185,10 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Returns the reason why the first incarnation has ended, if its session expired or the other
-   * nodes continued without it. Must be called before {@link #keep}.
+   * nodes continued without it. Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> putOut() {
-    return place instanceof Place.In(var _, Life life) && life.isPutOut()
+    return state instanceof MembershipState.In(var _, IncarnationListener life) && life.isPutOut()
         ? Optional.of(life.halted().join())
         : Optional.empty();
   }
@@ -197,8 +199,8 @@ public final class ClusterMembership implements Closeable {
    * @throws IOException if disks have not responded after several seconds
    */
   public void awaitSilence() throws IOException {
-    if (place instanceof Place.In(ClusterNode node, var _)) {
-      Await.answer(node.silent(), LOOK_LIMIT, "the disks' answers");
+    if (state instanceof MembershipState.In(ClusterNode node, var _)) {
+      Await.answer(node.silent(), QUERY_TIMEOUT, "the disks' answers");
     }
   }
 
@@ -207,9 +209,9 @@ public final class ClusterMembership implements Closeable {
    *
    * @param tenants the components, each listed after those that it depends on
    */
-  public void keep(List<Tenant> tenants) {
+  public void startAutoRejoin(List<Tenant> tenants) {
     keeper =
-        CompletableFuture.runAsync(() -> keepOn(tenants), env.io())
+        CompletableFuture.runAsync(() -> rejoinLoop(tenants), env.io())
             .exceptionally(e -> {
               LOG.log(
                   Level.ERROR,
@@ -219,57 +221,57 @@ public final class ClusterMembership implements Closeable {
             });
   }
 
-  private void keepOn(List<Tenant> tenants) {
+  private void rejoinLoop(List<Tenant> tenants) {
     boolean on = true;
-    while (on && place instanceof Place.In(ClusterNode node, Life life)) {
+    while (on && state instanceof MembershipState.In(ClusterNode node, IncarnationListener life)) {
       CompletableFuture.anyOf(life.halted(), closing).join();
       if (!life.halted().isDone()) {
         return;
       }
       String reason = life.halted().join();
-      moveTo(new Place.Out(reason, env.millis()));
-      tell(ClusterEvent.halted(config.node(), reason));
+      moveTo(new MembershipState.Out(reason, env.millis()));
+      publish(ClusterEvent.halted(config.node(), reason));
       tenants.reversed().forEach(tenant -> tenant.halted(reason));
       close(node);
-      on = comeBack(tenants, life.hasLost());
+      on = rejoin(tenants, life.hasLostArbitration());
     }
   }
 
   /** Reports the late writes of a halted incarnation and closes it. */
   private void close(ClusterNode halted) {
-    halted.lateWrites().forEach(write -> tell(ClusterEvent.lateWrite(config.node(), write)));
+    halted.lateWrites().forEach(write -> publish(ClusterEvent.lateWrite(config.node(), write)));
     halted.close();
   }
 
   /** Rejoins the cluster. Returns false if this membership is closed first. */
-  private boolean comeBack(List<Tenant> tenants, boolean lost) {
-    Optional<Incarnations.Joined> next = incarnations.next(lost, closing);
+  private boolean rejoin(List<Tenant> tenants, boolean lost) {
+    Optional<IncarnationStarter.Joined> next = incarnations.next(lost, closing);
     if (next.isEmpty() || !admit(next.get())) {
       return false;
     }
     String how = "is back in the cluster as a new incarnation";
     LOG.log(Level.WARNING, "node {0} {1}", config.node(), how);
-    tell(ClusterEvent.rejoined(config.node(), how));
+    publish(ClusterEvent.rejoined(config.node(), how));
     tenants.forEach(tenant -> tenant.rejoined(next.get().node()));
     return true;
   }
 
   /** Adopts a new incarnation, unless a close has already determined which incarnation leaves. */
-  private boolean admit(Incarnations.Joined next) {
+  private boolean admit(IncarnationStarter.Joined next) {
     lock.lock();
     try {
       if (closing.isDone()) {
         next.node().close();
         return false;
       }
-      moveTo(new Place.In(next));
+      moveTo(new MembershipState.In(next));
       return true;
     } finally {
       lock.unlock();
     }
   }
 
-  private void tell(ClusterEvent event) {
+  private void publish(ClusterEvent event) {
     sequence.execute(() -> events.accept(event));
   }
 
@@ -287,7 +289,7 @@ public final class ClusterMembership implements Closeable {
    * Returns the cluster's ZooKeeper location, in the form that another node needs in order to join.
    */
   public String zookeeper() {
-    return ZooKeeperPlace.of(servers).toString();
+    return ZooKeeperLocation.of(servers).toString();
   }
 
   /** Returns, by {@code host:port}, whether each ZooKeeper server is serving. It blocks. */
@@ -302,19 +304,19 @@ public final class ClusterMembership implements Closeable {
    */
   public ClusterNode node() throws CommandException {
     return switch (now()) {
-      case Place.In(ClusterNode node, var _) -> node;
+      case MembershipState.In(ClusterNode node, var _) -> node;
 
-      case Place.Out(String reason, var _) ->
+      case MembershipState.Out(String reason, var _) ->
           throw new CommandException(
               ExitCode.FAILED,
               "node %s is out of cluster %s and is trying to rejoin: %s"
                   .formatted(config.node(), config.cluster(), reason));
-      case Place.Stopping _ ->
+      case MembershipState.Stopping _ ->
           throw new CommandException(
               ExitCode.FAILED,
               "node %s is stopping in cluster %s; start it again to rejoin the cluster"
                   .formatted(config.node(), config.cluster()));
-      case Place.Left _ ->
+      case MembershipState.Left _ ->
           throw new CommandException(
               ExitCode.FAILED,
               "node %s has left cluster %s; start it again to rejoin the cluster"
@@ -326,21 +328,22 @@ public final class ClusterMembership implements Closeable {
    * Returns the current state. An ended incarnation counts as out immediately, even before the
    * rejoin thread has noticed.
    */
-  private Place now() {
-    Place now = place;
-    return now instanceof Place.In(var _, Life life) && life.halted().isDone()
-        ? new Place.Out(life.halted().join(), env.millis())
+  private MembershipState now() {
+    MembershipState now = state;
+    return now instanceof MembershipState.In(var _, IncarnationListener life)
+            && life.halted().isDone()
+        ? new MembershipState.Out(life.halted().join(), env.millis())
         : now;
   }
 
-  private void moveTo(Place next) {
+  private void moveTo(MembershipState next) {
     incarnations
         .names()
         .use(
-            next instanceof Place.In(ClusterNode node, var _)
+            next instanceof MembershipState.In(ClusterNode node, var _)
                 ? Optional.of(node.membership().store())
                 : Optional.empty());
-    place = next;
+    state = next;
   }
 
   /** Returns the name of a node. This method may block. */
@@ -351,16 +354,16 @@ public final class ClusterMembership implements Closeable {
   /** Returns the nodes that are in the cluster. */
   public ClusterMembers members() throws IOException {
     return switch (now()) {
-      case Place.In(ClusterNode node, var _) ->
+      case MembershipState.In(ClusterNode node, var _) ->
           ClusterMembers.of(
               config,
               Await.answer(node.membership().diagnostics(), "the members"),
               node.arrays(),
               this::nameOf);
 
-      case Place.Out(String reason, var _) -> ClusterMembers.without(config, reason);
-      case Place.Stopping _ -> ClusterMembers.without(config, STOPPING);
-      case Place.Left _ -> ClusterMembers.without(config, "it has left");
+      case MembershipState.Out(String reason, var _) -> ClusterMembers.without(config, reason);
+      case MembershipState.Stopping _ -> ClusterMembers.without(config, STOPPING);
+      case MembershipState.Left _ -> ClusterMembers.without(config, "it has left");
     };
   }
 
@@ -371,8 +374,8 @@ public final class ClusterMembership implements Closeable {
    * @throws IOException if ZooKeeper does not respond within several seconds
    */
   public List<AwayNode> away() throws IOException {
-    return place instanceof Place.In(ClusterNode node, var _)
-        ? Farewell.away(node.membership())
+    return state instanceof MembershipState.In(ClusterNode node, var _)
+        ? DepartureRecorder.away(node.membership())
         : List.of();
   }
 
@@ -381,24 +384,27 @@ public final class ClusterMembership implements Closeable {
    *
    * @throws IOException if the node's own components do not respond within several seconds
    */
-  public ClusterLook look() throws IOException {
+  public ClusterSnapshot snapshot() throws IOException {
     return switch (now()) {
-      case Place.In(ClusterNode node, Life life) ->
-          ClusterLook.in(
+      case MembershipState.In(ClusterNode node, IncarnationListener life) ->
+          ClusterSnapshot.in(
               cluster(),
               zookeeper(),
               life.hold(),
-              Await.answer(node.membership().diagnostics(), LOOK_LIMIT, "the members"),
+              Await.answer(node.membership().diagnostics(), QUERY_TIMEOUT, "the members"),
               this::nameOf);
 
-      case Place.Out(String reason, long since) -> out(reason, env.millis() - since, true);
-      case Place.Stopping(var _, long since) -> out(STOPPING, env.millis() - since, false);
-      case Place.Left(long since) -> out("it has left", env.millis() - since, false);
+      case MembershipState.Out(String reason, long since) ->
+          out(reason, env.millis() - since, true);
+      case MembershipState.Stopping(var _, long since) ->
+          out(STOPPING, env.millis() - since, false);
+      case MembershipState.Left(long since) -> out("it has left", env.millis() - since, false);
     };
   }
 
-  private ClusterLook out(String reason, long millis, boolean returns) {
-    return ClusterLook.out(cluster(), zookeeper(), new ClusterLook.Out(reason, millis, returns));
+  private ClusterSnapshot out(String reason, long millis, boolean returns) {
+    return ClusterSnapshot.out(
+        cluster(), zookeeper(), new ClusterSnapshot.Out(reason, millis, returns));
   }
 
   /**
@@ -408,7 +414,7 @@ public final class ClusterMembership implements Closeable {
    */
   public LockTable locks(ClusterArray array) throws IOException {
     return Await.answer(
-        array.lockspace().table(), LOOK_LIMIT, "the locks of %s".formatted(array.name()));
+        array.lockspace().table(), QUERY_TIMEOUT, "the locks of %s".formatted(array.name()));
   }
 
   /**
@@ -416,9 +422,9 @@ public final class ClusterMembership implements Closeable {
    *
    * @throws CommandException if the node is not in the cluster now; the message says why
    */
-  public Operations operations() throws CommandException {
+  public ClusterOperations operations() throws CommandException {
     ClusterNode self = node();
-    return new Operations(
+    return new ClusterOperations(
         config.cluster(),
         self,
         incarnations.names(),
@@ -432,8 +438,8 @@ public final class ClusterMembership implements Closeable {
   public void prepareToLeave() {
     lock.lock();
     try {
-      if (closing.complete(null) && place instanceof Place.In(ClusterNode node, var _)) {
-        limit = LeaveLimit.start(node, config.node(), env);
+      if (closing.complete(null) && state instanceof MembershipState.In(ClusterNode node, var _)) {
+        limit = LeaveWatchdog.start(node, config.node(), env);
       }
     } finally {
       lock.unlock();
@@ -448,7 +454,7 @@ public final class ClusterMembership implements Closeable {
   public void leave() throws IOException {
     depart(node -> {
       node.leave();
-      tell(ClusterEvent.left(config.node()));
+      publish(ClusterEvent.left(config.node()));
     });
   }
 
@@ -459,11 +465,11 @@ public final class ClusterMembership implements Closeable {
    * @throws IOException if something was not stopped cleanly
    */
   public void shutdown() throws IOException {
-    if (place instanceof Place.Stopping) {
+    if (state instanceof MembershipState.Stopping) {
       return;
     }
     depart(node -> {
-      moveTo(new Place.Stopping(node, env.millis()));
+      moveTo(new MembershipState.Stopping(node, env.millis()));
       node.shutdown();
     });
   }
@@ -476,14 +482,16 @@ public final class ClusterMembership implements Closeable {
   private void depart(Departure departure) throws IOException {
     prepareToLeave();
     keeper.join();
-    incarnations.names().store().map(incarnations::farewell).ifPresent(Farewell::leaves);
-    LeaveLimit running = limit;
+    incarnations.names().store().map(incarnations::farewell).ifPresent(DepartureRecorder::leaves);
+    LeaveWatchdog running = limit;
     try {
-      switch (giveUp()) {
-        case Place.In(ClusterNode node, Life life) when life.halted().isDone() -> close(node);
-        case Place.In(ClusterNode node, var _) -> departure.from(node);
-        case Place.Stopping(ClusterNode node, var _) -> node.close();
-        case Place.Out _, Place.Left _ -> {}
+      switch (markLeft()) {
+        case MembershipState.In(ClusterNode node, IncarnationListener life)
+            when life.halted().isDone() ->
+            close(node);
+        case MembershipState.In(ClusterNode node, var _) -> departure.from(node);
+        case MembershipState.Stopping(ClusterNode node, var _) -> node.close();
+        case MembershipState.Out _, MembershipState.Left _ -> {}
       }
     } finally {
       if (running != null) {
@@ -499,10 +507,10 @@ public final class ClusterMembership implements Closeable {
    */
   public void kill() {
     closing.complete(null);
-    switch (giveUp()) {
-      case Place.In(ClusterNode node, var _) -> node.close();
-      case Place.Stopping(ClusterNode node, var _) -> node.close();
-      case Place.Out _, Place.Left _ -> {}
+    switch (markLeft()) {
+      case MembershipState.In(ClusterNode node, var _) -> node.close();
+      case MembershipState.Stopping(ClusterNode node, var _) -> node.close();
+      case MembershipState.Out _, MembershipState.Left _ -> {}
     }
   }
 
@@ -510,11 +518,11 @@ public final class ClusterMembership implements Closeable {
    * Sets the state to left and returns the previous state, so that only one of several concurrent
    * callers leaves.
    */
-  private Place giveUp() {
+  private MembershipState markLeft() {
     lock.lock();
     try {
-      Place was = place;
-      moveTo(new Place.Left(env.millis()));
+      MembershipState was = state;
+      moveTo(new MembershipState.Left(env.millis()));
       return was;
     } finally {
       lock.unlock();

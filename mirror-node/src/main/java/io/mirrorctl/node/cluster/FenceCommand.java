@@ -23,7 +23,7 @@ final class FenceCommand implements FenceAgent {
   private static final System.Logger LOG = System.getLogger(FenceCommand.class.getName());
 
   private final String node;
-  private final ShellQuestion question;
+  private final ShellCommandCheck question;
   private final IntFunction<String> names;
   private final Executor io;
 
@@ -37,7 +37,7 @@ final class FenceCommand implements FenceAgent {
   FenceCommand(
       String node, String command, Duration limit, IntFunction<String> names, Executor io) {
     this.node = node;
-    this.question = new ShellQuestion("fence command", command, limit, io);
+    this.question = new ShellCommandCheck("fence command", command, limit, io);
     this.names = names;
     this.io = io;
   }
@@ -64,7 +64,7 @@ final class FenceCommand implements FenceAgent {
     } catch (UncheckedIOException e) {
       return Optional.of("the fence command cannot be run: " + e.getMessage());
     }
-    return question.ask(
+    return question.run(
         Map.of(
             "MIRRORCTL_NODE",
             name,

@@ -38,11 +38,11 @@ public record FencingReport(boolean required, List<String> nodes, List<String> u
             ? "no node has a fence command: after a node fails, power it off so that it"
                 + " cannot corrupt data, and then run mirrorctl eject NODE --fenced"
             : "by the fence command of " + String.join(", ", nodes);
-    return "required, " + who + trouble().map(text -> "; " + text).orElse("");
+    return "required, " + who + warning().map(text -> "; " + text).orElse("");
   }
 
   /** Returns a warning about nodes of the first release, if they might not wait for fencing. */
-  Optional<String> trouble() {
+  Optional<String> warning() {
     return required && !unknown.isEmpty()
         ? Optional.of(
             "nodes of an older release (%s) will not wait for fencing without --fence: upgrade them"

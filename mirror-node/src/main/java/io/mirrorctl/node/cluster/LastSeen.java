@@ -13,7 +13,7 @@ import java.util.TreeMap;
  *
  * @param sights the times by node number
  */
-record LastSeen(SortedMap<Integer, Sight> sights) {
+record LastSeen(SortedMap<Integer, Sighting> sights) {
   /** The path of the entry. */
   static final String PATH = "/seen";
 
@@ -29,26 +29,26 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
    * @param millis the wall-clock time on the node that recorded it
    * @param lost whether the node died at that time and is expected to return
    */
-  record Sight(long millis, boolean lost) {}
+  record Sighting(long millis, boolean lost) {}
 
   /** Returns a copy that records the given nodes as present or as leaving cleanly. */
   LastSeen with(Iterable<Integer> numbers, long now) {
     var more = new TreeMap<>(sights);
-    numbers.forEach(number -> more.put(number, new Sight(now, false)));
+    numbers.forEach(number -> more.put(number, new Sighting(now, false)));
     return new LastSeen(more);
   }
 
   /** Returns a copy that records the death of a node. */
   LastSeen withLost(int number, long now) {
     var more = new TreeMap<>(sights);
-    more.put(number, new Sight(now, true));
+    more.put(number, new Sighting(now, true));
     return new LastSeen(more);
   }
 
   /** Returns a copy in which the node is no longer expected to return. */
-  LastSeen withGivenUp(int number) {
+  LastSeen withLostCleared(int number) {
     var more = new TreeMap<>(sights);
-    more.computeIfPresent(number, (_, sight) -> new Sight(sight.millis(), false));
+    more.computeIfPresent(number, (_, sight) -> new Sighting(sight.millis(), false));
     return new LastSeen(more);
   }
 
@@ -84,7 +84,7 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
         !lines.isEmpty() && lines.getFirst().equals(HEADER),
         "%s does not begin with the expected header",
         PATH);
-    var sights = new TreeMap<Integer, Sight>();
+    var sights = new TreeMap<Integer, Sighting>();
     for (String line : lines.subList(1, lines.size())) {
       checkArgument(
           line.matches("[0-9]{1,2} [0-9]{1,18}(" + LOST + ")?"),
@@ -96,7 +96,7 @@ record LastSeen(SortedMap<Integer, Sight> sights) {
       checkArgument(
           number >= 1
               && number <= NodeNumbers.HIGHEST
-              && sights.put(number, new Sight(Long.parseLong(words[1]), line.endsWith(LOST)))
+              && sights.put(number, new Sighting(Long.parseLong(words[1]), line.endsWith(LOST)))
                   == null,
           "%s contains the line \"%s\", which is out of range or a duplicate",
           PATH,

@@ -73,7 +73,7 @@ final class NodeNames {
 
   /** Reads all names. This method blocks. */
   static NodeNumbers read(Store from) throws IOException {
-    return read(from, Await.PATIENCE);
+    return read(from, Await.DEFAULT_TIMEOUT);
   }
 
   /** Reads all names, with the given timeout. */

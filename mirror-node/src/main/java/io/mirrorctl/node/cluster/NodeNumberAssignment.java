@@ -1,14 +1,14 @@
 package io.mirrorctl.node.cluster;
 
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.dlm.lock.Tenures;
-import io.mirrorctl.dlm.member.Roll;
+import io.mirrorctl.dlm.lock.SlotOccupancy;
+import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -48,17 +48,17 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     Optional<Entry> times = Await.answer(store.read(LastSeen.PATH), WHAT);
     NodeNumbers known = decoded(names, NodeNumbers::decode, NodeNumbers.NONE);
     LastSeen seen = decoded(times, LastSeen::decode, LastSeen.NONE);
-    Roll roll = Await.answer(Roll.read(store), "the list of cluster members");
+    ClusterRoster roll = Await.answer(ClusterRoster.read(store), "the list of cluster members");
     Optional<Integer> own = known.numberOf(name);
     int number = own.isPresent() ? own(own.get()) : choose(known, seen, roll);
     NodeNumbers next = own.isPresent() ? known : known.with(number, name);
 
     // A node that has a number records its presence in the same commit, so that it keeps the
     // number.
-    List<Op> ops = new ArrayList<>();
+    List<StoreOp> ops = new ArrayList<>();
     ops.add(
         own.isPresent()
-            ? new Op.Check(NodeNumbers.PATH, names.orElseThrow().version())
+            ? new StoreOp.Check(NodeNumbers.PATH, names.orElseThrow().version())
             : write(NodeNumbers.PATH, next.encode(), names));
     var there = new TreeSet<>(roll.nodes());
     there.add(number);
@@ -78,10 +78,10 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     }
   }
 
-  private static Op write(String path, Bytes data, Optional<Entry> before) {
+  private static StoreOp write(String path, Bytes data, Optional<Entry> before) {
     return before.isPresent()
-        ? new Op.Put(path, data, before.get().version())
-        : new Op.Create(path, data, Op.Life.PERSISTENT);
+        ? new StoreOp.Put(path, data, before.get().version())
+        : new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
   }
 
   private static <T> T decoded(Optional<Entry> entry, Function<Bytes, T> decoder, T none)
@@ -102,7 +102,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     return number;
   }
 
-  private int choose(NodeNumbers known, LastSeen seen, Roll roll) throws IOException {
+  private int choose(NodeNumbers known, LastSeen seen, ClusterRoster roll) throws IOException {
     Optional<Integer> free = known.free();
     if (wanted.isPresent()) {
       int number = wanted.getAsInt();
@@ -119,7 +119,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     }
     NodeNumberReuse reuse = reuse(known, seen, roll);
     return reuse
-        .longestAway()
+        .longestOffline()
         .orElseThrow(() ->
             refused(
                 ("all %d node numbers are assigned, and none can be reassigned to node"
@@ -131,7 +131,8 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
                         NodeNumberReuse.RESTART.toSeconds())));
   }
 
-  private NodeNumberReuse reuse(NodeNumbers known, LastSeen seen, Roll roll) throws IOException {
+  private NodeNumberReuse reuse(NodeNumbers known, LastSeen seen, ClusterRoster roll)
+      throws IOException {
     if (!roll.unaware().isEmpty()) {
       throw refused(
           ("all %d node numbers are assigned, and none can be reassigned while nodes of"
@@ -143,7 +144,7 @@ record NodeNumberAssignment(Store store, String name, OptionalInt wanted, Instan
     return new NodeNumberReuse(
         known,
         roll,
-        Await.answer(Tenures.read(store), "the slots of the nodes"),
+        Await.answer(SlotOccupancy.read(store), "the slots of the nodes"),
         seen,
         clock.millis());
   }

@@ -4,7 +4,7 @@ import static java.util.stream.Collectors.counting;
 import static java.util.stream.Collectors.groupingBy;
 import static java.util.stream.Collectors.joining;
 
-import io.mirrorctl.dlm.member.Roll;
+import io.mirrorctl.dlm.member.ClusterRoster;
 import java.time.Duration;
 import java.util.Comparator;
 import java.util.Map;
@@ -23,7 +23,11 @@ import java.util.TreeMap;
  * @param now the wall-clock time in milliseconds
  */
 record NodeNumberReuse(
-    NodeNumbers known, Roll roll, Map<Integer, Set<String>> tenures, LastSeen seen, long now) {
+    NodeNumbers known,
+    ClusterRoster roll,
+    Map<Integer, Set<String>> tenures,
+    LastSeen seen,
+    long now) {
 
   /** A node that was present within this period may merely be restarting. */
   static final Duration RESTART = Duration.ofSeconds(30);
@@ -63,7 +67,7 @@ record NodeNumberReuse(
   }
 
   /** Returns the eligible number whose node has been offline longest. */
-  Optional<Integer> longestAway() {
+  Optional<Integer> longestOffline() {
     return known.names().keySet().stream()
         .filter(this::isVacant)
         .min(

@@ -21,7 +21,7 @@ record NodeNumbers(SortedMap<Integer, String> names) {
   static final String PATH = "/names";
 
   static final int HIGHEST = 64;
-  private static final int LONGEST_NAME = 128;
+  private static final int MAX_NAME_LENGTH = 128;
   private static final String HEADER = "mirrorctl-names 1";
 
   /** The empty mapping. */
@@ -30,12 +30,12 @@ record NodeNumbers(SortedMap<Integer, String> names) {
   static void checkName(String name) {
     checkArgument(
         !name.isEmpty()
-            && name.length() <= LONGEST_NAME
+            && name.length() <= MAX_NAME_LENGTH
             && name.chars().noneMatch(c -> c <= ' ' || c == 127),
         "the node name \"%s\" is empty, contains a space or control character, or has"
             + " more than %s characters",
         name,
-        LONGEST_NAME);
+        MAX_NAME_LENGTH);
   }
 
   Optional<Integer> numberOf(String name) {

@@ -110,7 +110,7 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
           waiting.held().isPresent() ? since(waiting.since()) : OptionalLong.empty(),
           waiting.behind().stream()
               .sorted(Comparator.comparingInt(Owner::slot))
-              .map(this::called)
+              .map(this::displayName)
               .toList());
     }
 
@@ -118,7 +118,7 @@ public record ArrayLocks(String name, String lockspace, long generation, List<En
       return OptionalLong.of(Math.max(0, now.toEpochMilli() - then.toEpochMilli()));
     }
 
-    private String called(Owner owner) {
+    private String displayName(Owner owner) {
       return nameOf(owner).orElseGet(() -> "the dead node of slot " + owner.slot());
     }
 

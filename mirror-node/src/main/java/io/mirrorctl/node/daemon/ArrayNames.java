@@ -13,7 +13,7 @@ public final class ArrayNames {
   private ArrayNames() {}
 
   /** Returns whether the string is a valid array name. */
-  public static boolean isOne(String name) {
+  public static boolean isValid(String name) {
     return NAME.matcher(name).matches();
   }
 

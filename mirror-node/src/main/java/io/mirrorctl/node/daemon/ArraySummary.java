@@ -77,7 +77,7 @@ public record ArraySummary(
    * Returns a copy that describes the array while it is unavailable, in the state halted or
    * path-lost.
    */
-  public ArraySummary gone(String now) {
+  public ArraySummary unavailable(String now) {
     return new ArraySummary(
         name,
         setName,

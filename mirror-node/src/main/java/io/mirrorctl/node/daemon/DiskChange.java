@@ -15,10 +15,10 @@ public record DiskChange(String disk, String sentence, ArrayDetail array) {
 
   /** Returns the result of adding a disk to the array. */
   public static DiskChange given(ArrayDetail array, String disk) {
-    return new DiskChange(disk, fate(array, disk), array);
+    return new DiskChange(disk, describeState(array, disk), array);
   }
 
-  private static String fate(ArrayDetail array, String disk) {
+  private static String describeState(ArrayDetail array, String disk) {
     Optional<ArrayDetail.Member> member =
         array.members().stream().filter(m -> m.path().equals(disk)).findFirst();
     if (member.isEmpty()) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.daemon;
 
 import com.fasterxml.jackson.annotation.JsonInclude;
-import io.mirrorctl.core.block.Submissions;
+import io.mirrorctl.core.block.AioEngine;
 import java.util.Optional;
 
 /**
@@ -13,7 +13,7 @@ import java.util.Optional;
 @JsonInclude(JsonInclude.Include.NON_ABSENT)
 public record DiskIoReport(String by, Optional<String> reason) {
   public static DiskIoReport ofProcess() {
-    Optional<String> refusal = Submissions.refusal();
+    Optional<String> refusal = AioEngine.refusal();
     return new DiskIoReport(refusal.isPresent() ? "threads" : "aio", refusal);
   }
 

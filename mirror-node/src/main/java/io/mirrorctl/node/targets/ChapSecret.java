@@ -4,7 +4,7 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.block.SmallFile;
-import io.mirrorctl.iscsi.Targets;
+import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -22,11 +22,11 @@ final class ChapSecret {
    * The minimum length of a secret. A shorter secret can be guessed from one intercepted login (RFC
    * 7143, 9.2.1).
    */
-  private static final int FEWEST_BYTES = 12;
+  private static final int MIN_BYTES = 12;
 
-  private static final int MOST_BYTES = 255;
+  private static final int MAX_BYTES = 255;
 
-  private static final Set<PosixFilePermission> OF_THE_OWNER =
+  private static final Set<PosixFilePermission> OWNER_PERMISSIONS =
       EnumSet.of(
           PosixFilePermission.OWNER_READ,
           PosixFilePermission.OWNER_WRITE,
@@ -41,32 +41,32 @@ final class ChapSecret {
    * @throws IOException if a secret is unavailable, or its file is accessible to users other than
    *     the owner
    */
-  static Optional<Targets.Chap> of(TargetRecord.Initiator entry) throws IOException {
+  static Optional<TargetDirectory.Chap> of(TargetRecord.Initiator entry) throws IOException {
     if (entry.chap().isEmpty()) {
       return Optional.empty();
     }
-    Targets.Credentials initiator = read(entry.chap().get());
-    Optional<Targets.Credentials> target =
+    TargetDirectory.Credentials initiator = read(entry.chap().get());
+    Optional<TargetDirectory.Credentials> target =
         entry.mutual().isPresent() ? Optional.of(read(entry.mutual().get())) : Optional.empty();
     if (target.filter(ours -> ours.secret().equals(initiator.secret())).isPresent()) {
-      throw wrong(
+      throw unusable(
           Path.of(entry.mutual().get().secretFile()),
           "the initiator's secret is the same, so anyone who knows it could impersonate"
               + " both sides; use a different secret");
     }
-    return Optional.of(new Targets.Chap(initiator, target));
+    return Optional.of(new TargetDirectory.Chap(initiator, target));
   }
 
-  private static Targets.Credentials read(TargetRecord.Proof proof) throws IOException {
+  private static TargetDirectory.Credentials read(TargetRecord.Proof proof) throws IOException {
     Path file = Path.of(proof.secretFile());
     if (Files.notExists(file)) {
-      throw wrong(
+      throw unusable(
           file,
           "it is not there; write the secret of CHAP user %s into it on each node that serves iSCSI, and run chmod 600 %s"
               .formatted(proof.user(), ShellWord.of(file.toString())));
     }
-    if (!OF_THE_OWNER.containsAll(Files.getPosixFilePermissions(file))) {
-      throw wrong(
+    if (!OWNER_PERMISSIONS.containsAll(Files.getPosixFilePermissions(file))) {
+      throw unusable(
           file,
           "users other than its owner can access it; run chmod 600 "
               + ShellWord.of(file.toString()));
@@ -75,20 +75,20 @@ final class ChapSecret {
     try {
       text = SmallFile.readText(file);
     } catch (CharacterCodingException e) {
-      throw wrong(file, "it is not UTF-8 text; write the secret on its only line");
+      throw unusable(file, "it is not UTF-8 text; write the secret on its only line");
     }
     String secret = SmallFile.onlyLine(text);
     int bytes = secret.getBytes(UTF_8).length;
-    if (secret.indexOf('\n') >= 0 || bytes < FEWEST_BYTES || bytes > MOST_BYTES) {
-      throw wrong(
+    if (secret.indexOf('\n') >= 0 || bytes < MIN_BYTES || bytes > MAX_BYTES) {
+      throw unusable(
           file,
           "a secret is one line of %d to %d bytes; write one that long"
-              .formatted(FEWEST_BYTES, MOST_BYTES));
+              .formatted(MIN_BYTES, MAX_BYTES));
     }
-    return new Targets.Credentials(proof.user(), secret);
+    return new TargetDirectory.Credentials(proof.user(), secret);
   }
 
-  private static CommandException wrong(Path file, String why) {
+  private static CommandException unusable(Path file, String why) {
     return new CommandException(
         ExitCode.FAILED, "%s cannot be used for CHAP: %s".formatted(file, why));
   }

@@ -43,7 +43,7 @@ final class HeadComponents {
    * Starts all components up to and including the named one that have not been started. If one
    * fails, the later ones are not started.
    */
-  void beginTo(String last) throws IOException {
+  void startThrough(String last) throws IOException {
     for (int i = begun; i <= at(last); i++) {
       // Count the component first, because a partly started component must be stopped too.
       begun = i + 1;
@@ -55,7 +55,7 @@ final class HeadComponents {
    * Stops the components from the last one back to the named one. If one fails, the others are
    * still stopped.
    */
-  void endTo(String first) throws IOException {
+  void stopThrough(String first) throws IOException {
     int left = Math.min(begun, at(first));
     try (Closer inReverse = Closer.create()) {
       all.subList(left, begun).forEach(one -> inReverse.register(one.quiesce()));

@@ -23,13 +23,14 @@ final class HeadGroups implements PortGroups {
   private final Supplier<Heads> heads;
   private final @Nullable CommandProxy proxy;
   private final @Nullable CommandProxy neighbour;
-  private volatile Known known = new Known(Heads.NONE, HeadRoles.NONE, false, false, List.of());
+  private volatile CachedGroups known =
+      new CachedGroups(Heads.NONE, HeadRoles.NONE, false, false, List.of());
 
   /**
    * The cached port groups and the inputs from which they were derived. They are consulted for each
    * command.
    */
-  private record Known(
+  private record CachedGroups(
       Heads heads, HeadRoles roles, boolean linked, boolean isMaster, List<PortGroup> groups) {}
 
   /**
@@ -46,7 +47,7 @@ final class HeadGroups implements PortGroups {
     this.own = own;
     this.heads = heads;
     this.proxy = mode == TargetMode.PROXY ? link : null;
-    this.neighbour = mode.needsOrder() ? link : null;
+    this.neighbour = mode.needsWriteOrdering() ? link : null;
   }
 
   @Override
@@ -54,11 +55,11 @@ final class HeadGroups implements PortGroups {
     return known(record).groups;
   }
 
-  private Known known(LunRecord record) {
+  private CachedGroups known(LunRecord record) {
     Heads now = heads.get();
     HeadRoles roles = record.roles();
     boolean linked = proxy == null || proxy.isReachable() || !now.isLinked(own);
-    Known last = known;
+    CachedGroups last = known;
     if (last.heads.equals(now) && last.roles.equals(roles) && last.linked == linked) {
       return last;
     }
@@ -67,7 +68,7 @@ final class HeadGroups implements PortGroups {
     List<PortGroup> same = groups.equals(last.groups) ? last.groups : groups;
     boolean isMaster =
         now.master(roles, array).filter(head -> head.entry().group() == own).isPresent();
-    var next = new Known(now, roles, linked, isMaster, same);
+    var next = new CachedGroups(now, roles, linked, isMaster, same);
     known = next;
     return next;
   }
@@ -121,7 +122,7 @@ final class HeadGroups implements PortGroups {
   public Optional<LunRecord> master(LunRecord record, int group) {
     return heads
         .get()
-        .able(group, array)
-        .map(head -> record.with(record.roles().ledBy(Optional.of(head.asMaster()))));
+        .eligible(group, array)
+        .map(head -> record.with(record.roles().withMaster(Optional.of(head.asMaster()))));
   }
 }

@@ -11,7 +11,7 @@ import io.mirrorctl.ha.link.LinkConfig;
 import io.mirrorctl.ha.link.LinkPeer;
 import io.mirrorctl.ha.link.LinkTerms;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import java.io.Closeable;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -34,7 +34,7 @@ import org.jspecify.annotations.Nullable;
 public final class HeadLink implements LinkView, Closeable {
   private static final System.Logger LOG = System.getLogger(HeadLink.class.getName());
 
-  private static final long PAUSE = TimeUnit.SECONDS.toNanos(3);
+  private static final long RETRY_DELAY_NANOS = TimeUnit.SECONDS.toNanos(3);
   private static final Endpoint.Tcp NOWHERE = new Endpoint.Tcp("", 0);
 
   /**
@@ -92,9 +92,12 @@ public final class HeadLink implements LinkView, Closeable {
   }
 
   /** Starts the interlink if the node is configured to have one. Must be called periodically. */
-  synchronized void look() {
+  synchronized void startIfNeeded() {
     long now = env.ticker().read();
-    if (closed || !isWanted() || link != null || (failed.isPresent() && now - tried < PAUSE)) {
+    if (closed
+        || !isWanted()
+        || link != null
+        || (failed.isPresent() && now - tried < RETRY_DELAY_NANOS)) {
       return;
     }
     tried = now;
@@ -117,11 +120,11 @@ public final class HeadLink implements LinkView, Closeable {
 
   Optional<InterlinkStatus> status() {
     Interlink now = link;
-    return now == null ? failed : Optional.of(surplus(now.status()));
+    return now == null ? failed : Optional.of(explainIfInReserve(now.status()));
   }
 
   /** Adds an explanation to the status if the interlink connects two other heads. */
-  private InterlinkStatus surplus(InterlinkStatus status) {
+  private InterlinkStatus explainIfInReserve(InterlinkStatus status) {
     Heads now = heads.get();
     if (status.up() || !now.isInReserve(group)) {
       return status;
@@ -191,10 +194,10 @@ public final class HeadLink implements LinkView, Closeable {
 
   private LinkTerms.Unit unit(TargetRecord target, TargetRecord.Lun lun) {
     UUID array = lun.arrayUuid();
-    UnitSource.Unit unit = served.units().get(array);
+    LogicalUnitFactory.Unit unit = served.units().get(array);
     // Otherwise one head does not know the size.
     boolean isKnown = unit != null && heads.get().haveAll(array);
-    UnitShape shape = lun.shape();
+    UnitProperties shape = lun.shape();
     String flags =
         String.join(
             " ",
@@ -204,7 +207,7 @@ public final class HeadLink implements LinkView, Closeable {
     return new LinkTerms.Unit(
         target.name(),
         lun.number(),
-        Naa.of(array),
+        NaaIdentifier.of(array),
         isKnown ? unit.medium().sizeBytes() : 0,
         shape.blockSize(),
         shape.physicalBlockSize(),

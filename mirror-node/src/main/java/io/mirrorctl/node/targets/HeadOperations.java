@@ -23,11 +23,12 @@ import java.util.concurrent.ConcurrentHashMap;
 public final class HeadOperations {
   private final String node;
   private final ServedTargets served;
-  private final Masters masters;
+  private final MasterElection masters;
   private final HeadRoster roster;
   private final Env env;
 
-  HeadOperations(String node, ServedTargets served, Masters masters, HeadRoster roster, Env env) {
+  HeadOperations(
+      String node, ServedTargets served, MasterElection masters, HeadRoster roster, Env env) {
     this.node = node;
     this.served = served;
     this.masters = masters;
@@ -37,7 +38,7 @@ public final class HeadOperations {
 
   /** An operation on a LUN, which returns the reason if it cannot be performed. */
   private interface Move {
-    Optional<String> make(UUID array, UnitSource.Unit unit) throws InterruptedException;
+    Optional<String> make(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException;
   }
 
   /**
@@ -47,7 +48,7 @@ public final class HeadOperations {
   private Map<String, String> forEachLun(Move move) {
     var reasons = new ConcurrentHashMap<String, String>();
     var all = new ArrayList<CompletableFuture<Void>>();
-    for (UnitSource.Unit unit : served.units().values()) {
+    for (LogicalUnitFactory.Unit unit : served.units().values()) {
       Runnable one =
           () -> make(move, unit).ifPresent(why -> reasons.put(unit.medium().name(), why));
       all.add(CompletableFuture.runAsync(one, env.ioOrHere()));
@@ -56,7 +57,7 @@ public final class HeadOperations {
     return reasons;
   }
 
-  private static Optional<String> make(Move move, UnitSource.Unit unit) {
+  private static Optional<String> make(Move move, LogicalUnitFactory.Unit unit) {
     try {
       return move.make(unit.array(), unit);
     } catch (InterruptedException e) {
@@ -67,18 +68,18 @@ public final class HeadOperations {
 
   /** Transfers the mastership of this head's LUNs to other heads, as far as possible. */
   void handOver() {
-    Map<String, String> _ = forEachLun(masters::giveUp);
+    Map<String, String> _ = forEachLun(masters::handOver);
   }
 
   /** Transfers the mastership of all of this head's LUNs to other heads. */
   public String failOver() throws CommandException {
     masters.abstain(); // This head may have returned less than half a minute ago.
-    List<String> led = led();
+    List<String> led = masteredLuns();
     if (led.isEmpty()) {
       return "%s is not the master of any LUN".formatted(node);
     }
-    Map<String, String> reasons = forEachLun(masters::giveUp);
-    List<String> left = led();
+    Map<String, String> reasons = forEachLun(masters::handOver);
+    List<String> left = masteredLuns();
     if (!left.isEmpty()) {
       throw refused(
           "%s is still the master of %s"
@@ -95,10 +96,10 @@ public final class HeadOperations {
   }
 
   private List<HeadsStatus.Lun> luns() {
-    return new HeadsLook(node, roster.heads(), served, Map.of()).luns();
+    return new HeadsStatusBuilder(node, roster.heads(), served, Map.of()).luns();
   }
 
-  private List<String> led() {
+  private List<String> masteredLuns() {
     return luns().stream()
         .filter(lun -> lun.master().equals(Optional.of(node)))
         .map(HeadsStatus.Lun::array)
@@ -107,7 +108,7 @@ public final class HeadOperations {
 
   /** Makes the preferred head of each LUN its master. */
   public String failBack() throws CommandException {
-    Map<String, String> reasons = forEachLun(masters::giveBack);
+    Map<String, String> reasons = forEachLun(masters::failBack);
     List<String> others =
         luns().stream()
             .filter(lun -> lun.preferred().isPresent() && !lun.master().equals(lun.preferred()))
@@ -130,7 +131,7 @@ public final class HeadOperations {
    * @param head the name or number of the head
    */
   public String prefer(String array, String head) throws CommandException {
-    UnitSource.Unit lun = lun(array);
+    LogicalUnitFactory.Unit lun = lun(array);
     HeadEntry to = find(head).entry();
     HeadRoles before = lun.state().record().roles();
     // The head may have given up the mastership.
@@ -139,8 +140,8 @@ public final class HeadOperations {
         make(
             (uuid, unit) ->
                 isOld
-                    ? masters.giveBack(uuid, unit)
-                    : masters.change(unit, roles -> roles.preferring(to.group())),
+                    ? masters.failBack(uuid, unit)
+                    : masters.change(unit, roles -> roles.withPreferred(to.group())),
             lun);
     if (why.isPresent() && isOld) {
       return "%s prefers %s, which is not its master now: %s"
@@ -153,7 +154,7 @@ public final class HeadOperations {
         .formatted(array, to.node());
   }
 
-  private UnitSource.Unit lun(String array) throws CommandException {
+  private LogicalUnitFactory.Unit lun(String array) throws CommandException {
     return served
         .unit(array)
         .orElseThrow(() ->
@@ -176,7 +177,7 @@ public final class HeadOperations {
   }
 
   /** Makes the LUNs that prefer the given head prefer their current master instead. */
-  void preferNowhere(HeadEntry gone) throws CommandException {
+  void clearPreference(HeadEntry gone) throws CommandException {
     Map<String, String> reasons =
         forEachLun((_, unit) -> masters.change(unit, roles -> without(roles, gone.group())));
     if (!reasons.isEmpty()) {

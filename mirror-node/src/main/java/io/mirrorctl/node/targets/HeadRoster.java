@@ -40,17 +40,17 @@ final class HeadRoster {
   }
 
   /** Adopts the entries that the other heads have published. */
-  synchronized void meet(Heads now) {
+  synchronized void updateOthers(Heads now) {
     Heads.Head own = heads.all().get(group);
-    know(own == null ? now : now.with(own.entry()));
+    update(own == null ? now : now.with(own.entry()));
   }
 
   /** Updates this head's own entry locally. */
-  synchronized void knowSelf(HeadEntry entry) {
-    know(living().with(entry));
+  synchronized void updateSelf(HeadEntry entry) {
+    update(living().with(entry));
   }
 
-  private void know(Heads now) {
+  private void update(Heads now) {
     if (!now.equals(heads)) {
       heads = now;
     }
@@ -58,9 +58,9 @@ final class HeadRoster {
 
   /** Updates this head's own entry and publishes it to all heads. */
   void publish(HeadEntry entry) throws IOException {
-    knowSelf(entry);
+    updateSelf(entry);
     if (!published.equals(Optional.of(entry))) {
-      store.tell(entry);
+      store.publish(entry);
       published = Optional.of(entry);
     }
   }

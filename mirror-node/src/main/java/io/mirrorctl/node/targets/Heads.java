@@ -136,7 +136,7 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /** Returns the given head if it can currently be the master of a LUN. */
-  Optional<Head> able(int group, UUID array) {
+  Optional<Head> eligible(int group, UUID array) {
     return Optional.ofNullable(all.get(group)).filter(head -> head.has(array));
   }
 
@@ -144,8 +144,8 @@ record Heads(SortedMap<Integer, Head> all) {
   Optional<Head> master(HeadRoles roles, UUID array) {
     return roles
         .master()
-        .flatMap(
-            master -> able(master.group(), array).filter(head -> head.asMaster().equals(master)));
+        .flatMap(master ->
+            eligible(master.group(), array).filter(head -> head.asMaster().equals(master)));
   }
 
   /** Returns whether the entry of a LUN's master is not yet known on this node. */
@@ -165,11 +165,11 @@ record Heads(SortedMap<Integer, Head> all) {
    *
    * @param byLink whether the other heads can reach the master only through an interlink
    */
-  Optional<Head> heir(HeadRoles roles, UUID array, boolean byLink) {
+  Optional<Head> successor(HeadRoles roles, UUID array, boolean byLink) {
     return roles
         .preferred()
         .filter(group -> !byLink || !isInReserve(group))
-        .flatMap(group -> able(group, array))
+        .flatMap(group -> eligible(group, array))
         .or(() -> candidates(array, byLink).findFirst());
   }
 

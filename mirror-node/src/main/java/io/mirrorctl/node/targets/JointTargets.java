@@ -7,7 +7,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.ha.HeadGates;
 import io.mirrorctl.ha.link.LinkPeer;
-import io.mirrorctl.iscsi.Targets.PortalAddress;
+import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.targets.HeadComponents.Component;
 import io.mirrorctl.scsi.PortGroups;
@@ -44,8 +44,8 @@ public final class JointTargets implements Closeable {
   private static final String PORTALS = "portals";
   private static final String MASTERSHIP = "mastership";
 
-  private static final Duration FOR_TAKEOVER = Duration.ofSeconds(10);
-  private static final Duration LOOK = Duration.ofMillis(20);
+  private static final Duration TAKEOVER_TIMEOUT = Duration.ofSeconds(10);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   private final String node;
   private final ReentrantLock changes;
@@ -53,12 +53,12 @@ public final class JointTargets implements Closeable {
   private final HeadGates gates;
   private final SharedTargets store;
 
-  private final TargetTurn turn;
-  private final TargetTurn.Follow follow;
-  private final NodeTargets.Door door;
+  private final TargetChangeLock turn;
+  private final TargetChangeLock.ChangeFollower follow;
+  private final NodeTargets.PortalControl door;
   private final HeadRoster roster;
   private final ServedTargets served;
-  private final Masters masters;
+  private final MasterElection masters;
   private final HeadOperations operations;
   private final HeadLink link;
 
@@ -71,7 +71,7 @@ public final class JointTargets implements Closeable {
   private final Env env;
 
   /** Held by the thread that publishes this head's entry. */
-  private final ReentrantLock looking = new ReentrantLock();
+  private final ReentrantLock publishLock = new ReentrantLock();
 
   private volatile List<String> portals = List.of();
   private volatile boolean open;
@@ -91,9 +91,9 @@ public final class JointTargets implements Closeable {
       int group,
       HeadGates gates,
       SharedTargets store,
-      TargetTurn.Follow follow,
+      TargetChangeLock.ChangeFollower follow,
       LunArrays arrays,
-      NodeTargets.Door door,
+      NodeTargets.PortalControl door,
       HeadLink.Setup interlink,
       Env env) {
     this.node = node;
@@ -103,28 +103,33 @@ public final class JointTargets implements Closeable {
     this.gates = gates;
     this.store = store;
     this.follow = follow;
-    this.turn = new TargetTurn(gates.lockspace(), follow, env);
+    this.turn = new TargetChangeLock(gates.lockspace(), follow, env);
     this.door = door;
     this.roster = new HeadRoster(group, store);
     var proxy = new CommandProxy(this::scsiTarget, env);
     BiFunction<UUID, TargetMode, PortGroups> groups =
         (array, mode) -> new HeadGroups(array, mode, group, roster::heads, proxy);
-    var source = new UnitSource(arrays, store, Optional.of(gates), Optional.of(groups), env);
+    var source =
+        new LogicalUnitFactory(arrays, store, Optional.of(gates), Optional.of(groups), env);
     this.served = new ServedTargets(source, gates::hasLease);
     this.link =
         new HeadLink(
             interlink, node, group, gates.incarnation(), roster::heads, served, proxy, env);
-    this.masters = new Masters(group, roster::living, env);
+    this.masters = new MasterElection(group, roster::living, env);
     this.operations = new HeadOperations(node, served, masters, roster, env);
     this.components =
         new HeadComponents(
             new Component(RECORDS, turn::begin, turn, () -> gates.hasLease() ? "ok" : "held"),
             new Component(
                 LUNS, follow::follow, served::clear, () -> isReady() ? "ready" : "waiting"),
-            new Component(INTERLINK, link::look, link, this::linkState),
-            new Component(PORTALS, this::openDoor, this::closeDoor, () -> open ? "open" : "closed"),
+            new Component(INTERLINK, link::startIfNeeded, link, this::linkState),
             new Component(
-                MASTERSHIP, this::look, this::handOver, () -> leadsAny() ? "master" : "slave"));
+                PORTALS, this::openPortals, this::closePortals, () -> open ? "open" : "closed"),
+            new Component(
+                MASTERSHIP,
+                this::refresh,
+                this::handOver,
+                () -> isMasterOfAny() ? "master" : "slave"));
   }
 
   private Optional<ScsiTarget> scsiTarget(String name) {
@@ -135,7 +140,7 @@ public final class JointTargets implements Closeable {
     return link.status().map(now -> now.up() ? "up" : "down").orElse("none");
   }
 
-  private boolean leadsAny() {
+  private boolean isMasterOfAny() {
     return served.units().values().stream()
         .anyMatch(unit ->
             heads()
@@ -181,21 +186,21 @@ public final class JointTargets implements Closeable {
    * Makes this head the master of a new LUN, so that the other heads find a master when they learn
    * of the LUN.
    */
-  void lead(UUID array) throws IOException {
+  void becomeMaster(UUID array) throws IOException {
     awaitReady(served.units().get(array));
-    look();
-    masters.settle(array);
+    refresh();
+    masters.awaitElection(array);
   }
 
   /**
    * Waits until a LUN is ready. Its array may first have to be taken over from a dead node, which
    * does not take long.
    */
-  private void awaitReady(UnitSource.Unit lun) throws IOException {
-    long until = env.ticker().read() + FOR_TAKEOVER.toNanos();
+  private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
+    long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
     try {
       while (!lun.isReady() && env.ticker().read() - until < 0) {
-        env.sleep(LOOK);
+        env.sleep(POLL_INTERVAL);
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -247,12 +252,12 @@ public final class JointTargets implements Closeable {
 
   /** Starts serving the targets in the given records, jointly with the given heads. */
   void follow(List<TargetRecord> records, Heads heads) throws IOException {
-    roster.meet(heads);
+    roster.updateOthers(heads);
     served.follow(records);
     settle();
     if (begun) {
       // The head that made a change may rely on knowing which initiators are connected here.
-      look();
+      refresh();
     }
   }
 
@@ -270,7 +275,7 @@ public final class JointTargets implements Closeable {
     return heads().isInReserve(group);
   }
 
-  private boolean isElsewhere(UnitSource.Unit unit) {
+  private boolean isElsewhere(LogicalUnitFactory.Unit unit) {
     return unit.groups().proxy() != null
         && unit.state().isServed()
         && heads().haveAny(unit.array());
@@ -278,16 +283,16 @@ public final class JointTargets implements Closeable {
 
   /** Sets up the LUNs whose arrays are in use on this node, but does not accept initiators yet. */
   void prepare() throws IOException {
-    components.beginTo(LUNS);
+    components.startThrough(LUNS);
   }
 
   /** Starts serving all targets. */
   public void begin() throws IOException {
-    components.beginTo(MASTERSHIP);
+    components.startThrough(MASTERSHIP);
   }
 
   /** Starts accepting initiators whenever there is a target to serve. */
-  private void openDoor() throws IOException {
+  private void openPortals() throws IOException {
     changes.lock();
     try {
       begun = true;
@@ -301,7 +306,7 @@ public final class JointTargets implements Closeable {
   void settle() throws IOException {
     boolean wanted = begun && !served.all().isEmpty();
     if (wanted && !open) {
-      door.open(this::show);
+      door.open(this::advertise);
       open = true;
     } else if (!wanted && open) {
       open = false;
@@ -314,10 +319,10 @@ public final class JointTargets implements Closeable {
    * Advertises the targets, so that connecting initiators find them and their disks through this
    * head.
    */
-  private void show(List<Endpoint> addresses) {
-    portals = addresses.stream().map(TargetLogins::told).toList();
-    roster.knowSelf(entry());
-    served.showAt(new ServedTargets.Place(group, this::allPortals));
+  private void advertise(List<Endpoint> addresses) {
+    portals = addresses.stream().map(TargetLogins::advertisedAddress).toList();
+    roster.updateSelf(entry());
+    served.showAt(new ServedTargets.PortalSet(group, this::allPortals));
   }
 
   private List<PortalAddress> allPortals() {
@@ -341,7 +346,7 @@ public final class JointTargets implements Closeable {
   void catchUp() throws IOException {
     if (gates.hasLease()) {
       var _ = Await.answer(gates.lockspace().catchUp(), "determining which nodes serve targets");
-      roster.meet(store.heads());
+      roster.updateOthers(store.heads());
     }
   }
 
@@ -349,14 +354,14 @@ public final class JointTargets implements Closeable {
    * Publishes this head's entry and ensures that each LUN has a master. Must be called
    * periodically.
    */
-  public void look() throws IOException {
-    looking.lock();
+  public void refresh() throws IOException {
+    publishLock.lock();
     try {
-      link.look();
+      link.startIfNeeded();
       roster.publish(entry());
       masters.look(served.units());
     } finally {
-      looking.unlock();
+      publishLock.unlock();
     }
   }
 
@@ -367,7 +372,7 @@ public final class JointTargets implements Closeable {
   void arraysChanged() {
     if (open) {
       try {
-        look();
+        refresh();
       } catch (IOException e) {
         LOG.log(
             Level.DEBUG,
@@ -381,7 +386,7 @@ public final class JointTargets implements Closeable {
   private HeadEntry entry() {
     List<String> arrays =
         served.units().values().stream()
-            .filter(UnitSource.Unit::isReady)
+            .filter(LogicalUnitFactory.Unit::isReady)
             .map(unit -> unit.array().toString())
             .sorted()
             .toList();
@@ -396,7 +401,7 @@ public final class JointTargets implements Closeable {
   }
 
   HeadsStatus status(Map<Long, String> dying) {
-    return new HeadsLook(node, heads(), served, dying)
+    return new HeadsStatusBuilder(node, heads(), served, dying)
         .status(components.status(), link.status(), link.other().map(LinkPeer::name));
   }
 
@@ -417,7 +422,7 @@ public final class JointTargets implements Closeable {
         throw TargetOperations.refused(
             "cannot forget %s because it is in the cluster; stop it first".formatted(gone.node()));
       }
-      operations.preferNowhere(gone);
+      operations.clearPreference(gone);
       store.forget(gone);
       follow.follow();
       return "%s is forgotten as a node that serves targets".formatted(gone.node());
@@ -436,23 +441,23 @@ public final class JointTargets implements Closeable {
    * this head stops.
    */
   void endMastership() throws IOException {
-    components.endTo(MASTERSHIP);
+    components.stopThrough(MASTERSHIP);
   }
 
-  private void closeDoor() throws IOException {
+  private void closePortals() throws IOException {
     begun = false;
     settle();
-    rest();
+    publishIdle();
   }
 
   /**
    * Notifies the other heads that this head cannot become the master and that it has no sessions.
    */
-  private void rest() {
-    looking.lock();
+  private void publishIdle() {
+    publishLock.lock();
     try {
       if (gates.hasLease()) { // Otherwise the other heads know that this head is offline.
-        store.tell(entry(List.of(), Map.of()));
+        store.publish(entry(List.of(), Map.of()));
       }
     } catch (IOException e) {
       LOG.log(
@@ -461,7 +466,7 @@ public final class JointTargets implements Closeable {
           node,
           e.getMessage());
     } finally {
-      looking.unlock();
+      publishLock.unlock();
     }
   }
 
@@ -474,6 +479,6 @@ public final class JointTargets implements Closeable {
   @Override
   public void close() throws IOException {
     endFollowing();
-    components.endTo(RECORDS);
+    components.stopThrough(RECORDS);
   }
 }

@@ -102,17 +102,17 @@ public final class KnownTargets {
     joint = null;
   }
 
-  void headIs(Supplier<Optional<String>> now) {
+  void setHead(Supplier<Optional<String>> now) {
     head = now;
   }
 
   /** Sets the cluster's targets, and the heads that serve some of them together. */
-  void clusterHas(List<TargetRecord> now, Supplier<Heads> by) {
+  void setClusterTargets(List<TargetRecord> now, Supplier<Heads> by) {
     records = List.copyOf(now);
     heads = by;
   }
 
-  void identitiesAre(Map<UUID, Long> stored) {
+  void setIdentities(Map<UUID, Long> stored) {
     identities = stored;
   }
 
@@ -191,16 +191,16 @@ public final class KnownTargets {
   }
 
   /** Returns the set of served targets that contains the named target. */
-  Optional<ServedTargets> among(String target) {
+  Optional<ServedTargets> servedSetOf(String target) {
     return served().filter(some -> some.find(target).isPresent()).findFirst();
   }
 
   /** Returns the record of the named target, or empty if this node does not serve it. */
-  Optional<TargetRecord> here(String name) {
-    return among(name).flatMap(some -> some.find(name)).map(ServedTarget::record);
+  Optional<TargetRecord> localRecord(String name) {
+    return servedSetOf(name).flatMap(some -> some.find(name)).map(ServedTarget::record);
   }
 
-  Optional<UnitSource.Unit> unit(UUID array) {
+  Optional<LogicalUnitFactory.Unit> unit(UUID array) {
     return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
   }
 
@@ -272,7 +272,7 @@ public final class KnownTargets {
             alone.stream().flatMap(ours -> ours.records().stream()),
             records.stream()
                 .filter(target -> alone.isEmpty() || target.hasMode())
-                .map(target -> here(target.name()).orElse(target)))
+                .map(target -> localRecord(target.name()).orElse(target)))
         .sorted(Comparator.comparing(TargetRecord::name))
         .toList();
   }

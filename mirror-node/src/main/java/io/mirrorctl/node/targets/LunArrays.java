@@ -22,7 +22,7 @@ public interface LunArrays {
    * @param readOnly whether the array was assembled read-only
    * @param coherent whether the array serializes overlapping requests from different nodes
    */
-  record Found(
+  record ArrayProperties(
       UUID uuid,
       int blockBytes,
       int physicalBlockBytes,
@@ -35,7 +35,7 @@ public interface LunArrays {
    *
    * @throws IOException if the array is not running
    */
-  Found find(String array) throws IOException;
+  ArrayProperties find(String array) throws IOException;
 
   /**
    * Returns a device that represents an array for as long as the array is a LUN. The array need not
@@ -58,11 +58,11 @@ public interface LunArrays {
    */
   @FunctionalInterface
   interface Admission {
-    boolean admits(LunCards.Place place) throws IOException;
+    boolean admits(LunLabels.LabelStorage place) throws IOException;
   }
 
   /** Returns the LUN labels of the arrays. */
-  LunCards cards();
+  LunLabels cards();
 
   /**
    * Makes the array read-only for the NBD clients of this node, even after the array is assembled

@@ -24,7 +24,7 @@ final class LunMapping {
   private final ServedTarget target;
   private final TargetRecord record;
   private final TargetChange.Map wanted;
-  private final LunArrays.Found array;
+  private final LunArrays.ArrayProperties array;
 
   /**
    * Prepares the operation.
@@ -32,7 +32,10 @@ final class LunMapping {
    * @param array an array that is running and is not a LUN yet
    */
   LunMapping(
-      ServedTargets served, ServedTarget target, TargetChange.Map wanted, LunArrays.Found array) {
+      ServedTargets served,
+      ServedTarget target,
+      TargetChange.Map wanted,
+      LunArrays.ArrayProperties array) {
     this.served = served;
     this.store = served.store();
     this.arrays = served.source().arrays();
@@ -50,14 +53,14 @@ final class LunMapping {
    * @param beforeOthersKnow runs after the logical unit has been created, before the change is
    *     persisted
    */
-  String make(Supplier<List<String>> connected, ServedTargets.Keep beforeOthersKnow)
+  String make(Supplier<List<String>> connected, ServedTargets.PersistAction beforeOthersKnow)
       throws IOException {
     UUID uuid = array.uuid();
-    LunNumbers numbers = store.numbers(record.name());
+    FormerLunNumbers numbers = store.numbers(record.name());
     var origin = new LunOrigin(served.source(), wanted, uuid);
     LunRecord first = origin.firstRecord();
     int number = number(numbers, origin, connected.get());
-    TargetRecord.Lun lun = shaped(number, origin.blocks());
+    TargetRecord.Lun lun = createLun(number, origin.blocks());
     TargetRecord now = record.with(lun);
     if (!lun.sharedWithNbd()) {
       arrays.claim(uuid);
@@ -73,7 +76,7 @@ final class LunMapping {
       store.removeLun(uuid);
       store.lun(uuid).save(first);
       labelled = true;
-      sign(LunCard.of(arrays.cards().owner(), record.name(), lun, first));
+      writeLabel(LunLabel.of(arrays.cards().owner(), record.name(), lun, first));
       // The array gets the LUN's size before any initiator sees it. A later failure undoes this.
       arrays.keepAtomicWrites(uuid, lun.atomic(), wanted.force());
       var _ =
@@ -100,21 +103,21 @@ final class LunMapping {
   }
 
   /** Writes the LUN label to the array's disks. */
-  private void sign(LunCard card) throws IOException {
-    Optional<LunCards.Place> place = arrays.cards().of(array.uuid());
+  private void writeLabel(LunLabel card) throws IOException {
+    Optional<LunLabels.LabelStorage> place = arrays.cards().of(array.uuid());
     if (place.isPresent()) {
-      CardKeeper.replace(place.get(), store, array.uuid(), Optional.of(card));
+      LunLabelKeeper.replace(place.get(), store, array.uuid(), Optional.of(card));
     }
   }
 
   /** Returns a free LUN number that no host can still associate with another array. */
-  private int number(LunNumbers numbers, LunOrigin origin, List<String> connected)
+  private int number(FormerLunNumbers numbers, LunOrigin origin, List<String> connected)
       throws CommandException {
     int number;
     if (wanted.lun().isPresent()) {
       number = wanted.lun().getAsInt();
     } else if (origin.number().isPresent()) {
-      number = former(origin.number().getAsInt());
+      number = requireFormerNumberFree(origin.number().getAsInt());
     } else {
       number =
           numbers.choose(array.uuid(), record.numbers(), connected).orElseThrow(this::noNumber);
@@ -139,7 +142,7 @@ final class LunMapping {
    * Returns the number by which hosts know the array. If another array now has that number, the
    * operator has to decide.
    */
-  private int former(int number) throws CommandException {
+  private int requireFormerNumberFree(int number) throws CommandException {
     if (record.lun(number).isPresent()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -165,10 +168,10 @@ final class LunMapping {
                 .formatted(record.name()));
   }
 
-  private TargetRecord.Lun shaped(int number, Optional<LunCard.Blocks> recorded)
+  private TargetRecord.Lun createLun(int number, Optional<LunLabel.Blocks> recorded)
       throws CommandException {
     String name = wanted.array();
-    if (record.needsOrder() && !array.coherent()) {
+    if (record.needsWriteOrdering() && !array.coherent()) {
       throw refused(
           ("%s does not order the writes of several nodes, so the heads of %s could"
                   + " cause mismatches between its disks; stop it on all nodes, and assemble it"
@@ -181,7 +184,7 @@ final class LunMapping {
               .formatted(name));
     }
     int least = array.blockBytes() > 512 ? 4096 : 512;
-    int block = wanted.blockSize().orElse(recorded.map(LunCard.Blocks::logical).orElse(least));
+    int block = wanted.blockSize().orElse(recorded.map(LunLabel.Blocks::logical).orElse(least));
     if (block < least && recorded.filter(before -> before.logical() == block).isPresent()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -209,7 +212,7 @@ final class LunMapping {
         block,
         recorded
             .filter(before -> before.logical() == block)
-            .map(LunCard.Blocks::physical)
+            .map(LunLabel.Blocks::physical)
             .orElse(Math.max(block, array.physicalBlockBytes())),
         wanted.sharedWithNbd(),
         wanted.atomic());

@@ -17,23 +17,24 @@ import java.util.UUID;
  * the operator must specify that if the label was written elsewhere.
  */
 final class LunOrigin {
-  private static final LunCards.Kept NO_LABEL = new LunCards.Kept(0, Optional.empty());
+  private static final LunLabels.StoredLabel NO_LABEL =
+      new LunLabels.StoredLabel(0, Optional.empty());
 
-  private final UnitSource source;
+  private final LogicalUnitFactory source;
   private final TargetChange.Map wanted;
   private final UUID array;
   private final String owner;
-  private final Optional<LunCard> label;
+  private final Optional<LunLabel> label;
 
   /** Whether this node has processed the label before, and so has unmapped the LUN since. */
   private final boolean seen;
 
-  LunOrigin(UnitSource source, TargetChange.Map wanted, UUID array) throws IOException {
+  LunOrigin(LogicalUnitFactory source, TargetChange.Map wanted, UUID array) throws IOException {
     this.source = source;
     this.wanted = wanted;
     this.array = array;
     this.owner = source.arrays().cards().owner();
-    LunCards.Kept found = read();
+    LunLabels.StoredLabel found = read();
     this.label = found.card();
     this.seen =
         found.number() <= lastLabelNumber()
@@ -57,7 +58,7 @@ final class LunOrigin {
    */
   LunRecord firstRecord() throws CommandException {
     if (wanted.copy()) {
-      return LunRecord.first(Naa.of(source.env().randomUuid()));
+      return LunRecord.first(NaaIdentifier.of(source.env().randomUuid()));
     }
     boolean mapped = label.filter(card -> !card.isUnmapped()).isPresent();
     if (wanted.moved() && (lastMapping().isEmpty() || (seen && !mapped))) {
@@ -66,11 +67,12 @@ final class LunOrigin {
               .formatted(wanted.array()));
     }
     LunRecord fresh =
-        LunRecord.first(label.map(card -> card.record().identity()).orElseGet(() -> Naa.of(array)));
+        LunRecord.first(
+            label.map(card -> card.record().identity()).orElseGet(() -> NaaIdentifier.of(array)));
     if (lastMapping().isEmpty() || (seen && !wanted.moved())) {
       return fresh;
     }
-    LunCard last = lastMapping().get();
+    LunLabel last = lastMapping().get();
     boolean recordsReservations = mapped && !last.isOfCluster();
     if (!wanted.moved() && !isOurs(last)) {
       throw new CommandException(
@@ -97,7 +99,7 @@ final class LunOrigin {
    * Returns whether this node or its cluster wrote the label. Node names are not unique, so a node
    * that has lost its state must also use the same target.
    */
-  private boolean isOurs(LunCard last) {
+  private boolean isOurs(LunLabel last) {
     return last.owner().equals(owner)
         && (last.isOfCluster() || last.target().equals(wanted.target()));
   }
@@ -117,19 +119,19 @@ final class LunOrigin {
 
   /** Returns the number that the LUN must keep, if the label gives it one at the same target. */
   OptionalInt number() {
-    Optional<LunCard> binding =
+    Optional<LunLabel> binding =
         wanted.moved()
             ? lastMapping()
             : label.filter(card -> !seen && !wanted.copy() && !card.isUnmapped());
     return binding.stream()
         .filter(card -> card.target().equals(wanted.target()))
-        .mapToInt(LunCard::lun)
+        .mapToInt(LunLabel::lun)
         .findFirst();
   }
 
   /** Returns the recorded block sizes. A copy keeps them too, because its data depends on them. */
-  Optional<LunCard.Blocks> blocks() {
-    return label.flatMap(LunCard::blocks);
+  Optional<LunLabel.Blocks> blocks() {
+    return label.flatMap(LunLabel::blocks);
   }
 
   /** Returns a warning if the LUN's block size differs, or may differ, from its previous one. */
@@ -148,20 +150,20 @@ final class LunOrigin {
 
   /** Restores the label after a failed map, so that another attempt reaches the same decision. */
   void restore() throws IOException {
-    Optional<LunCards.Place> place = source.arrays().cards().of(array);
+    Optional<LunLabels.LabelStorage> place = source.arrays().cards().of(array);
     if (place.isPresent() && seen) {
-      CardKeeper.replace(place.get(), source.store(), array, label);
+      LunLabelKeeper.replace(place.get(), source.store(), array, label);
     } else if (place.isPresent()) {
       var _ = place.get().write(label);
     }
   }
 
-  private Optional<LunCard> lastMapping() {
-    return label.flatMap(LunCard::lastMapping);
+  private Optional<LunLabel> lastMapping() {
+    return label.flatMap(LunLabel::lastMapping);
   }
 
-  private LunCards.Kept read() throws CommandException {
-    Optional<LunCards.Place> place = source.arrays().cards().of(array);
+  private LunLabels.StoredLabel read() throws CommandException {
+    Optional<LunLabels.LabelStorage> place = source.arrays().cards().of(array);
     try {
       return place.isPresent() ? place.get().read() : NO_LABEL;
     } catch (IOException e) {

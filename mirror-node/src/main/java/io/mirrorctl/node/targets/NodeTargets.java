@@ -3,8 +3,8 @@ package io.mirrorctl.node.targets;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.ha.HeadGates;
-import io.mirrorctl.iscsi.Targets;
-import io.mirrorctl.iscsi.Targets.PortalAddress;
+import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
 import io.mirrorctl.net.Endpoint;
 import java.io.Closeable;
 import java.io.IOException;
@@ -61,7 +61,7 @@ public final class NodeTargets implements Closeable {
   }
 
   /** The portals through which initiators connect to this node. */
-  public interface Door {
+  public interface PortalControl {
     /**
      * Starts accepting initiators.
      *
@@ -83,8 +83,8 @@ public final class NodeTargets implements Closeable {
    */
   public NodeTargets(String node, Path directory, LunArrays arrays, LoginReport report, Env env) {
     this(new KnownTargets(node, false, arrays), arrays, report, env);
-    known.beginSingle(single(Optional.empty(), new TargetFiles(directory), null));
-    known.headIs(() -> Optional.of(node));
+    known.beginSingle(single(Optional.empty(), new FileTargetStore(directory), null));
+    known.setHead(() -> Optional.of(node));
   }
 
   /** Creates the targets of a node that belongs to a cluster. */
@@ -111,7 +111,7 @@ public final class NodeTargets implements Closeable {
   }
 
   /** Returns the interface through which initiators discover the targets and log in. */
-  public Targets logins() {
+  public TargetDirectory logins() {
     return logins;
   }
 
@@ -119,7 +119,8 @@ public final class NodeTargets implements Closeable {
 
   private ServedTargets single(
       Optional<HeadGates> gates, TargetStore store, @Nullable BooleanSupplier isHead) {
-    return new ServedTargets(new UnitSource(arrays, store, gates, Optional.empty(), env), isHead);
+    return new ServedTargets(
+        new LogicalUnitFactory(arrays, store, gates, Optional.empty(), env), isHead);
   }
 
   /**
@@ -174,26 +175,26 @@ public final class NodeTargets implements Closeable {
   public void servedAt(List<Endpoint> addresses) {
     List<PortalAddress> portals =
         addresses.stream()
-            .map(address -> new PortalAddress(TargetLogins.told(address), ONLY_GROUP))
+            .map(address -> new PortalAddress(TargetLogins.advertisedAddress(address), ONLY_GROUP))
             .toList();
     known
         .single()
-        .ifPresent(ours -> ours.showAt(new ServedTargets.Place(ONLY_GROUP, () -> portals)));
+        .ifPresent(ours -> ours.showAt(new ServedTargets.PortalSet(ONLY_GROUP, () -> portals)));
   }
 
   /**
    * Notifies all nodes that this node has opened its portals and serves the targets without a mode.
    */
-  public void tellHead(SharedTargets shared) throws IOException {
-    known.headIs(() -> Optional.of(known.node()));
-    shared.serves(known.node());
+  public void announceHead(SharedTargets shared) throws IOException {
+    known.setHead(() -> Optional.of(known.node()));
+    shared.announceServing(known.node());
   }
 
   /**
    * Stops accepting logins to the targets without a mode, and returns when no initiator is
    * connected to them.
    */
-  public void shut(Door door) throws IOException {
+  public void shut(PortalControl door) throws IOException {
     known.requireSingle().shut(door);
   }
 
@@ -222,7 +223,11 @@ public final class NodeTargets implements Closeable {
    * @param door opened when there is a target to serve, but not before {@link JointTargets#begin}
    */
   public JointTargets join(
-      HeadGates gates, SharedTargets shared, int group, Door door, HeadLink.Setup interlink)
+      HeadGates gates,
+      SharedTargets shared,
+      int group,
+      PortalControl door,
+      HeadLink.Setup interlink)
       throws IOException {
     var ours =
         new JointTargets(
@@ -277,7 +282,7 @@ public final class NodeTargets implements Closeable {
     changes.lock();
     try {
       if (known.single().isEmpty()) {
-        known.headIs(() ->
+        known.setHead(() ->
             server
                 .filter(one -> !shared.isGone(one.incarnation()))
                 .map(SharedTargets.Server::name));
@@ -285,9 +290,9 @@ public final class NodeTargets implements Closeable {
       List<TargetRecord> records = shared.read();
       Heads heads = shared.heads(); // A head lists an array as in use before mapping it.
       if (!records.equals(known.inCluster())) {
-        known.identitiesAre(shared.identities());
+        known.setIdentities(shared.identities());
       }
-      known.clusterHas(records, () -> heads.without(shared::isGone));
+      known.setClusterTargets(records, () -> heads.without(shared::isGone));
       claim();
       Optional<JointTargets> ours = known.joint();
       if (ours.isPresent()) {
@@ -333,7 +338,7 @@ public final class NodeTargets implements Closeable {
   /** Releases the target store, so that another process can use it. */
   @Override
   public void close() throws IOException {
-    logins.reportRest();
+    logins.reportSuppressed();
     changes.lock();
     try {
       Optional<ServedTargets> ours = known.single();

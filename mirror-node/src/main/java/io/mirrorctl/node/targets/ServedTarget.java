@@ -25,7 +25,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: any thread, but only one thread at a time changes the record.
  */
 final class ServedTarget {
-  private static final long PATIENCE = TimeUnit.SECONDS.toNanos(30);
+  private static final long SESSION_END_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(30);
 
   private final ScsiTarget scsi;
   private final @Nullable BooleanSupplier mayAnswer;
@@ -35,7 +35,7 @@ final class ServedTarget {
   /** Guards the fields below, and additions to {@link #sessions}. */
   private final ReentrantLock lock = new ReentrantLock();
 
-  private final Condition someLeft = lock.newCondition();
+  private final Condition sessionEnded = lock.newCondition();
   private volatile TargetRecord record;
   private boolean retired;
 
@@ -88,14 +88,14 @@ final class ServedTarget {
   }
 
   private boolean awaitEnd(List<Session> those) throws IOException {
-    long until = env.ticker().read() + PATIENCE;
+    long until = env.ticker().read() + SESSION_END_TIMEOUT_NANOS;
     try {
       while (those.stream().anyMatch(sessions::contains)) {
         long left = until - env.ticker().read();
         if (left <= 0) {
           return false;
         }
-        env.await(lock, someLeft, left);
+        env.await(lock, sessionEnded, left);
       }
       return true;
     } catch (InterruptedException e) {
@@ -105,7 +105,7 @@ final class ServedTarget {
   }
 
   /** Waits until no initiator is connected. */
-  void awaitNobody() throws IOException {
+  void awaitNoSessions() throws IOException {
     lock.lock();
     try {
       while (!awaitEnd(List.copyOf(sessions))) {
@@ -137,7 +137,7 @@ final class ServedTarget {
   }
 
   /** Undoes {@link #retire}. */
-  void comeBack() {
+  void unretire() {
     lock.lock();
     try {
       retired = false;
@@ -204,21 +204,21 @@ final class ServedTarget {
     @Override
     public ScsiCommand take(long lun, byte[] cdb) {
       ScsiCommand command = nexus.take(lun, cdb);
-      return mayAnswer == null ? command : new HeadCommand(command, mayAnswer, end);
+      return mayAnswer == null ? command : new LeaseCheckedCommand(command, mayAnswer, end);
     }
 
     @Override
-    public Optional<Ending> abortTasks(long lun) {
+    public Optional<PendingAbort> abortTasks(long lun) {
       return nexus.abortTasks(lun);
     }
 
     @Override
-    public Optional<Ending> reset(long lun) {
+    public Optional<PendingAbort> reset(long lun) {
       return nexus.reset(lun);
     }
 
     @Override
-    public Ending resetAll() {
+    public PendingAbort resetAll() {
       return nexus.resetAll();
     }
 
@@ -232,15 +232,15 @@ final class ServedTarget {
       try {
         return nexus.leave();
       } finally {
-        over(); // This also runs after an error such as running out of memory.
+        unregister(); // This also runs after an error such as running out of memory.
       }
     }
 
-    private void over() {
+    private void unregister() {
       lock.lock();
       try {
         sessions.remove(this);
-        someLeft.signalAll();
+        sessionEnded.signalAll();
       } finally {
         lock.unlock();
       }

@@ -1,7 +1,7 @@
 package io.mirrorctl.node.targets;
 
 import com.google.common.io.Closer;
-import io.mirrorctl.iscsi.Targets.PortalAddress;
+import io.mirrorctl.iscsi.TargetDirectory.PortalAddress;
 import java.io.IOException;
 import java.util.Collection;
 import java.util.LinkedHashMap;
@@ -22,12 +22,12 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
 final class ServedTargets {
-  private final UnitSource source;
+  private final LogicalUnitFactory source;
   private final @Nullable BooleanSupplier mayAnswer;
 
   private final ConcurrentSkipListMap<String, ServedTarget> all = new ConcurrentSkipListMap<>();
-  private final Map<UUID, UnitSource.Unit> units = new ConcurrentHashMap<>();
-  private volatile Optional<Place> place = Optional.empty();
+  private final Map<UUID, LogicalUnitFactory.Unit> units = new ConcurrentHashMap<>();
+  private volatile Optional<PortalSet> place = Optional.empty();
   private volatile boolean loaded;
 
   /**
@@ -36,7 +36,7 @@ final class ServedTargets {
    * @param group the tag of this node's portal group
    * @param portals the portals on all nodes that serve the targets
    */
-  record Place(int group, Supplier<List<PortalAddress>> portals) {}
+  record PortalSet(int group, Supplier<List<PortalAddress>> portals) {}
 
   /**
    * Creates an empty set.
@@ -44,12 +44,12 @@ final class ServedTargets {
    * @param mayAnswer returns whether this node's state of the targets is currently authoritative,
    *     so that no other node can have changed it; null if no other node ever changes it
    */
-  ServedTargets(UnitSource source, @Nullable BooleanSupplier mayAnswer) {
+  ServedTargets(LogicalUnitFactory source, @Nullable BooleanSupplier mayAnswer) {
     this.source = source;
     this.mayAnswer = mayAnswer;
   }
 
-  UnitSource source() {
+  LogicalUnitFactory source() {
     return source;
   }
 
@@ -62,11 +62,11 @@ final class ServedTargets {
   }
 
   /** Allows initiators to log in at the given portals. */
-  void showAt(Place now) {
+  void showAt(PortalSet now) {
     place = Optional.of(now);
   }
 
-  Optional<Place> place() {
+  Optional<PortalSet> place() {
     return place;
   }
 
@@ -119,10 +119,10 @@ final class ServedTargets {
       TargetRecord old = target.record();
       TargetRecord now = wanted.get(old.name());
       if (now == null) {
-        become(target, old.allowingOnly(List.of()));
+        applyRecord(target, old.allowingOnly(List.of()));
         remove(target);
       } else {
-        become(target, now.keeping(old.luns()));
+        applyRecord(target, now.keeping(old.luns()));
       }
     }
     for (TargetRecord now : wanted.values()) {
@@ -130,12 +130,12 @@ final class ServedTargets {
       if (known == null) {
         add(now);
       } else {
-        become(known, now);
+        applyRecord(known, now);
       }
     }
   }
 
-  private void become(ServedTarget target, TargetRecord now) throws IOException {
+  private void applyRecord(ServedTarget target, TargetRecord now) throws IOException {
     if (!replace(target, now, () -> {})) {
       throw new IOException(
           "a disk still has a request from an initiator that %s no longer allows"
@@ -161,15 +161,16 @@ final class ServedTargets {
     all.put(record.name(), target);
   }
 
-  private UnitSource.Unit open(TargetRecord record, TargetRecord.Lun lun) throws IOException {
-    UnitSource.Unit unit = source.open(record, lun);
+  private LogicalUnitFactory.Unit open(TargetRecord record, TargetRecord.Lun lun)
+      throws IOException {
+    LogicalUnitFactory.Unit unit = source.open(record, lun);
     units.put(lun.arrayUuid(), unit);
     return unit;
   }
 
   /** An action that persists a change. */
   @FunctionalInterface
-  interface Keep {
+  interface PersistAction {
     void keep() throws IOException;
   }
 
@@ -178,10 +179,10 @@ final class ServedTargets {
    *
    * @return false if a disk request is still in flight for an initiator that the new record denies
    */
-  boolean replace(ServedTarget target, TargetRecord now, Keep change) throws IOException {
+  boolean replace(ServedTarget target, TargetRecord now, PersistAction change) throws IOException {
     List<TargetRecord.Lun> gone = missing(target.record(), now);
     List<TargetRecord.Lun> added = missing(now, target.record());
-    Map<Integer, UnitSource.Unit> fresh = new LinkedHashMap<>();
+    Map<Integer, LogicalUnitFactory.Unit> fresh = new LinkedHashMap<>();
     try {
       for (TargetRecord.Lun lun : added) {
         fresh.put(lun.number(), open(now, lun));
@@ -228,24 +229,24 @@ final class ServedTargets {
   }
 
   private void closeUnit(TargetRecord.Lun lun) throws IOException {
-    UnitSource.Unit unit = units.remove(lun.arrayUuid());
+    LogicalUnitFactory.Unit unit = units.remove(lun.arrayUuid());
     if (unit != null) {
       unit.rest().close();
     }
   }
 
   /** Returns the logical unit of the array that has the given name on this node. */
-  Optional<UnitSource.Unit> unit(String array) {
+  Optional<LogicalUnitFactory.Unit> unit(String array) {
     return units.values().stream().filter(one -> one.medium().name().equals(array)).findFirst();
   }
 
   /** Returns the logical units by array UUID. */
-  Map<UUID, UnitSource.Unit> units() {
+  Map<UUID, LogicalUnitFactory.Unit> units() {
     return units;
   }
 
   /** Stops accepting logins, and returns when no initiator is connected. */
-  void shut(NodeTargets.Door door) throws IOException {
+  void shut(NodeTargets.PortalControl door) throws IOException {
     if (!mayAnswer()) {
       all().forEach(ServedTarget::disconnect); // Their commands do not need to be completed.
     }
@@ -253,7 +254,7 @@ final class ServedTargets {
     door.close();
     all().forEach(ServedTarget::disconnect);
     for (ServedTarget target : all()) {
-      target.awaitNobody();
+      target.awaitNoSessions();
     }
   }
 

@@ -23,7 +23,7 @@ import java.util.UUID;
 /**
  * The store for a cluster's targets, which keeps them in records that all nodes share. See
  * docs/reference/formats.md. Any node may read the records. A target is changed only by its single
- * head, or by a head that holds the {@link TargetTurn}.
+ * head, or by a head that holds the {@link TargetChangeLock}.
  */
 public final class SharedTargets implements TargetStore {
   private static final String HEAD = "head";
@@ -102,10 +102,10 @@ public final class SharedTargets implements TargetStore {
   }
 
   @Override
-  public LunNumbers numbers(String target) throws IOException {
+  public FormerLunNumbers numbers(String target) throws IOException {
     Optional<String> text = numbersOf(target).read();
     try {
-      return text.map(LunNumbers::decode).orElse(LunNumbers.NONE);
+      return text.map(FormerLunNumbers::decode).orElse(FormerLunNumbers.NONE);
     } catch (IllegalArgumentException e) {
       throw new IOException(
           "the cluster's record of the former LUN numbers of %s cannot be used: %s"
@@ -115,7 +115,7 @@ public final class SharedTargets implements TargetStore {
   }
 
   @Override
-  public void putNumbers(String target, LunNumbers now) throws IOException {
+  public void putNumbers(String target, FormerLunNumbers now) throws IOException {
     numbersOf(target).write(now.encode());
   }
 
@@ -139,8 +139,8 @@ public final class SharedTargets implements TargetStore {
       }
 
       @Override
-      public int mostBytes() {
-        return SharedRecords.MOST_BYTES;
+      public int maxBytes() {
+        return SharedRecords.MAX_BYTES;
       }
 
       @Override
@@ -209,12 +209,12 @@ public final class SharedTargets implements TargetStore {
   }
 
   /** Notifies the other nodes that this one serves the targets. */
-  public void serves(String name) throws IOException {
+  public void announceServing(String name) throws IOException {
     head().write("%d %s\n".formatted(node.standing().incarnation(), name));
   }
 
   /** Notifies the other nodes that this one no longer serves the targets. */
-  public void rests() throws IOException {
+  public void announceStopped() throws IOException {
     head().remove();
   }
 
@@ -257,7 +257,7 @@ public final class SharedTargets implements TargetStore {
   }
 
   /** Publishes this head's entry to the others. */
-  void tell(HeadEntry entry) throws IOException {
+  void publish(HeadEntry entry) throws IOException {
     own.computeIfAbsent(
             entry.group(),
             group -> new OwnRecord(heads, Integer.toString(group), "the entry of this head"))
@@ -325,7 +325,7 @@ public final class SharedTargets implements TargetStore {
      * written.
      */
     void write(String text) throws IOException {
-      learn();
+      prepareChange();
       try {
         version =
             OptionalInt.of(done(Await.answer(kind.put(name, text, version), "writing " + what)));
@@ -337,7 +337,7 @@ public final class SharedTargets implements TargetStore {
     }
 
     void remove() throws IOException {
-      learn();
+      prepareChange();
       if (version.isPresent()) {
         int _ = done(Await.answer(kind.remove(name, version.getAsInt()), "removing " + what));
       }
@@ -348,7 +348,7 @@ public final class SharedTargets implements TargetStore {
     /**
      * Reads the version if necessary, and then treats it as unknown until a change has succeeded.
      */
-    private void learn() throws IOException {
+    private void prepareChange() throws IOException {
       if (!known) {
         var _ = read();
       }

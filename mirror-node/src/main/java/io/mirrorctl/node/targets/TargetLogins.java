@@ -6,9 +6,9 @@ import com.google.common.net.InetAddresses;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.iscsi.IscsiName;
-import io.mirrorctl.iscsi.Targets;
+import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
@@ -26,7 +26,7 @@ import java.util.function.BiConsumer;
  *
  * <p>Threading: may be used from any thread.
  */
-final class TargetLogins implements Targets {
+final class TargetLogins implements TargetDirectory {
   private static final String NO_LEASE =
       "ZooKeeper has not renewed this node's lease, so other nodes may serve its targets by now";
 
@@ -36,21 +36,21 @@ final class TargetLogins implements Targets {
    * Refused logins and lost sessions are rate-limited separately, so that a flood of one kind does
    * not hide the other.
    */
-  private final Incidents refusals;
+  private final RateLimitedReporter refusals;
 
-  private final Incidents losses;
+  private final RateLimitedReporter losses;
 
   TargetLogins(KnownTargets known, NodeTargets.LoginReport report, Env env) {
     this.known = known;
-    this.refusals = new Incidents(report::refused, "logins were refused", env);
-    this.losses = new Incidents(report::lost, "sessions were lost", env);
+    this.refusals = new RateLimitedReporter(report::refused, "logins were refused", env);
+    this.losses = new RateLimitedReporter(report::lost, "sessions were lost", env);
   }
 
   /**
    * Returns the address in the form that is advertised to initiators. A wildcard address is
    * advertised without a host, so the initiator uses the address at which it reached the portal.
    */
-  static String told(Endpoint address) {
+  static String advertisedAddress(Endpoint address) {
     return address instanceof Endpoint.Tcp(String host, int port)
             && InetAddresses.isInetAddress(host)
             && InetAddresses.forString(host).isAnyLocalAddress()
@@ -82,16 +82,17 @@ final class TargetLogins implements Targets {
   }
 
   @Override
-  public boolean isAway(String target, String initiator) {
-    return known.among(target).flatMap(ServedTargets::place).isEmpty()
+  public boolean isTemporarilyUnavailable(String target, String initiator) {
+    return known.servedSetOf(target).flatMap(ServedTargets::place).isEmpty()
         && known
-            .here(target)
+            .localRecord(target)
             .or(() -> known.inCluster(target))
             .flatMap(record -> record.entryFor(initiator))
             .isPresent();
   }
 
-  private Optional<Offer> offer(TargetRecord target, ServedTargets.Place place, String initiator) {
+  private Optional<Offer> offer(
+      TargetRecord target, ServedTargets.PortalSet place, String initiator) {
     Optional<TargetRecord.Initiator> entry = target.entryFor(initiator);
     if (entry.isEmpty()) {
       return Optional.empty();
@@ -103,7 +104,7 @@ final class TargetLogins implements Targets {
     } catch (IOException e) {
       refusals.report(
           initiator,
-          "not allowed to log in to %s: %s".formatted(target.name(), Failure.of(e).text()));
+          "not allowed to log in to %s: %s".formatted(target.name(), CommandFailure.of(e).text()));
       return Optional.empty();
     }
   }
@@ -111,7 +112,7 @@ final class TargetLogins implements Targets {
   @Override
   public Nexus connect(String target, InitiatorPort initiator, int group, Runnable end)
       throws Unavailable {
-    Optional<ServedTargets> among = known.among(target);
+    Optional<ServedTargets> among = known.servedSetOf(target);
     if (outage().isPresent()) {
       throw new Unavailable(NO_LEASE);
     }
@@ -157,7 +158,7 @@ final class TargetLogins implements Targets {
    * Immediately reports the number of incidents that have been counted but not reported
    * individually.
    */
-  void reportRest() {
+  void reportSuppressed() {
     refusals.reportRest();
     losses.reportRest();
   }
@@ -169,9 +170,9 @@ final class TargetLogins implements Targets {
    *
    * <p>Threading: may be used from any thread.
    */
-  static final class Incidents {
-    private static final Duration QUIET = Duration.ofMinutes(1);
-    private static final int MOST_AT_A_TIME = 32;
+  static final class RateLimitedReporter {
+    private static final Duration REPORT_INTERVAL = Duration.ofMinutes(1);
+    private static final int MAX_NAMED_INITIATORS = 32;
 
     private final BiConsumer<String, String> listener;
     private final String kind;
@@ -179,7 +180,7 @@ final class TargetLogins implements Targets {
     private final Cache<String, Boolean> named;
 
     /** The number of incidents that have been counted but not yet reported. */
-    private long rest;
+    private long suppressed;
 
     /**
      * Creates a reporter for one kind of incident.
@@ -188,11 +189,12 @@ final class TargetLogins implements Targets {
      *     NodeTargets.LoginReport} does
      * @param kind the text that follows "8 more", such as "logins were refused"
      */
-    Incidents(BiConsumer<String, String> listener, String kind, Env env) {
+    RateLimitedReporter(BiConsumer<String, String> listener, String kind, Env env) {
       this.listener = listener;
       this.kind = kind;
       this.env = env;
-      this.named = CacheBuilder.newBuilder().ticker(env.ticker()).expireAfterWrite(QUIET).build();
+      this.named =
+          CacheBuilder.newBuilder().ticker(env.ticker()).expireAfterWrite(REPORT_INTERVAL).build();
     }
 
     synchronized void report(String initiator, String message) {
@@ -200,25 +202,25 @@ final class TargetLogins implements Targets {
       if (named.getIfPresent(initiator) != null) {
         return;
       }
-      if (named.size() < MOST_AT_A_TIME) {
+      if (named.size() < MAX_NAMED_INITIATORS) {
         named.put(initiator, true);
         listener.accept(initiator, message);
-      } else if (rest++ == 0) {
+      } else if (suppressed++ == 0) {
         Future<?> _ =
             env.timer()
                 .schedule(
                     () -> env.ioWhenPossible(this::reportRest),
-                    QUIET.toSeconds(),
+                    REPORT_INTERVAL.toSeconds(),
                     TimeUnit.SECONDS);
       }
     }
 
     /** Immediately reports the number of suppressed incidents, if there are any. */
     synchronized void reportRest() {
-      if (rest > 0) {
+      if (suppressed > 0) {
         listener.accept(
-            rest + " more", kind + " in the last minute, too many to list individually");
-        rest = 0;
+            suppressed + " more", kind + " in the last minute, too many to list individually");
+        suppressed = 0;
       }
     }
   }

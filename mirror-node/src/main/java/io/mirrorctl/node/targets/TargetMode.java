@@ -63,7 +63,7 @@ public enum TargetMode {
    * Returns whether several heads write concurrently, which requires an array that serializes their
    * overlapping writes.
    */
-  boolean needsOrder() {
+  boolean needsWriteOrdering() {
     return others.isActive() && this != PROXY;
   }
 }

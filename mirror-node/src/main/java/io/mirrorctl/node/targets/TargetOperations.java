@@ -39,7 +39,7 @@ public final class TargetOperations {
 
   /** Applies a change to a target. */
   public String change(TargetChange change) throws IOException {
-    return inTurn(() -> isJoint(change), () -> changeHere(change));
+    return runExclusively(() -> isJoint(change), () -> changeHere(change));
   }
 
   /**
@@ -47,7 +47,8 @@ public final class TargetOperations {
    *
    * @param concernsAll whether all heads must have applied the change before this method returns
    */
-  private String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
+  private String runExclusively(BooleanSupplier concernsAll, Await.Task<String> change)
+      throws IOException {
     Optional<JointTargets> joint = known.joint();
     return joint.isPresent()
         ? joint.get().inTurn(concernsAll, () -> locked(change))
@@ -82,7 +83,7 @@ public final class TargetOperations {
     JointTargets joint = known.requireJoint();
     String done = change(joint.served(), change);
     joint.settle();
-    joint.look();
+    joint.refresh();
     return done;
   }
 
@@ -137,7 +138,7 @@ public final class TargetOperations {
     try {
       served.store().remove(name);
     } catch (IOException e) {
-      target.comeBack();
+      target.unretire();
       throw e;
     }
     served.remove(target);
@@ -146,15 +147,17 @@ public final class TargetOperations {
 
   private String map(ServedTargets served, ServedTarget target, TargetChange.Map wanted)
       throws IOException {
-    LunArrays.Found array = known.arrays().find(wanted.array());
+    LunArrays.ArrayProperties array = known.arrays().find(wanted.array());
     Optional<KnownTargets.Use> use = known.anyUse(array.uuid());
     if (use.isPresent()) {
       throw refused(
           "%s is %s already; unmap it first with mirrorctl target unmap %s %d"
               .formatted(wanted.array(), use.get(), use.get().target(), use.get().lun().number()));
     }
-    ServedTargets.Keep beforeOthersKnow =
-        target.record().hasMode() ? () -> known.requireJoint().lead(array.uuid()) : () -> {};
+    ServedTargets.PersistAction beforeOthersKnow =
+        target.record().hasMode()
+            ? () -> known.requireJoint().becomeMaster(array.uuid())
+            : () -> {};
     return new LunMapping(served, target, wanted, array)
         .make(() -> connected(target), beforeOthersKnow);
   }
@@ -193,8 +196,8 @@ public final class TargetOperations {
                         .formatted(record.name(), wanted.lun())));
     TargetRecord now = record.without(lun);
     TargetStore store = served.store();
-    LunNumbers numbers =
-        store.numbers(record.name()).givenUp(lun.number(), lun.arrayUuid(), users(target));
+    FormerLunNumbers numbers =
+        store.numbers(record.name()).withReleased(lun.number(), lun.arrayUuid(), users(target));
     var _ =
         served.replace(
             target,
@@ -242,14 +245,15 @@ public final class TargetOperations {
 
   /** Replaces the allowed initiators of a target that this node serves with the given entries. */
   void allowOnly(String name, List<TargetRecord.Initiator> entries) throws IOException {
-    Optional<TargetRecord> joint = known.here(name).filter(TargetRecord::hasMode);
+    Optional<TargetRecord> joint = known.localRecord(name).filter(TargetRecord::hasMode);
     if (joint.isEmpty()) {
       var _ = locked(() -> allowOnly(known.requireSingle(), name, entries));
     } else if (!joint
         .get()
         .initiators()
         .equals(entries)) { // If nothing changes, there is no need to wait for other nodes.
-      var _ = inTurn(() -> true, () -> allowOnly(known.requireJoint().served(), name, entries));
+      var _ =
+          runExclusively(() -> true, () -> allowOnly(known.requireJoint().served(), name, entries));
     }
   }
 
@@ -321,7 +325,7 @@ public final class TargetOperations {
   }
 
   /** Returns the operator commands for the heads that serve targets together. */
-  public HeadOperations ofHeads() throws IOException {
+  public HeadOperations headOperations() throws IOException {
     return known.requireJoint().operations();
   }
 

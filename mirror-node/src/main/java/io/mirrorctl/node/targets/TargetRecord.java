@@ -9,7 +9,7 @@ import com.fasterxml.jackson.annotation.JsonSetter;
 import com.fasterxml.jackson.annotation.Nulls;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.format.MdUuid;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import java.io.IOException;
 import java.util.Comparator;
 import java.util.List;
@@ -84,8 +84,8 @@ public record TargetRecord(
     }
 
     /** Returns the properties of the LUN that initiators see. */
-    UnitShape shape() {
-      return new UnitShape(
+    UnitProperties shape() {
+      return new UnitProperties(
           arrayUuid(), array, blockSize, physicalBlockSize, thin, removable, readOnly, atomic);
     }
 
@@ -94,7 +94,7 @@ public record TargetRecord(
      * given name. An array that was assembled with {@code --readonly} may have older data than the
      * same array under another name.
      */
-    public boolean takes(String name, boolean assembledReadOnly) {
+    public boolean canBeServedFrom(String name, boolean assembledReadOnly) {
       return !assembledReadOnly || (readOnly && name.equals(array));
     }
 
@@ -112,7 +112,7 @@ public record TargetRecord(
     }
 
     /** Returns whether the given command would create this LUN. */
-    boolean isWhat(TargetChange.Map wanted) {
+    boolean matches(TargetChange.Map wanted) {
       return wanted.array().equals(array)
           && wanted.lun().orElse(number) == number
           && wanted.thin().orElse(thin) == thin
@@ -147,15 +147,15 @@ public record TargetRecord(
    *     anywhere else
    */
   public record Proof(String user, String secretFile) {
-    private static final int LONGEST_USER = 255;
+    private static final int MAX_USER_LENGTH = 255;
 
     public Proof {
       checkArgument(
           !user.isEmpty()
-              && user.length() <= LONGEST_USER
+              && user.length() <= MAX_USER_LENGTH
               && user.chars().noneMatch(c -> c <= ' ' || c == 127),
           "a CHAP user is 1 to %s characters without spaces, not \"%s\"",
-          LONGEST_USER,
+          MAX_USER_LENGTH,
           user);
       checkArgument(secretFile.startsWith("/"), "%s is not an absolute path", secretFile);
     }
@@ -166,9 +166,11 @@ public record TargetRecord(
     return mode.isPresent();
   }
 
-  /** Returns whether the target has a mode for which {@link TargetMode#needsOrder} is true. */
-  boolean needsOrder() {
-    return mode.filter(TargetMode::needsOrder).isPresent();
+  /**
+   * Returns whether the target has a mode for which {@link TargetMode#needsWriteOrdering} is true.
+   */
+  boolean needsWriteOrdering() {
+    return mode.filter(TargetMode::needsWriteOrdering).isPresent();
   }
 
   /** Returns the LUN to which the array is mapped, if any. */

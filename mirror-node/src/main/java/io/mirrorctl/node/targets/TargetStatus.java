@@ -43,7 +43,7 @@ public record TargetStatus(
       List<String> heads,
       List<Session> sessions,
       LunArrays arrays,
-      Function<UUID, Optional<UnitSource.Unit>> units,
+      Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     return new TargetStatus(
         target.name(),
@@ -52,7 +52,7 @@ public record TargetStatus(
         target.mode().isPresent() ? Optional.empty() : heads.stream().findFirst(),
         heads,
         target.luns().stream()
-            .map(lun -> of(lun, target.needsOrder(), arrays, units, identities))
+            .map(lun -> of(lun, target.needsWriteOrdering(), arrays, units, identities))
             .toList(),
         target.initiators().stream().map(TargetStatus::of).toList(),
         sessions);
@@ -80,17 +80,17 @@ public record TargetStatus(
       TargetRecord.Lun lun,
       boolean ordered,
       LunArrays arrays,
-      Function<UUID, Optional<UnitSource.Unit>> units,
+      Function<UUID, Optional<LogicalUnitFactory.Unit>> units,
       Map<UUID, Long> identities) {
     UUID array = lun.arrayUuid();
     BlockDevice medium = arrays.medium(lun, ordered, Optional.empty());
-    Optional<UnitSource.Unit> unit = units.apply(array);
+    Optional<LogicalUnitFactory.Unit> unit = units.apply(array);
     return new Lun(
         lun.number(),
         medium.name(),
-        Naa.text(
+        NaaIdentifier.text(
             unit.map(one -> one.state().record().identity())
-                .orElseGet(() -> identities.getOrDefault(array, Naa.of(array)))),
+                .orElseGet(() -> identities.getOrDefault(array, NaaIdentifier.of(array)))),
         lun.thin(),
         lun.removable(),
         lun.readOnly(),
@@ -100,7 +100,7 @@ public record TargetStatus(
         state(unit, medium));
   }
 
-  private static String state(Optional<UnitSource.Unit> unit, BlockDevice medium) {
+  private static String state(Optional<LogicalUnitFactory.Unit> unit, BlockDevice medium) {
     if (unit.isPresent() && unit.get().state().isLost()) {
       return "lost";
     }

@@ -29,13 +29,13 @@ interface TargetStore extends Closeable {
   void remove(String name) throws IOException;
 
   /** Returns the target's LUN numbers that belonged to arrays that have since been unmapped. */
-  LunNumbers numbers(String target) throws IOException;
+  FormerLunNumbers numbers(String target) throws IOException;
 
   /**
    * Stores the target's previously used LUN numbers. The change is durable when this method
    * returns.
    */
-  void putNumbers(String target, LunNumbers numbers) throws IOException;
+  void putNumbers(String target, FormerLunNumbers numbers) throws IOException;
 
   /**
    * Returns the store that holds an array's LUN record while the array is mapped; see

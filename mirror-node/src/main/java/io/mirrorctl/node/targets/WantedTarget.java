@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static java.util.stream.Collectors.toSet;
 
 import com.google.common.collect.ImmutableList;
-import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.answer.CommandFailure;
 import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
@@ -35,13 +35,14 @@ public record WantedTarget(
   }
 
   /** Checks the CHAP secret files, and returns one sentence for each problem found. */
-  public List<String> wrongSecrets() {
+  public List<String> secretFileProblems() {
     List<String> wrong = new ArrayList<>();
     for (TargetChange.Allow initiator : initiators) {
       try {
         var _ = ChapSecret.of(TargetRecord.Initiator.of(initiator));
       } catch (IOException e) {
-        wrong.add("%s cannot log in: %s".formatted(initiator.initiator(), Failure.of(e).text()));
+        wrong.add(
+            "%s cannot log in: %s".formatted(initiator.initiator(), CommandFailure.of(e).text()));
       }
     }
     return wrong;
@@ -52,7 +53,7 @@ public record WantedTarget(
     return name.equals(target.name())
         && mode.equals(target.mode())
         && luns.size() == target.luns().size()
-        && target.luns().stream().allMatch(lun -> luns.stream().anyMatch(lun::isWhat))
+        && target.luns().stream().allMatch(lun -> luns.stream().anyMatch(lun::matches))
         && Set.copyOf(target.initiators())
             .equals(initiators.stream().map(TargetRecord.Initiator::of).collect(toSet()));
   }

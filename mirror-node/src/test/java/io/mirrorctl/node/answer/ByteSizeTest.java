@@ -55,7 +55,7 @@ class ByteSizeTest {
     "11010048,10.5 MiB",
     "9223372036854775807,8.0 EiB"
   })
-  void peopleReadSizesInTheirUnit(long bytes, String text) {
+  void sizesAreFormattedInAHumanReadableUnit(long bytes, String text) {
     assertThat(ByteSize.text(bytes)).isEqualTo(text);
   }
 }

@@ -26,11 +26,11 @@ class FenceCommandTest {
   }
 
   private static Answer fence(String command) {
-    return fence(command, ShellQuestion.LIMIT);
+    return fence(command, ShellCommandCheck.DEFAULT_TIMEOUT);
   }
 
   @Test
-  void statusZeroIsAYesAndTheVictimIsInTheEnvironment() throws IOException {
+  void statusZeroConfirmsTheFenceAndTheVictimIsInTheEnvironment() throws IOException {
     Path out = directory.resolve("out");
 
     Answer answer =

@@ -12,8 +12,8 @@ import org.junit.jupiter.api.Test;
 /** Tests the messages for operators while dead nodes await a fence command. */
 class FencingReportTest {
   private final List<ClusterEvent> events = new ArrayList<>();
-  private final Life life =
-      new Life(
+  private final IncarnationListener life =
+      new IncarnationListener(
           "n1",
           number -> "n" + number,
           number -> "n" + number,
@@ -35,7 +35,7 @@ class FencingReportTest {
   }
 
   @Test
-  void whoCannotJoinForADeadNodeThatNobodyFencesIsToldTheWayIn() {
+  void aJoinBlockedByAnUnfencedNodeExplainsHowToProceed() {
     var failure = new IOException("no place");
     assertThat(life.notJoined(failure)).isSameAs(failure);
     life.unfenced(new Incarnation(2, 7), "nobody is asked");

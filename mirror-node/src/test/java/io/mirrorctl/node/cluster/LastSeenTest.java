@@ -21,9 +21,9 @@ class LastSeenTest {
     assertThat(LOST.isLost(2)).isTrue();
     assertThat(LOST.isLost(1)).isFalse();
     assertThat(LOST.with(Set.of(2), 3000).isLost(2)).isFalse();
-    assertThat(LOST.withGivenUp(2).isLost(2)).isFalse();
-    assertThat(LOST.withGivenUp(2).of(2)).isEqualTo(2000);
-    assertThat(LOST.withGivenUp(3)).isEqualTo(LOST);
+    assertThat(LOST.withLostCleared(2).isLost(2)).isFalse();
+    assertThat(LOST.withLostCleared(2).of(2)).isEqualTo(2000);
+    assertThat(LOST.withLostCleared(3)).isEqualTo(LOST);
   }
 
   @Test

@@ -2,7 +2,7 @@ package io.mirrorctl.node.cluster;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.dlm.member.Roll;
+import io.mirrorctl.dlm.member.ClusterRoster;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.Map;
@@ -88,14 +88,14 @@ class NamesForYearsTest {
       number =
           new NodeNumberReuse(
                   known,
-                  new Roll(
+                  new ClusterRoster(
                       bug == Bug.WHO_IS_THERE ? Set.of() : there.keySet(),
                       Set.of(),
                       Optional.empty()),
                   bug == Bug.SLOTS_THAT_WAIT ? Map.of() : tenures,
                   bug == Bug.WHO_MAY_BE_RESTARTING ? LastSeen.NONE : seen,
                   now)
-              .longestAway();
+              .longestOffline();
       if (number.isEmpty()) {
         return Optional.empty(); // The node retries later.
       }

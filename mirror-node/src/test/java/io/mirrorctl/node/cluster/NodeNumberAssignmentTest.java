@@ -9,13 +9,13 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.LockManager;
 import io.mirrorctl.dlm.lock.LeaveOutcome;
 import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.member.ClusterRoster;
 import io.mirrorctl.dlm.member.Incarnation;
-import io.mirrorctl.dlm.member.Roll;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
@@ -109,7 +109,7 @@ class NodeNumberAssignmentTest {
   }
 
   @Test
-  void whenAllNumbersHaveANameThatOfWhoIsAwayLongestGoesToTheNext() throws IOException {
+  void whenAllNumbersAreAssignedThatOfTheLongestAbsentNodeIsReused() throws IOException {
     claimAll();
     claim("n1"); // This node was absent longest, but has returned.
     later(Duration.ofSeconds(20));
@@ -141,7 +141,7 @@ class NodeNumberAssignmentTest {
       Lockspace array = second.lockspace("array");
       LeaveOutcome _ = array.leave(Lockspace.Leaving.NEEDS_TAKEOVER).join();
       second.close();
-      await().until(() -> !Roll.read(store).join().nodes().contains(2));
+      await().until(() -> !ClusterRoster.read(store).join().nodes().contains(2));
       assertThat(claim("a")).isEqualTo(3);
       assertThatThrownBy(() -> claim("b", 1)).hasMessageContaining("number 1 belongs to node n1;");
       assertThatThrownBy(() -> claim("b", 2)).hasMessageContaining("number 2 belongs to node n2;");
@@ -177,7 +177,7 @@ class NodeNumberAssignmentTest {
             .filter(name -> name.startsWith("aware-%d-".formatted(node)))
             .findAny()
             .orElseThrow();
-    CommitResult _ = store.commit(List.of(new Op.Delete("/cluster/" + aware, 0))).join();
+    CommitResult _ = store.commit(List.of(new StoreOp.Delete("/cluster/" + aware, 0))).join();
   }
 
   @Test
@@ -188,9 +188,10 @@ class NodeNumberAssignmentTest {
     try (LockManager _ = LockManager.join(cluster(), 1);
         LockManager _ = LockManager.join(cluster(), 2)) {
       makeEarlierRelease(1);
-      new Farewell(store, 2, () -> Instant.ofEpochMilli(now.get())).died(new Incarnation(3, 3));
+      new DepartureRecorder(store, 2, () -> Instant.ofEpochMilli(now.get()))
+          .died(new Incarnation(3, 3));
     }
-    assertThat(Farewell.seen(store).isLost(3)).isTrue();
+    assertThat(DepartureRecorder.seen(store).isLost(3)).isTrue();
   }
 
   @Test
@@ -198,16 +199,17 @@ class NodeNumberAssignmentTest {
     for (String name : List.of("keeper", "before", "after")) {
       claim(name);
     }
-    var keeper = new Farewell(store, 1, () -> Instant.ofEpochMilli(now.get()));
+    var keeper = new DepartureRecorder(store, 1, () -> Instant.ofEpochMilli(now.get()));
     try (LockManager _ = LockManager.join(cluster(), 1)) {
       keeper.died(new Incarnation(2, 2));
       keeper.ejected(new Incarnation(2, 2));
       keeper.ejected(new Incarnation(3, 3));
       keeper.died(new Incarnation(3, 3));
-      assertThat(Farewell.seen(store).sights().values()).noneMatch(LastSeen.Sight::lost);
+      assertThat(DepartureRecorder.seen(store).sights().values())
+          .noneMatch(LastSeen.Sighting::lost);
 
       keeper.died(new Incarnation(3, 4)); // The node returned, and then died without being ejected.
-      assertThat(Farewell.seen(store).isLost(3)).isTrue();
+      assertThat(DepartureRecorder.seen(store).isLost(3)).isTrue();
     }
   }
 
@@ -239,16 +241,16 @@ class NodeNumberAssignmentTest {
       var others = NodeNumbers.NONE.with(1, "dead").with(2, "other");
       CommitResult _ =
           store
-              .commit(List.of(new Op.Put(NodeNumbers.PATH, others.encode(), names.version())))
+              .commit(List.of(new StoreOp.Put(NodeNumbers.PATH, others.encode(), names.version())))
               .join();
       Files.createFile(go);
       assertThatThrownBy(taken::get).hasMessageContaining("number 2 went to node other");
     }
-    assertThat(Roll.read(store).join().nodes()).isEmpty();
+    assertThat(ClusterRoster.read(store).join().nodes()).isEmpty();
   }
 
   @Test
-  void nodesThatClaimAtOnceGetNumbersOfTheirOwn() throws Exception {
+  void nodesThatClaimConcurrentlyGetDistinctNumbers() throws Exception {
     List<Callable<Integer>> claims = new ArrayList<>();
     for (int i = 0; i < 8; i++) {
       String name = "n" + i;

@@ -31,7 +31,7 @@ class NodeNumbersTest {
         "mirrorctl-names 1\n1 a\n2 a\n",
         "mirrorctl-names 1\n1 a b\n"
       })
-  void whatIsNotOursIsRefusedWithItsPlace(String text) {
+  void aMalformedEntryIsRefusedWithItsLocation(String text) {
     assertThatThrownBy(() -> NodeNumbers.decode(Bytes.utf8(text)))
         .isInstanceOf(IllegalArgumentException.class);
   }

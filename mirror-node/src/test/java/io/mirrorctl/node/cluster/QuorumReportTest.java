@@ -20,7 +20,7 @@ class QuorumReportTest {
   }
 
   @Test
-  void itTellsTheOwnerAndAWinnerOnlyWhereThereIsOne() {
+  void theOwnerAndTheWinnerAreReportedOnlyIfTheyExist() {
     assertThat(report("STABLE", Optional.empty(), Optional.empty(), List.of()).text())
         .isEqualTo("no owner");
     assertThat(report("STABLE", Optional.of("n1"), Optional.of("n2"), List.of()).text())

@@ -47,7 +47,7 @@ class ArrayLocksTest {
   }
 
   @Test
-  void whoHoldsComesBeforeWhoWaitsAndTheQueueIsNumbered() {
+  void holdersComeBeforeWaitersAndTheQueueIsNumbered() {
     List<ArrayLocks.Entry> locks =
         locks(
             new LockTable.Resource(

@@ -1,6 +1,6 @@
 package io.mirrorctl.node.targets;
 
-import static io.mirrorctl.node.targets.OneNode.ARRAY;
+import static io.mirrorctl.node.targets.SingleNodeFixture.ARRAY;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.block.BlockDevice;
@@ -28,14 +28,14 @@ final class FakeArrays implements LunArrays {
   boolean inUse = true;
   boolean endFails;
   Optional<String> stuck = Optional.empty();
-  KeptCards cards = new KeptCards("node n1");
+  FakeLunLabels cards = new FakeLunLabels("node n1");
 
   @Override
-  public Found find(String array) throws IOException {
+  public ArrayProperties find(String array) throws IOException {
     if (!inUse || away.contains(array)) {
       throw new IOException("no array " + array);
     }
-    return new Found(
+    return new ArrayProperties(
         array.equals("vol") ? ARRAY : new UUID(1, array.hashCode()), 512, 4096, true, false, false);
   }
 
@@ -48,7 +48,7 @@ final class FakeArrays implements LunArrays {
       @Override
       public long sizeBytes() {
         try {
-          LunCards.Place place = cards.of(array).orElseThrow();
+          LunLabels.LabelStorage place = cards.of(array).orElseThrow();
           boolean isFit = admission.isEmpty() || admission.get().admits(place);
           return isFit ? size : 0;
         } catch (IOException e) {
@@ -68,7 +68,7 @@ final class FakeArrays implements LunArrays {
   }
 
   @Override
-  public LunCards cards() {
+  public LunLabels cards() {
     return cards;
   }
 

@@ -34,29 +34,29 @@ class HeadComponentsTest {
   }
 
   @Test
-  void eachBeginsBehindWhatItNeedsAndEndsBeforeThat() throws IOException {
-    components.beginTo("b");
+  void eachComponentStartsAfterItsDependenciesAndStopsBeforeThem() throws IOException {
+    components.startThrough("b");
     assertThat(states()).containsExactly("ok", "ok", "waiting");
-    components.beginTo("c");
-    components.endTo("c");
-    components.endTo("a");
+    components.startThrough("c");
+    components.stopThrough("c");
+    components.stopThrough("a");
     assertThat(done).containsExactly("begin a", "begin b", "begin c", "end c", "end b", "end a");
     assertThat(states()).containsOnly("waiting");
   }
 
   @Test
-  void whatFailsToBeginHoldsUpWhatNeedsItAndEndsAsWell() throws IOException {
+  void aComponentThatFailsToStartBlocksItsDependentsAndIsStillStopped() throws IOException {
     bad = "begin b";
-    assertThatThrownBy(() -> components.beginTo("c")).hasMessage("begin b");
-    components.endTo("a");
+    assertThatThrownBy(() -> components.startThrough("c")).hasMessage("begin b");
+    components.stopThrough("a");
     assertThat(done).containsExactly("begin a", "begin b", "end b", "end a");
   }
 
   @Test
-  void whatFailsToEndKeepsNothingElseFromEnding() throws IOException {
-    components.beginTo("c");
+  void aComponentThatFailsToStopDoesNotKeepOthersFromStopping() throws IOException {
+    components.startThrough("c");
     bad = "end b";
-    assertThatThrownBy(() -> components.endTo("a")).hasMessage("end b");
+    assertThatThrownBy(() -> components.stopThrough("a")).hasMessage("end b");
     assertThat(done).endsWith("end c", "end b", "end a");
   }
 }

@@ -34,7 +34,7 @@ class HeadGroupsTest {
     var groups =
         new HeadGroups(
             ARRAY, mode, 1, () -> heads, new CommandProxy(_ -> Optional.empty(), Env.system()));
-    HeadRoles preferring1 = HeadRoles.NONE.preferring(1);
+    HeadRoles preferring1 = HeadRoles.NONE.withPreferred(1);
 
     assertThat(groups.by(led(preferring1, heads, 2))).noneMatch(PortGroup::preferred);
     assertThat(groups.by(led(preferring1, heads, 1)))
@@ -56,7 +56,7 @@ class HeadGroupsTest {
             new CommandProxy(_ -> Optional.empty(), Env.system()));
 
     HeadRoles roles =
-        groups.master(led(HeadRoles.NONE.preferring(1), heads, 1), 2).orElseThrow().roles();
+        groups.master(led(HeadRoles.NONE.withPreferred(1), heads, 1), 2).orElseThrow().roles();
 
     assertThat(roles.master()).map(HeadRoles.Master::group).contains(2);
     assertThat(roles.preferred()).contains(1);
@@ -150,7 +150,7 @@ class HeadGroupsTest {
   }
 
   private static LunRecord led(HeadRoles roles, Heads heads, int master) {
-    HeadRoles led = roles.ledBy(heads.able(master, ARRAY).map(Heads.Head::asMaster));
+    HeadRoles led = roles.withMaster(heads.eligible(master, ARRAY).map(Heads.Head::asMaster));
     return LunRecord.first(0x3000_0000_0000_0001L).with(led);
   }
 

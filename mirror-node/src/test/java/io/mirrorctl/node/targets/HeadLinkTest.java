@@ -29,8 +29,12 @@ class HeadLinkTest {
     var arrays = new FakeArrays();
     arrays.size = size;
     var source =
-        new UnitSource(
-            arrays, new TargetFiles(directory), Optional.empty(), Optional.empty(), Env.system());
+        new LogicalUnitFactory(
+            arrays,
+            new FileTargetStore(directory),
+            Optional.empty(),
+            Optional.empty(),
+            Env.system());
     return new ServedTargets(source, null);
   }
 
@@ -82,7 +86,7 @@ class HeadLinkTest {
   }
 
   @Test
-  void aThirdHeadPartsNobodyAndTakesThePlaceOfOneThatDies() {
+  void aThirdHeadBreaksNoLinkAndReplacesAHeadThatDies() {
     Heads heads = Heads.of(List.of(linked(1, 9), linked(2, 4), linked(3, 7)));
     assertThat(other(1, heads)).isEmpty();
     assertThat(other(2, heads)).contains("n3");

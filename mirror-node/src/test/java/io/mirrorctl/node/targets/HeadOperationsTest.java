@@ -16,7 +16,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests how operators move LUNs between heads. */
-class HeadOperationsTest extends SeveralNodes {
+class HeadOperationsTest extends MultiNodeFixture {
 
   @Test
   void aHeadThatHasStoppedIsNotMadeTheMaster() throws Exception {
@@ -27,7 +27,7 @@ class HeadOperationsTest extends SeveralNodes {
       there.follow();
       there.targets.leave();
       here.follow();
-      assertThatThrownBy(() -> here.targets.operations().ofHeads().failOver())
+      assertThatThrownBy(() -> here.targets.operations().headOperations().failOver())
           .hasMessage("n1 is still the master of vol: no other node has it in use");
       assertThat(here.joint.heads().names()).containsExactly("n1");
     }
@@ -35,12 +35,12 @@ class HeadOperationsTest extends SeveralNodes {
 
   /** In this test, updates from other heads are not delivered automatically. */
   @Test
-  void aCommandGoesByWhatOtherHeadsHaveToldBefore() throws Exception {
+  void aCommandUsesWhatOtherHeadsHaveAlreadyPublished() throws Exception {
     try (var here = new JointNode(server, 1);
         var there = new JointNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
-      assertThat(here.targets.operations().ofHeads().failOver())
+      assertThat(here.targets.operations().headOperations().failOver())
           .isEqualTo("n1 is not the master of vol any more");
       there.targets.leave();
       there.gates.close();
@@ -49,7 +49,7 @@ class HeadOperationsTest extends SeveralNodes {
   }
 
   @Test
-  void aHeadThatStopsWaitsForTheDisksOfAllLunsAtOnce() throws Exception {
+  void aHeadThatStopsWaitsForTheDisksOfAllLunsConcurrently() throws Exception {
     try (var here = new JointNode(server, 1);
         var there = new JointNode(server, 2)) {
       here.create(A);
@@ -58,10 +58,12 @@ class HeadOperationsTest extends SeveralNodes {
       for (UUID array : here.joint.served().units().keySet()) {
         assertThat(isMaster(here, array)).isTrue();
       }
-      there.joint.look();
+      there.joint.refresh();
       here.targets.follow(here.store);
       List<LunState> busy =
-          there.joint.served().units().values().stream().map(UnitSource.Unit::state).toList();
+          there.joint.served().units().values().stream()
+              .map(LogicalUnitFactory.Unit::state)
+              .toList();
       for (LunState state : busy) {
         LunRecord _ = state.enter();
       }
@@ -79,11 +81,11 @@ class HeadOperationsTest extends SeveralNodes {
   @Test
   void aHeadThatDiesBeforeItBecomesTheMasterIsNotTakenForIt() throws Exception {
     try (var here = new JointNode(server, 1)) {
-      var answer = new FutureTask<>(() -> here.targets.operations().ofHeads().failOver());
+      var answer = new FutureTask<>(() -> here.targets.operations().headOperations().failOver());
       try (var there = new JointNode(server, 2)) {
         here.create(A);
         here.map(A, "vol");
-        there.joint.look();
+        there.joint.refresh();
         here.targets.follow(here.store);
         LunState busy = there.joint.served().units().values().iterator().next().state();
         LunRecord _ = busy.enter();
@@ -101,22 +103,22 @@ class HeadOperationsTest extends SeveralNodes {
 
   @Tag("slow")
   @Test
-  void aLunPrefersWhomItIsToldAndNobodyWhoIsForgotten() throws Exception {
+  void aLunPrefersTheChosenHeadAndNeverAForgottenOne() throws Exception {
     try (var there = new JointNode(server, 2)) {
       try (var here = new JointNode(server, 1)) {
         here.create(A);
         here.map(A, "vol");
         here.follow();
         assertThat(preferred(here)).containsExactly(Optional.of("n1"));
-        assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
+        assertThat(here.targets.operations().headOperations().prefer("vol", "n2"))
             .isEqualTo("vol prefers n2, which is its master whenever that node is available");
         assertThat(preferred(here)).containsExactly(Optional.of("n2"));
-        assertThatThrownBy(() -> here.targets.operations().ofHeads().prefer("vol", "n3"))
+        assertThatThrownBy(() -> here.targets.operations().headOperations().prefer("vol", "n3"))
             .hasMessageContaining("n3");
-        assertThatThrownBy(() -> here.targets.operations().ofHeads().prefer("lov", "n1"))
+        assertThatThrownBy(() -> here.targets.operations().headOperations().prefer("lov", "n1"))
             .hasMessageContaining("lov");
 
-        assertThat(there.targets.operations().ofHeads().prefer("vol", "1")).contains("n1");
+        assertThat(there.targets.operations().headOperations().prefer("vol", "1")).contains("n1");
         assertThatThrownBy(() -> there.targets.operations().forget("n1"))
             .hasMessage("cannot forget n1 because it is in the cluster; stop it first");
       }
@@ -130,7 +132,7 @@ class HeadOperationsTest extends SeveralNodes {
 
       assertThat(there.store.heads().all()).containsOnlyKeys(2);
       assertThat(there.joint.heads().all()).containsOnlyKeys(2);
-      there.joint.look();
+      there.joint.refresh();
       until(() -> preferred(there).equals(List.of(Optional.of("n2"))));
     }
   }
@@ -140,7 +142,7 @@ class HeadOperationsTest extends SeveralNodes {
     try (var here = new JointNode(server, 1);
         var _ = new JointNode(server, 2, false)) {
       long former = 0;
-      here.store.tell(
+      here.store.publish(
           new HeadEntry(2, "n2", former, List.of(), Optional.empty(), List.of(), Map.of()));
       here.follow();
       assertThat(here.joint.heads().isUp(2)).isFalse();
@@ -155,20 +157,20 @@ class HeadOperationsTest extends SeveralNodes {
         var there = new JointNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
-      there.joint.look();
+      there.joint.refresh();
       here.targets.follow(here.store);
-      assertThat(here.targets.operations().ofHeads().failOver())
+      assertThat(here.targets.operations().headOperations().failOver())
           .isEqualTo("n1 is not the master of vol any more");
 
-      assertThat(here.targets.operations().ofHeads().prefer("vol", "n1"))
+      assertThat(here.targets.operations().headOperations().prefer("vol", "n1"))
           .isEqualTo("vol prefers n1, which is its master whenever that node is available");
 
       assertThat(here.joint.status(Map.of()).luns().getFirst().master()).contains("n1");
-      assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
+      assertThat(here.targets.operations().headOperations().prefer("vol", "n2"))
           .contains("whenever that node is available");
       there.targets.leave();
       here.targets.follow(here.store);
-      assertThat(here.targets.operations().ofHeads().prefer("vol", "n2"))
+      assertThat(here.targets.operations().headOperations().prefer("vol", "n2"))
           .isEqualTo(
               "vol prefers n2, which is not its master now: n2 does not have the array assembled");
     }
@@ -176,21 +178,21 @@ class HeadOperationsTest extends SeveralNodes {
 
   @Tag("nightly") // The test lasts as long as the initiators' timeout.
   @Test
-  void whoRelievesAHeadHearsWhatKeepsItsLuns() throws Exception {
+  void aFailoverReportsWhatKeepsTheLunsOnTheHead() throws Exception {
     try (var here = new JointNode(server, 1);
         var there = new JointNode(server, 2)) {
       here.create(A);
       here.map(A, "vol");
-      there.joint.look();
+      there.joint.refresh();
       here.targets.follow(here.store);
       LunState busy = there.joint.served().units().values().iterator().next().state();
       LunRecord _ = busy.enter(); // A disk does not respond on that head.
-      assertThatThrownBy(() -> here.targets.operations().ofHeads().failOver())
+      assertThatThrownBy(() -> here.targets.operations().headOperations().failOver())
           .hasMessage(
               "n1 is still the master of vol: another node does not release it, because a disk does not answer there or the node's death is not confirmed");
       busy.leave();
 
-      assertThat(here.targets.operations().ofHeads().failOver())
+      assertThat(here.targets.operations().headOperations().failOver())
           .isEqualTo("n1 is not the master of vol any more");
     }
   }

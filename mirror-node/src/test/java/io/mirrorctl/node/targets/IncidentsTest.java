@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Ticker;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.targets.TargetLogins.Incidents;
+import io.mirrorctl.node.targets.TargetLogins.RateLimitedReporter;
 import java.time.InstantSource;
 import java.util.ArrayList;
 import java.util.List;
@@ -29,8 +29,8 @@ class IncidentsTest {
   /** A timer without a thread, whose tasks {@link #aMinutePasses} runs. */
   private final ScheduledThreadPoolExecutor timer = new ScheduledThreadPoolExecutor(1, _ -> null);
 
-  private final Incidents incidents =
-      new Incidents(
+  private final RateLimitedReporter incidents =
+      new RateLimitedReporter(
           (who, what) -> reported.add(who + " " + what),
           "logins were refused",
           new Env(ticker, InstantSource.system(), Env.seeded(1), Runnable::run, timer));
@@ -48,7 +48,7 @@ class IncidentsTest {
   }
 
   @Test
-  void whatComesAgainIsReportedOnceAMinute() {
+  void aRepeatedIncidentIsReportedOnceAMinute() {
     incidents.report("a", "one");
     incidents.report("a", "two");
     aMinutePasses();

@@ -52,7 +52,7 @@ final class JointNode implements AutoCloseable {
             gates,
             store,
             number,
-            new NodeTargets.Door() {
+            new NodeTargets.PortalControl() {
               @Override
               public void open(Consumer<List<Endpoint>> shows) {
                 shows.accept(List.of(new Endpoint.Tcp("10.0.0." + number, 3260)));
@@ -103,14 +103,14 @@ final class JointNode implements AutoCloseable {
     /** The names of the arrays that LUNs are using. */
     final List<String> used = new CopyOnWriteArrayList<>();
 
-    private final KeptCards cards = new KeptCards("cluster c");
+    private final FakeLunLabels cards = new FakeLunLabels("cluster c");
 
     /** The number of further lookups that find an array not yet running. */
     final AtomicInteger away = new AtomicInteger();
 
     @Override
-    public Found find(String array) {
-      return new Found(new UUID(1, array.hashCode()), 512, 4096, true, false, true);
+    public ArrayProperties find(String array) {
+      return new ArrayProperties(new UUID(1, array.hashCode()), 512, 4096, true, false, true);
     }
 
     @Override
@@ -132,7 +132,7 @@ final class JointNode implements AutoCloseable {
     }
 
     @Override
-    public LunCards cards() {
+    public LunLabels cards() {
       return cards;
     }
 

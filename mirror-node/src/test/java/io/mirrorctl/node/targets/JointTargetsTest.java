@@ -20,7 +20,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
 /** Tests how heads change their targets and apply the changes of other heads. */
-class JointTargetsTest extends SeveralNodes {
+class JointTargetsTest extends MultiNodeFixture {
 
   private static final int LONGEST_NAME = 223;
 
@@ -73,12 +73,12 @@ class JointTargetsTest extends SeveralNodes {
       here.create(A);
       var _ = here.targets.operations().change(new TargetChange.Allow(A, HOST));
       Nexus session = there.targets.logins().connect(A, new InitiatorPort(HOST, 1), 2, () -> {});
-      there.joint.look();
+      there.joint.refresh();
       assertThatThrownBy(() -> here.targets.operations().change(new TargetChange.Delete(A)))
           .hasMessageContaining("is not deleted, as " + HOST + " (at n2) may be using it");
 
       session.close();
-      there.joint.look();
+      there.joint.refresh();
       assertThat(here.targets.operations().change(new TargetChange.Delete(A)))
           .isEqualTo(A + " is deleted");
       assertThat(there.joint.served().all()).isEmpty();
@@ -87,7 +87,7 @@ class JointTargetsTest extends SeveralNodes {
 
   /** ZooKeeper limits the size of a record. */
   @Test
-  void whoRegistersWhenTheRecordIsFullIsToldSoAndTheOthersGoOn() throws Exception {
+  void aRegistrationIsRefusedWhenTheRecordIsFullAndOthersContinue() throws Exception {
     try (var node = new JointNode(server, 1)) {
       String target = Strings.padEnd(A, LONGEST_NAME, '-');
       node.create(target);
@@ -116,7 +116,7 @@ class JointTargetsTest extends SeveralNodes {
   }
 
   @Test
-  void whoComesWhenAHeadHasJustOpenedFindsTheTargetAndItsDisk() throws Exception {
+  void anInitiatorFindsTheTargetAndItsDiskRightAfterAHeadOpens() throws Exception {
     try (var first = new JointNode(server, 1);
         var next = new JointNode(server, 2, false)) {
       first.create(A);
@@ -137,7 +137,7 @@ class JointTargetsTest extends SeveralNodes {
   }
 
   @Test
-  void whoMapsAnArrayLeadsItHoweverSoonOthersHearOfIt() throws Exception {
+  void theHeadThatMapsAnArrayIsItsMasterHoweverSoonOthersLearnOfIt() throws Exception {
     // This node would be the first to take a LUN that has no master.
     try (var there = new JointNode(server, 1);
         var here = new JointNode(server, 2)) {
@@ -162,7 +162,7 @@ class JointTargetsTest extends SeveralNodes {
 
   /** Another head may get the array sooner. */
   @Test
-  void whoMapsAnArrayLeadsItAlsoWhileItIsTakenOverFromADeadNode() throws Exception {
+  void theHeadThatMapsAnArrayIsItsMasterEvenDuringATakeover() throws Exception {
     try (var node = new JointNode(server, 1)) {
       node.create(A);
       node.arrays.away.set(10);

@@ -21,7 +21,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests heads that serve a LUN together when its record is removed from ZooKeeper. */
-class LostRecordsTest extends SeveralNodes {
+class LostRecordsTest extends MultiNodeFixture {
 
   private static String state(JointNode node) {
     return node.joint.status(Map.of()).luns().stream()
@@ -35,7 +35,7 @@ class LostRecordsTest extends SeveralNodes {
 
   private static void look(JointNode node) {
     try {
-      node.joint.look();
+      node.joint.refresh();
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }
@@ -92,7 +92,7 @@ class LostRecordsTest extends SeveralNodes {
       assertThat(outcome(session, 1, WRITE)).isEqualTo("2/040c");
       assertThatThrownBy(() -> reset(unit(one, "vol"))).isInstanceOf(Refusal.class);
       one.follow();
-      assertThatThrownBy(() -> one.targets.operations().ofHeads().prefer("vol", "n3"))
+      assertThatThrownBy(() -> one.targets.operations().headOperations().prefer("vol", "n3"))
           .hasMessageContaining("lost");
       assertThat(hasRecord(one, array)).as("nobody has accepted it").isFalse();
 

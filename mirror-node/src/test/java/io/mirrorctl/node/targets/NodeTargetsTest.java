@@ -15,10 +15,10 @@ import java.util.UUID;
 import org.junit.jupiter.api.Test;
 
 /** Tests how a node starts with its stored targets. */
-class NodeTargetsTest extends OneNode {
+class NodeTargetsTest extends SingleNodeFixture {
 
   @Test
-  void whatIsKeptIsTakenUpAgainOrNotAtAll() throws IOException {
+  void storedTargetsAreRestoredCompletelyOrNotAtAll() throws IOException {
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(map());
@@ -48,21 +48,21 @@ class NodeTargetsTest extends OneNode {
 
   /** This applies in a cluster. Files stand in for the cluster's records here. */
   @Test
-  void whoCannotTakeTargetsOverKeepsOthersFromWritingToThem() throws IOException {
+  void aNodeThatCannotTakeTargetsOverKeepsOthersFromWritingToThem() throws IOException {
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(map());
     }
     Path kept = directory.resolve("targets");
     try (var node = new NodeTargets("n1", arrays, told, Env.system())) {
-      try (var records = new TargetFiles(kept)) {
+      try (var records = new FileTargetStore(kept)) {
         node.begin(Optional.empty(), records, () -> true);
         node.end();
       }
       assertThat(arrays.claimed).as("another node has the LUN").containsExactly(ARRAY);
 
       Files.writeString(kept.resolve(DISKS + ".target"), "");
-      try (var records = new TargetFiles(kept)) {
+      try (var records = new FileTargetStore(kept)) {
         assertThatThrownBy(() -> node.begin(Optional.empty(), records, () -> true))
             .isInstanceOf(IOException.class);
         node.end();
@@ -90,12 +90,12 @@ class NodeTargetsTest extends OneNode {
     }
 
     @Override
-    public LunNumbers numbers(String target) throws IOException {
+    public FormerLunNumbers numbers(String target) throws IOException {
       return files.numbers(target);
     }
 
     @Override
-    public void putNumbers(String target, LunNumbers numbers) throws IOException {
+    public void putNumbers(String target, FormerLunNumbers numbers) throws IOException {
       files.putNumbers(target, numbers);
     }
 
@@ -132,7 +132,7 @@ class NodeTargetsTest extends OneNode {
     Files.writeString(lun, "cut off");
     arrays.opened.clear();
     try (var node = new NodeTargets("n1", arrays, told, Env.system());
-        var records = new InOrder(new TargetFiles(kept))) {
+        var records = new InOrder(new FileTargetStore(kept))) {
       assertThatThrownBy(() -> node.begin(Optional.empty(), records, () -> true))
           .isInstanceOf(IOException.class);
       assertThat(arrays.opened).contains(ARRAY);

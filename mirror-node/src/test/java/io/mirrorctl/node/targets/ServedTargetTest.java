@@ -10,7 +10,7 @@ import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.state.ForgetfulStore;
@@ -28,7 +28,7 @@ class ServedTargetTest {
    * Otherwise, the target could never be deleted, and its node would wait forever when it stops.
    */
   @Test
-  void nobodyIsThereAnyMoreHoweverTheEndOfTheSessionWent() throws IOException {
+  void aSessionIsRemovedHoweverItEnded() throws IOException {
     var heads =
         new TwoHeads(AccessState.NON_OPTIMIZED) {
           @Override
@@ -36,7 +36,7 @@ class ServedTargetTest {
             throw new OutOfMemoryError("planted");
           }
         };
-    var shape = new UnitShape(new UUID(1, 2), "data", 512, 4096, false, false, false);
+    var shape = new UnitProperties(new UUID(1, 2), "data", 512, 4096, false, false, false);
     LunState state = LunState.open(new ForgetfulStore(), 1, Env.system());
     var scsi = new ScsiTarget(NAME);
     var disk = new SimDisk("data", 1 << 20);

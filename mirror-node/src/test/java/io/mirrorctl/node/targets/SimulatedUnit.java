@@ -6,7 +6,7 @@ import io.mirrorctl.dlm.lock.Lockspace;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.ScsiTarget;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.state.LunState;
 import java.io.IOException;
 import java.util.List;
@@ -30,8 +30,8 @@ public final class SimulatedUnit {
   private final SharedTargets store;
   private final ScsiTarget target;
   private final CommandProxy link;
-  private final Masters masters;
-  private final Map<UUID, UnitSource.Unit> units;
+  private final MasterElection masters;
+  private final Map<UUID, LogicalUnitFactory.Unit> units;
   private final HeadRoster roster;
 
   /**
@@ -50,12 +50,14 @@ public final class SimulatedUnit {
     this.target = new ScsiTarget(TARGET, incarnation);
     this.link = new CommandProxy(_ -> Optional.of(target), env);
     this.roster = new HeadRoster(group, store);
-    this.masters = new Masters(group, roster::heads, env);
+    this.masters = new MasterElection(group, roster::heads, env);
     var groups = new HeadGroups(array, mode, group, roster::heads, link);
-    var shape = new UnitShape(array, "data", BLOCK, BLOCK, true, false, false);
+    var shape = new UnitProperties(array, "data", BLOCK, BLOCK, true, false, false);
     var logical = new LogicalUnit(disk, shape, state, groups, env);
     this.units =
-        Map.of(array, new UnitSource.Unit(logical, state, groups, disk, Optional::empty, () -> {}));
+        Map.of(
+            array,
+            new LogicalUnitFactory.Unit(logical, state, groups, disk, Optional::empty, () -> {}));
     target.map(0, logical);
     store.watch(() -> env.ioWhenPossible(this::meet));
     meet();
@@ -63,7 +65,7 @@ public final class SimulatedUnit {
 
   /** Returns whether only the master writes to the array. */
   public static boolean hasOneWriter(TargetMode mode) {
-    return !mode.needsOrder();
+    return !mode.needsWriteOrdering();
   }
 
   /**
@@ -111,7 +113,7 @@ public final class SimulatedUnit {
 
   private void meet() {
     try {
-      roster.meet(store.heads());
+      roster.updateOthers(store.heads());
     } catch (IOException e) {
       // The state is published again when the servers are back, unless this node is out of the
       // cluster.

@@ -15,7 +15,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /** Tests targets that one node of a cluster serves at a time. */
-class SingleTargetsTest extends SeveralNodes {
+class SingleTargetsTest extends MultiNodeFixture {
   private static final String DISKS = "iqn.2026-01.com.example:disks";
   private static final String KEY = "00".repeat(7) + "07";
   private static final String NO_KEY = "00".repeat(8);
@@ -123,9 +123,9 @@ class SingleTargetsTest extends SeveralNodes {
         var standby = new JointNode(server, 3)) {
       var _ = node.targets.operations().change(new TargetChange.Unmap(DISKS, 1));
       standby.follow();
-      var _ = node.targets.operations().change(CardKeeperTest.known(false, true));
+      var _ = node.targets.operations().change(LunLabelKeeperTest.known(false, true));
       String copy = wwid(node);
-      assertThat(copy).isNotEqualTo(Naa.text(Naa.of(array)));
+      assertThat(copy).isNotEqualTo(NaaIdentifier.text(NaaIdentifier.of(array)));
       standby.follow();
       assertThat(wwid(standby)).isEqualTo(copy);
 

@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.iscsi.Targets;
+import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import java.io.IOException;
@@ -16,10 +16,10 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
 /** Tests what initiators discover, and what is reported about them. */
-class TargetLoginsTest extends OneNode {
+class TargetLoginsTest extends SingleNodeFixture {
 
   @Test
-  void anInitiatorHearsOnlyOfTargetsThatLetItIn() throws IOException {
+  void anInitiatorDiscoversOnlyTargetsThatAllowIt() throws IOException {
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(new TargetChange.Create(DISKS + "2"));
@@ -28,10 +28,10 @@ class TargetLoginsTest extends OneNode {
       targets.operations().change(allow(HOST));
       assertThat(targets.logins().offersFor(HOST))
           .containsExactly(
-              new Targets.Offer(
+              new TargetDirectory.Offer(
                   DISKS,
                   1,
-                  List.of(new Targets.PortalAddress("10.0.0.7:3260", 1)),
+                  List.of(new TargetDirectory.PortalAddress("10.0.0.7:3260", 1)),
                   Optional.empty()));
       assertThat(targets.logins().offersFor(HOST + "2")).isEmpty();
       assertThat(targets.logins().offersFor("nonsense")).isEmpty();
@@ -42,7 +42,7 @@ class TargetLoginsTest extends OneNode {
   }
 
   @Test
-  void whoListensEverywhereIsFoundWhereTheInitiatorIs() throws IOException {
+  void aWildcardPortalIsAdvertisedAtTheAddressTheInitiatorUsed() throws IOException {
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(allow(HOST));
@@ -53,13 +53,13 @@ class TargetLoginsTest extends OneNode {
               new Endpoint.Tcp("fd00::7", 3262)));
 
       assertThat(targets.logins().offersFor(HOST).getFirst().portals())
-          .extracting(Targets.PortalAddress::address)
+          .extracting(TargetDirectory.PortalAddress::address)
           .containsExactly(":3260", ":3261", "[fd00::7]:3262");
     }
   }
 
   @Test
-  void aSecretIsReadAtEachLoginAndWithoutItNobodyGetsIn() throws IOException {
+  void aSecretIsReadAtEachLoginAndWithoutItLoginsAreRefused() throws IOException {
     Path file = directory.resolve("secret");
     Files.writeString(file, "the first secret\n");
     Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-------"));
@@ -88,7 +88,7 @@ class TargetLoginsTest extends OneNode {
   }
 
   @Test
-  void whoIsNotLetInIsToldWithTheCommandThatHelps() throws IOException {
+  void aRefusedLoginIsReportedWithTheCommandThatAllowsIt() throws IOException {
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.logins().refused(HOST, "10.0.0.9:1234", "no target is offered to it");
@@ -100,7 +100,7 @@ class TargetLoginsTest extends OneNode {
   }
 
   @Test
-  void whatIsRefusedAgainAndAgainIsToldOnce() throws IOException {
+  void aRepeatedRefusalIsReportedOnce() throws IOException {
     try (NodeTargets targets = open()) {
       for (int i = 0; i < 1000; i++) {
         targets.logins().refused(HOST, "10.0.0.9:1234", "the secret is wrong");
@@ -129,7 +129,7 @@ class TargetLoginsTest extends OneNode {
   void withoutALeaseZooKeeperIsTheOnlyReasonAlsoWhenTheTargetsAreGivenUp() throws IOException {
     var lease = new AtomicBoolean(true);
     try (var node = new NodeTargets("n1", arrays, told, Env.system());
-        var records = new TargetFiles(directory.resolve("targets"))) {
+        var records = new FileTargetStore(directory.resolve("targets"))) {
       node.begin(Optional.empty(), records, lease::get);
       node.operations().change(new TargetChange.Create(DISKS));
       assertThat(node.logins().outage()).isEmpty();

@@ -3,7 +3,7 @@ package io.mirrorctl.node.targets;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.iscsi.Targets;
+import io.mirrorctl.iscsi.TargetDirectory;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.scsi.Nexus;
@@ -17,7 +17,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 
 /** Tests operator commands while initiators are connected and disks fail. */
-class TargetOperationsTest extends OneNode {
+class TargetOperationsTest extends SingleNodeFixture {
 
   private static TargetChange.Map atomic() {
     return TargetChange.Map.builder(DISKS, "vol").atomic(true).build();
@@ -73,7 +73,7 @@ class TargetOperationsTest extends OneNode {
   }
 
   @Test
-  void whoIsDeniedLosesItsSessionsAndNobodyElseDoes() throws Exception {
+  void onlyTheDeniedInitiatorLosesItsSessions() throws Exception {
     var ended = new AtomicInteger();
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
@@ -98,7 +98,7 @@ class TargetOperationsTest extends OneNode {
           .singleElement()
           .returns(HOST + "2", TargetStatus.Session::initiator);
       assertThatThrownBy(() -> connect(targets, HOST, () -> {}))
-          .isInstanceOf(Targets.Unavailable.class);
+          .isInstanceOf(TargetDirectory.Unavailable.class);
     }
   }
 
@@ -146,7 +146,7 @@ class TargetOperationsTest extends OneNode {
   }
 
   @Test
-  void aNumberDoesNotGoToAnotherArrayWhileAHostMayMeanTheOldOne() throws Exception {
+  void aNumberIsNotReusedWhileAHostMayStillUseItForTheOldArray() throws Exception {
     try (NodeTargets targets = open()) {
       targets.operations().change(new TargetChange.Create(DISKS));
       targets.operations().change(map());

@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 import static java.util.stream.Collectors.toUnmodifiableMap;
 
-import io.mirrorctl.ha.link.Loan.Place;
+import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.Arrays;
@@ -23,7 +23,7 @@ record Frame(Kind kind, boolean last, int length, long id) {
   /** The maximum number of bytes of text or data in one frame. */
   static final int PIECE_BYTES = 64 << 10;
 
-  static final int LONGEST = HEADER_BYTES + MESSAGE_BYTES + PIECE_BYTES;
+  static final int MAX_BYTES = HEADER_BYTES + MESSAGE_BYTES + PIECE_BYTES;
 
   private static final int LAST = 1;
 
@@ -33,7 +33,7 @@ record Frame(Kind kind, boolean last, int length, long id) {
     /** A message followed by at least one byte of data. */
     LOADED,
     TEXT,
-    /** The {@link Place} to which the data belongs, followed by at least one byte of data. */
+    /** The {@link Region} to which the data belongs, followed by at least one byte of data. */
     PIECE;
 
     boolean allows(int length) {
@@ -41,7 +41,7 @@ record Frame(Kind kind, boolean last, int length, long id) {
         case MESSAGE -> length == MESSAGE_BYTES;
         case LOADED -> length > MESSAGE_BYTES && length <= MESSAGE_BYTES + PIECE_BYTES;
         case TEXT -> length >= 0 && length <= PIECE_BYTES;
-        case PIECE -> length > Place.BYTES && length <= Place.BYTES + PIECE_BYTES;
+        case PIECE -> length > Region.BYTES && length <= Region.BYTES + PIECE_BYTES;
       };
     }
   }

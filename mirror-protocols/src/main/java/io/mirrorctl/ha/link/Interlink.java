@@ -5,11 +5,11 @@ import io.mirrorctl.core.env.Backoff;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
-import io.mirrorctl.net.ConnectionWatch;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
 import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.Quota;
 import io.mirrorctl.net.TlsStream;
 import java.io.Closeable;
@@ -46,27 +46,27 @@ import org.jspecify.annotations.Nullable;
 public final class Interlink implements Closeable {
   private static final System.Logger LOG = System.getLogger(Interlink.class.getName());
 
-  private static final Duration HANDSHAKE = Duration.ofSeconds(5);
+  private static final Duration HANDSHAKE_TIMEOUT = Duration.ofSeconds(5);
   private static final int CONNECT_MILLIS = 2_000;
 
   /**
    * The maximum number of incoming connections, from peers of any identity. Each peer must complete
    * the handshake in time.
    */
-  private static final int MOST_VISITORS = 16;
+  private static final int MAX_INCOMING_CONNECTIONS = 16;
 
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(100), Duration.ofSeconds(5));
 
-  private static final Duration GOODBYE = Duration.ofSeconds(1);
-  private static final Duration END = Duration.ofSeconds(4);
+  private static final Duration GOODBYE_TIMEOUT = Duration.ofSeconds(1);
+  private static final Duration STOP_TIMEOUT = Duration.ofSeconds(4);
 
   private final Env env;
   private final LinkTls tls;
   private final LinkView view;
   private final LinkListener listener;
-  private final Listener door;
-  private final ConnectionWatch watch;
-  private final Quota visitors = new Quota(MOST_VISITORS);
+  private final Listener acceptor;
+  private final ConnectionWatchdog watch;
+  private final Quota incomingConnections = new Quota(MAX_INCOMING_CONNECTIONS);
 
   /** All open sockets, which are closed on shutdown. */
   private final Set<Closeable> sockets = ConcurrentHashMap.newKeySet();
@@ -92,8 +92,8 @@ public final class Interlink implements Closeable {
     this.tls = tls;
     this.view = view;
     this.listener = listener;
-    this.door = door;
-    this.watch = new ConnectionWatch(env);
+    this.acceptor = door;
+    this.watch = new ConnectionWatchdog(env);
     this.status = new InterlinkStatus(false, env.wallClock().instant(), Optional.empty(), 0);
   }
 
@@ -110,9 +110,9 @@ public final class Interlink implements Closeable {
     Listener door = Listener.openAll(List.of(config.address()), List.of()).getFirst();
     var link = new Interlink(env, tls, view, listener, door);
     try {
-      link.work(link.watch);
-      link.work(() -> door.acceptAll("interlink", env, link::admit));
-      link.work(link::connectAgainAndAgain);
+      link.startThread(link.watch);
+      link.startThread(() -> door.acceptAll("interlink", env, link::admit));
+      link.startThread(link::connectLoop);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       link.close();
       throw new IOException("no threads for the interlink: " + e.getMessage(), e);
@@ -122,7 +122,7 @@ public final class Interlink implements Closeable {
 
   /** Returns the listen address, with the port that the system assigned. */
   public Endpoint.Tcp address() {
-    return (Endpoint.Tcp) door.address();
+    return (Endpoint.Tcp) acceptor.address();
   }
 
   public InterlinkStatus status() {
@@ -131,7 +131,7 @@ public final class Interlink implements Closeable {
 
   // ---- Threads
 
-  private void work(Runnable task) {
+  private void startThread(Runnable task) {
     count(1);
     boolean begun = false;
     try {
@@ -185,7 +185,7 @@ public final class Interlink implements Closeable {
 
   // ---- Connecting
 
-  private void connectAgainAndAgain() {
+  private void connectLoop() {
     Duration pause = BACKOFF.first();
     try {
       while (!closed) {
@@ -224,46 +224,48 @@ public final class Interlink implements Closeable {
       }
       return serve(socket, true, other);
     } catch (IOException e) {
-      note(other, "cannot connect to %s: %s".formatted(to, e.getMessage()));
+      recordFailure(other, "cannot connect to %s: %s".formatted(to, e.getMessage()));
       return false;
     }
   }
 
   private void admit(SocketChannel socket) throws IOException {
     Optional<LinkPeer> other = view.other();
-    if (other.isEmpty() || view.self().node() < other.get().node() || !visitors.tryTake()) {
+    if (other.isEmpty()
+        || view.self().node() < other.get().node()
+        || !incomingConnections.tryTake()) {
       LOG.log(
           Level.DEBUG,
           "interlink {0}: closed, no connection from another head is expected",
-          door.peer(socket));
+          acceptor.peer(socket));
       socket.close();
       return;
     }
     boolean begun = false;
     try {
-      work(() -> serveVisitor(socket, other.get()));
+      startThread(() -> serveIncoming(socket, other.get()));
       begun = true;
     } finally {
       if (!begun) {
-        visitors.give();
+        incomingConnections.give();
         socket.close();
       }
     }
   }
 
-  private void serveVisitor(SocketChannel socket, LinkPeer other) {
+  private void serveIncoming(SocketChannel socket, LinkPeer other) {
     try (socket) {
       boolean _ = serve(socket, false, other);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "interlink: {0}", e.toString());
     } finally {
-      visitors.give();
+      incomingConnections.give();
     }
   }
 
   /** Runs a connection until it ends. Returns whether the handshake succeeded. */
   private boolean serve(SocketChannel socket, boolean dialled, LinkPeer other) throws IOException {
-    var line = new Line(socket, env.ticker());
+    var line = new PeerSocket(socket, env.ticker());
     sockets.add(line);
     try (line) {
       if (closed) {
@@ -272,16 +274,16 @@ public final class Interlink implements Closeable {
       run(agree(line, dialled, other));
       return true;
     } catch (IOException e) {
-      note(other, e.getMessage() == null ? "closed by the other head" : e.getMessage());
+      recordFailure(other, e.getMessage() == null ? "closed by the other head" : e.getMessage());
       return false;
     } finally {
       sockets.remove(line);
     }
   }
 
-  private LinkSession agree(Line line, boolean dialled, LinkPeer other) throws IOException {
-    long until = env.ticker().read() + HANDSHAKE.toNanos();
-    ConnectionWatch.Watched limit =
+  private LinkSession agree(PeerSocket line, boolean dialled, LinkPeer other) throws IOException {
+    long until = env.ticker().read() + HANDSHAKE_TIMEOUT.toNanos();
+    ConnectionWatchdog.Watched limit =
         now -> {
           if (now - until > 0) {
             line.abort();
@@ -289,16 +291,16 @@ public final class Interlink implements Closeable {
         };
     watch.add(limit);
     try {
-      TlsStream transport = tls.shakeHands(line, dialled, other.name());
-      transport.widen(LinkQueue.WRITE_BYTES);
+      TlsStream transport = tls.handshake(line, dialled, other.name());
+      transport.enlargeBuffers(LinkQueue.WRITE_BYTES);
       ByteBuffer memory = ByteBuffer.allocate(LinkQueue.WRITE_BYTES);
-      var input = new Input(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
+      var input = new ConnectionInput(transport, memory.order(ByteOrder.LITTLE_ENDIAN));
       LinkTerms terms = view.terms();
       Moment before = Moment.now(env.ticker(), env.wallClock());
       boolean takesLoaded =
           new LinkHandshake(transport, input)
               .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
-      line.readPatiently(
+      line.setWaitBeforeRead(
           true); // The reader consumes all available data, so a second read would find nothing.
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
     } catch (
@@ -307,7 +309,7 @@ public final class Interlink implements Closeable {
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
       throw env.ticker().read() - until > 0
-          ? new IOException("no answer for %d s".formatted(HANDSHAKE.toSeconds()), e)
+          ? new IOException("no answer for %d s".formatted(HANDSHAKE_TIMEOUT.toSeconds()), e)
           : e;
     } finally {
       watch.remove(limit);
@@ -322,24 +324,24 @@ public final class Interlink implements Closeable {
       session.end("a newer connection has replaced it");
       return;
     }
-    ConnectionWatch.Watched right = _ -> endIfAnotherIsDue(session);
+    ConnectionWatchdog.Watched right = _ -> endIfPeerChanged(session);
     watch.add(session);
     watch.add(right);
     try {
-      tellStatus(true, Optional.empty());
+      updateStatus(true, Optional.empty());
       LOG.log(Level.INFO, "{0}: up", session);
       session.run();
     } finally {
       watch.remove(right);
       watch.remove(session);
-      tellStatus(false, Optional.of(session.reason()));
+      updateStatus(false, Optional.of(session.reason()));
       LOG.log(Level.INFO, "{0}: down, {1}", session, session.reason());
       leave(session);
     }
   }
 
   /** Ends the session if this head should now be connected to a different head. */
-  private void endIfAnotherIsDue(LinkSession session) {
+  private void endIfPeerChanged(LinkSession session) {
     view.other()
         .filter(other -> other.node() != session.peer().node())
         .ifPresent(other ->
@@ -385,7 +387,7 @@ public final class Interlink implements Closeable {
     }
   }
 
-  private synchronized void tellStatus(boolean up, Optional<String> trouble) {
+  private synchronized void updateStatus(boolean up, Optional<String> trouble) {
     status =
         new InterlinkStatus(
             up,
@@ -395,7 +397,7 @@ public final class Interlink implements Closeable {
   }
 
   /** Records why there is no connection. Each reason is logged once. */
-  private void note(LinkPeer other, String why) {
+  private void recordFailure(LinkPeer other, String why) {
     if (closed || status.up()) {
       LOG.log(Level.DEBUG, "interlink to {0}: {1}", other.name(), why);
       return;
@@ -403,7 +405,7 @@ public final class Interlink implements Closeable {
     if (!status.trouble().equals(Optional.of(why))) {
       LOG.log(Level.WARNING, "interlink to {0}: {1}", other.name(), why);
     }
-    tellStatus(false, Optional.of(why));
+    updateStatus(false, Optional.of(why));
   }
 
   /**
@@ -422,18 +424,18 @@ public final class Interlink implements Closeable {
     } finally {
       lock.unlock();
     }
-    door.close();
+    acceptor.close();
     if (last != null) {
       last.sayGoodbye();
     }
     try {
       // Wait for all threads except the connection watch.
-      boolean _ = await(() -> threads.get() <= 1, GOODBYE);
+      boolean _ = await(() -> threads.get() <= 1, GOODBYE_TIMEOUT);
       for (Closeable socket : sockets) {
         socket.close();
       }
       watch.stop();
-      if (!await(() -> threads.get() == 0, END)) {
+      if (!await(() -> threads.get() == 0, STOP_TIMEOUT)) {
         LOG.log(Level.ERROR, "interlink: its threads did not stop in time");
       }
     } catch (InterruptedException e) {

@@ -3,8 +3,8 @@ package io.mirrorctl.ha.link;
 import static com.google.common.base.Preconditions.checkArgument;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.ha.link.Loan.Access;
-import io.mirrorctl.ha.link.Loan.Place;
+import io.mirrorctl.ha.link.BufferLoan.Access;
+import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.net.ProtocolViolation;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -43,7 +43,7 @@ final class LentBuffers {
    *
    * @return the loan, or null if too many buffers are already lent
    */
-  @Nullable Loan lend(ByteBuffer memory, Access access) {
+  @Nullable BufferLoan lend(ByteBuffer memory, Access access) {
     checkArgument(memory.remaining() <= bytes, "%s bytes in one buffer", memory.remaining());
     Slot slot = free.poll();
     return slot == null ? null : slot.lend(memory.slice(), access);
@@ -55,7 +55,7 @@ final class LentBuffers {
    * @return false if the buffer is no longer lent
    * @throws ProtocolViolation if the buffer was never lent, or was not lent for this access
    */
-  boolean write(Place to, ByteBuffer data) throws ProtocolViolation {
+  boolean write(Region to, ByteBuffer data) throws ProtocolViolation {
     return slot(to).copy(to, Access.WRITE, data);
   }
 
@@ -63,7 +63,7 @@ final class LentBuffers {
    * Appends the bytes at a location in a lent buffer to another buffer. The result and the
    * exceptions are those of {@link #write}.
    */
-  boolean read(Place from, ByteBuffer into) throws ProtocolViolation {
+  boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);
   }
 
@@ -71,11 +71,11 @@ final class LentBuffers {
    * Validates a location that will be read later. The result and the exceptions are those of {@link
    * #write}.
    */
-  boolean isReadable(Place from) throws ProtocolViolation {
+  boolean isReadable(Region from) throws ProtocolViolation {
     return slot(from).holds(from, Access.READ);
   }
 
-  private Slot slot(Place place) throws ProtocolViolation {
+  private Slot slot(Region place) throws ProtocolViolation {
     if (place.buffer() < 0 || place.buffer() >= slots.length) {
       throw new ProtocolViolation("buffer %d, which does not exist".formatted(place.buffer()));
     }
@@ -98,14 +98,14 @@ final class LentBuffers {
       this.number = number;
     }
 
-    synchronized Loan lend(ByteBuffer newMemory, Access newAccess) {
+    synchronized BufferLoan lend(ByteBuffer newMemory, Access newAccess) {
       memory = newMemory;
       access = newAccess;
       use++;
-      var place = new Place(number, use, 0, newMemory.limit());
-      return new Loan() {
+      var place = new Region(number, use, 0, newMemory.limit());
+      return new BufferLoan() {
         @Override
-        public Place place() {
+        public Region place() {
           return place;
         }
 
@@ -123,7 +123,7 @@ final class LentBuffers {
       }
     }
 
-    synchronized boolean holds(Place place, Access wanted) throws ProtocolViolation {
+    synchronized boolean holds(Region place, Access wanted) throws ProtocolViolation {
       if (place.use() - use > 0) {
         throw new ProtocolViolation("%s, which was not lent yet".formatted(place));
       }
@@ -141,7 +141,7 @@ final class LentBuffers {
       return true;
     }
 
-    synchronized boolean copy(Place place, Access wanted, ByteBuffer data)
+    synchronized boolean copy(Region place, Access wanted, ByteBuffer data)
         throws ProtocolViolation {
       if (!holds(place, wanted)) {
         return false;

@@ -8,7 +8,7 @@ import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.Sets;
 import io.mirrorctl.ha.link.Frame.Kind;
 import io.mirrorctl.ha.link.LinkHandshake.Hello.Difference;
-import io.mirrorctl.net.Input;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.ByteArrayOutputStream;
@@ -30,8 +30,8 @@ import java.util.Optional;
  * <p>Threading: used by one thread.
  */
 final class LinkHandshake {
-  private static final int LONGEST_TEXT = 1 << 20;
-  private static final int MOST_SHOWN = 1000;
+  private static final int MAX_TEXT_BYTES = 1 << 20;
+  private static final int MAX_SHOWN_CHARS = 1000;
 
   /**
    * The READY payload that announces support for inline data. Heads of the first release send 0.
@@ -39,9 +39,9 @@ final class LinkHandshake {
   private static final int TAKES_LOADED = 1;
 
   private final Transport transport;
-  private final Input input;
+  private final ConnectionInput input;
 
-  LinkHandshake(Transport transport, Input input) {
+  LinkHandshake(Transport transport, ConnectionInput input) {
     this.transport = transport;
     this.input = input;
   }
@@ -57,37 +57,37 @@ final class LinkHandshake {
    */
   boolean agree(boolean dialled, Hello own, Hello expected) throws IOException {
     if (dialled) {
-      say(Kind.HELLO, own.encode());
+      sendText(Kind.HELLO, own.encode());
     }
-    Hello came = Hello.decode(hearText(Kind.HELLO));
+    Hello came = Hello.decode(readText(Kind.HELLO));
     if (!dialled) {
-      say(Kind.HELLO, own.encode());
+      sendText(Kind.HELLO, own.encode());
     }
-    Optional<Difference> difference = expected.from(came);
+    Optional<Difference> difference = expected.firstDifference(came);
     if (difference.isPresent()) {
-      say(Kind.REFUSED, difference.get().toString().getBytes(UTF_8));
-      hearOut();
+      sendText(Kind.REFUSED, difference.get().toString().getBytes(UTF_8));
+      drainReply();
       throw new IOException("the heads differ in " + difference.get());
     }
     ByteBuffer ready = buffer(Frame.MESSAGE_BYTES);
     Frame.message(Kind.READY, 0).write(ready);
     transport.write(ready.putInt(TAKES_LOADED).rewind());
-    return hearReady();
+    return readReady();
   }
 
   /**
    * Reads the other head's reply before closing. Closing earlier could prevent that head from
    * receiving the reason.
    */
-  private void hearOut() {
+  private void drainReply() {
     try {
-      boolean _ = hearReady();
+      boolean _ = readReady();
     } catch (IOException e) {
       // The content of the reply does not matter.
     }
   }
 
-  private boolean hearReady() throws IOException {
+  private boolean readReady() throws IOException {
     Frame frame = next();
     return switch (frame.kind()) {
       case READY -> {
@@ -97,10 +97,10 @@ final class LinkHandshake {
         yield takesLoaded;
       }
       case REFUSED -> {
-        String why = Hello.text(hearText(frame));
+        String why = Hello.text(readText(frame));
         throw new IOException(
             "the other head says that the heads differ in "
-                + why.substring(0, Math.min(why.length(), MOST_SHOWN))
+                + why.substring(0, Math.min(why.length(), MAX_SHOWN_CHARS))
                     .replaceAll("\\p{Cntrl}", "?"));
       }
       default -> throw new ProtocolViolation(frame.kind() + " instead of READY");
@@ -109,7 +109,7 @@ final class LinkHandshake {
 
   // ---- Texts, split into frames of the maximum length
 
-  private void say(Kind kind, byte[] text) throws IOException {
+  private void sendText(Kind kind, byte[] text) throws IOException {
     int at = 0;
     do {
       int length = Math.min(Frame.PIECE_BYTES, text.length - at);
@@ -124,15 +124,15 @@ final class LinkHandshake {
     return ByteBuffer.allocate(Frame.HEADER_BYTES + payload).order(ByteOrder.LITTLE_ENDIAN);
   }
 
-  private byte[] hearText(Kind kind) throws IOException {
+  private byte[] readText(Kind kind) throws IOException {
     Frame frame = next();
     if (frame.kind() != kind) {
       throw new ProtocolViolation("%s instead of %s".formatted(frame.kind(), kind));
     }
-    return hearText(frame);
+    return readText(frame);
   }
 
-  private byte[] hearText(Frame first) throws IOException {
+  private byte[] readText(Frame first) throws IOException {
     var text = new ByteArrayOutputStream();
     Frame frame = first;
     while (true) {
@@ -142,7 +142,7 @@ final class LinkHandshake {
       if (frame.last()) {
         return text.toByteArray();
       }
-      if (text.size() > LONGEST_TEXT || part.length == 0) {
+      if (text.size() > MAX_TEXT_BYTES || part.length == 0) {
         throw new ProtocolViolation("%s without an end".formatted(frame.kind()));
       }
       frame = next();
@@ -175,7 +175,7 @@ final class LinkHandshake {
      */
     private static final String VERSION = "2";
 
-    private static final int MOST_SHOWN = 300;
+    private static final int MAX_VALUE_CHARS = 300;
 
     /**
      * The first setting in which the heads differ.
@@ -224,7 +224,7 @@ final class LinkHandshake {
      * @return the first difference, looking at this hello's fields first and then at those of the
      *     received hello
      */
-    Optional<Difference> from(Hello came) {
+    Optional<Difference> firstDifference(Hello came) {
       return Sets.union(fields.keySet(), came.fields.keySet()).stream()
           .filter(name -> !Objects.equals(fields.get(name), came.fields.get(name)))
           .findFirst()
@@ -233,7 +233,7 @@ final class LinkHandshake {
 
     private String shown(String name) {
       String value = fields.getOrDefault(name, "none");
-      return value.length() > MOST_SHOWN ? value.substring(0, MOST_SHOWN) + "..." : value;
+      return value.length() > MAX_VALUE_CHARS ? value.substring(0, MAX_VALUE_CHARS) + "..." : value;
     }
 
     byte[] encode() {

@@ -1,10 +1,10 @@
 package io.mirrorctl.ha.link;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
-import io.mirrorctl.core.block.Burst;
+import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.ha.link.Frame.Kind;
-import io.mirrorctl.ha.link.Loan.Place;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
@@ -24,24 +24,24 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: safe to call from any thread; no method blocks.
  */
-final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
+final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   /** The maximum number of queued messages that this head has initiated. */
-  private static final int MOST_MESSAGES = 1024;
+  private static final int MAX_MESSAGES = 1024;
 
   /**
    * The maximum number of queued messages including replies, which are queued even beyond the first
    * limit. A well-behaved head never has this many replies outstanding.
    */
-  private static final int MOST_WITH_ANSWERS = 4 * MOST_MESSAGES;
+  private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
   /**
    * The maximum number of queued transfers, which covers all buffers that each of the two heads can
    * lend.
    */
-  private static final int MOST_SENDINGS = 2 * LinkSession.BUFFERS;
+  private static final int MAX_TRANSFERS = 2 * LinkSession.BUFFERS;
 
   /** The maximum number of data pieces behind which a message may have to wait. */
-  private static final int MOST_PIECES = 2;
+  private static final int MAX_PIECES = 2;
 
   private static final int ONE_MESSAGE = Frame.HEADER_BYTES + Frame.MESSAGE_BYTES;
 
@@ -49,13 +49,13 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    * The size at which nothing more is added to a write. It corresponds to about twenty requests of
    * 4 KiB.
    */
-  private static final int ENOUGH = 96 << 10;
+  private static final int WRITE_THRESHOLD_BYTES = 96 << 10;
 
   /**
    * The maximum size of a write. A write that the transport cannot accept without blocking occupies
    * a thread.
    */
-  static final int WRITE_BYTES = ENOUGH + Frame.LONGEST + ONE_MESSAGE;
+  static final int WRITE_BYTES = WRITE_THRESHOLD_BYTES + Frame.MAX_BYTES + ONE_MESSAGE;
 
   /**
    * The content of a message whose kind conveys all information. For {@link Kind#DONE}, it means
@@ -78,7 +78,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    * The transfers that are waiting for their turn. The queue's monitor also guards the next field.
    */
   @GuardedBy("itself")
-  private final Queue<Sending> sendings = new ArrayDeque<>();
+  private final Queue<Transfer> transfers = new ArrayDeque<>();
 
   @GuardedBy("sendings")
   private int pieces;
@@ -94,7 +94,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   LinkQueue(Transport transport, LentBuffers buffers, Executor patient, Consumer<String> end) {
     this.buffers = buffers;
     this.end = end;
-    this.outbox = new Outbox<>(transport, new Packed(), patient, this);
+    this.outbox = new Outbox<>(transport, new WriteBuffer(), patient, this);
     this.writing = outbox::sendWithoutWaiting;
   }
 
@@ -129,7 +129,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    *
    * @param content writes the content with relative puts; the rest of the message is zeroes
    */
-  LinkAnswer send(Kind kind, long id, Consumer<ByteBuffer> content) {
+  LinkResult send(Kind kind, long id, Consumer<ByteBuffer> content) {
     return send(new Message(encode(kind, id, content), null, messages::decrementAndGet));
   }
 
@@ -140,7 +140,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    * @param whenGone the completion callback, which is called only if the message was queued and
    *     must not block
    */
-  LinkAnswer send(
+  LinkResult send(
       Kind kind, long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
     ByteBuffer message = encode(kind, id, data.remaining(), content);
     return send(
@@ -153,15 +153,15 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
             }));
   }
 
-  private LinkAnswer send(Message message) {
+  private LinkResult send(Message message) {
     if (closed) {
-      return LinkAnswer.DISCONNECTED;
+      return LinkResult.DISCONNECTED;
     }
-    if (messages.get() >= MOST_MESSAGES) {
-      return LinkAnswer.BUSY;
+    if (messages.get() >= MAX_MESSAGES) {
+      return LinkResult.BUSY;
     }
     add(message);
-    return LinkAnswer.SUCCESS;
+    return LinkResult.SUCCESS;
   }
 
   /**
@@ -170,7 +170,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    * @throws ProtocolViolation if the other head keeps sending requests without reading the replies
    */
   void answer(Kind kind, long id, Consumer<ByteBuffer> content) throws ProtocolViolation {
-    if (messages.get() >= MOST_WITH_ANSWERS) {
+    if (messages.get() >= MAX_MESSAGES_WITH_REPLIES) {
       throw new ProtocolViolation(
           "the other head is not reading replies; %d are queued".formatted(messages.get()));
     }
@@ -182,7 +182,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   private void add(Message message) {
     messages.incrementAndGet();
     outbox.add(message);
-    Burst.afterwards(writing);
+    CompletionBurst.afterwards(writing);
   }
 
   static ByteBuffer encode(Kind kind, long id, Consumer<ByteBuffer> content) {
@@ -205,40 +205,40 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
    * @param kind {@link Kind#PUSH} or {@link Kind#PULLED}
    * @param behind an encoded message that immediately follows the data, or null for none
    */
-  boolean send(Kind kind, long id, Place from, Place to, @Nullable ByteBuffer behind) {
-    synchronized (sendings) {
-      if (sendings.size() >= MOST_SENDINGS) {
+  boolean send(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer behind) {
+    synchronized (transfers) {
+      if (transfers.size() >= MAX_TRANSFERS) {
         return false;
       }
-      sendings.add(new Sending(kind, id, from, to, behind));
+      transfers.add(new Transfer(kind, id, from, to, behind));
     }
     sendPieces();
     return true;
   }
 
   private void sendPieces() {
-    synchronized (sendings) {
-      while (pieces < MOST_PIECES && !sendings.isEmpty() && !closed) {
+    synchronized (transfers) {
+      while (pieces < MAX_PIECES && !transfers.isEmpty() && !closed) {
         pieces++;
-        outbox.add(sendings.remove());
+        outbox.add(transfers.remove());
       }
     }
-    Burst.afterwards(writing);
+    CompletionBurst.afterwards(writing);
   }
 
   /**
    * A transfer in progress from a buffer that this head has lent to a buffer that the other head
    * has lent.
    */
-  private final class Sending implements Parcel {
+  private final class Transfer implements Parcel {
     private final Kind kind;
     private final long id;
-    private final Place from;
-    private final Place to;
+    private final Region from;
+    private final Region to;
     private final @Nullable ByteBuffer behind;
     private int sent;
 
-    Sending(Kind kind, long id, Place from, Place to, @Nullable ByteBuffer behind) {
+    Transfer(Kind kind, long id, Region from, Region to, @Nullable ByteBuffer behind) {
       this.kind = kind;
       this.id = id;
       this.from = from;
@@ -252,7 +252,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
       int length = Math.min(Frame.PIECE_BYTES, from.length() - sent);
       boolean last = sent + length == from.length();
       int begin = out.position();
-      new Frame(kind, last, Place.BYTES + length, id).write(out);
+      new Frame(kind, last, Region.BYTES + length, id).write(out);
       to.part(sent, length).write(out);
       if (!isCopied(from.part(sent, length), out)) {
         out.position(begin);
@@ -266,7 +266,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
       }
     }
 
-    private boolean isCopied(Place from, ByteBuffer out) {
+    private boolean isCopied(Region from, ByteBuffer out) {
       try {
         return buffers.read(from, out);
       } catch (ProtocolViolation e) {
@@ -277,10 +277,10 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
     @Override
     public void gone() {
-      synchronized (sendings) {
+      synchronized (transfers) {
         pieces--;
         if (sent < from.length()) {
-          sendings.add(this);
+          transfers.add(this);
         }
       }
       sendPieces();
@@ -320,7 +320,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
   }
 
   /** The data that is sent in one write. */
-  private static final class Packed implements Outbox.Packing<Parcel> {
+  private static final class WriteBuffer implements Outbox.BatchEncoder<Parcel> {
     private final ByteBuffer out = ByteBuffer.allocate(WRITE_BYTES).order(ByteOrder.LITTLE_ENDIAN);
 
     private final ByteBuffer[] outs = {out};
@@ -328,7 +328,7 @@ final class LinkQueue implements Outbox.Fate<LinkQueue.Parcel> {
 
     @Override
     public boolean hasRoom() {
-      return out.position() < ENOUGH;
+      return out.position() < WRITE_THRESHOLD_BYTES;
     }
 
     @Override

@@ -1,8 +1,8 @@
 package io.mirrorctl.ha.link;
 
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.Burst;
-import io.mirrorctl.core.block.Submissions;
+import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.env.Env;
 import java.util.ArrayList;
 import java.util.List;
@@ -17,10 +17,11 @@ import org.jspecify.annotations.Nullable;
  * other thread has to be woken for them. It does not wait for their completions, because
  * measurements showed that this costs more system calls than it saves.
  *
- * <p>A disk may block the submitting thread. In that case {@link #look} starts another thread that
- * continues reading, so that pings are still answered.
+ * <p>A disk may block the submitting thread. In that case {@link #replaceIfBlocked} starts another
+ * thread that continues reading, so that pings are still answered.
  *
- * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link #look}.
+ * <p>Threading: safe to call from any thread, but only one thread at a time may call {@link
+ * #replaceIfBlocked}.
  */
 final class LinkReader {
   /**
@@ -57,7 +58,7 @@ final class LinkReader {
   private final AtomicReference<@Nullable List<Consumer<Batch>>> submitting =
       new AtomicReference<>();
 
-  /** The submission that was in progress at the previous call of {@link #look}. */
+  /** The submission that was in progress at the previous call of {@link #replaceIfBlocked}. */
   private @Nullable List<Consumer<Batch>> lastSeen;
 
   /** The number of replaced reader threads that a disk is still blocking. */
@@ -97,7 +98,7 @@ final class LinkReader {
   private void read() {
     reading = Thread.currentThread();
     try {
-      Burst.of(source::read);
+      CompletionBurst.of(source::read);
     } finally {
       reading = null;
     }
@@ -124,7 +125,7 @@ final class LinkReader {
    */
   private void submit(List<Consumer<Batch>> together) {
     try {
-      Batch batch = Submissions.ofThreadThatMayWait();
+      Batch batch = AioEngine.ofThreadThatMayWait();
       try {
         for (Consumer<Batch> start : together) {
           if (!batch.hasRoom()) {
@@ -144,7 +145,7 @@ final class LinkReader {
    * Starts another reader thread if the reader is still in the same submit as at the previous call.
    */
   @SuppressWarnings("ReferenceEquality") // A busy reader is submitting a different list each time.
-  void look() {
+  void replaceIfBlocked() {
     List<Consumer<Batch>> now = submitting.get();
     if (now != null && now == lastSeen) {
       try {

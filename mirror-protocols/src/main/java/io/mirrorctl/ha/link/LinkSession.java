@@ -8,11 +8,11 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.ha.link.BufferLoan.Access;
+import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.ha.link.Frame.Kind;
-import io.mirrorctl.ha.link.Loan.Access;
-import io.mirrorctl.ha.link.Loan.Place;
-import io.mirrorctl.net.ConnectionWatch;
-import io.mirrorctl.net.Input;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -36,7 +36,7 @@ import org.jspecify.annotations.Nullable;
  * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and
  * calls the listener and the completions.
  */
-public final class LinkSession implements ConnectionWatch.Watched {
+public final class LinkSession implements ConnectionWatchdog.Watched {
   private static final System.Logger LOG = System.getLogger(LinkSession.class.getName());
 
   /** The number of buffers that each head can lend to the other at a time. */
@@ -47,7 +47,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
 
   /**
    * A callback that is called once with the outcome of a transfer that started with {@link
-   * LinkAnswer#WAIT}.
+   * LinkResult#WAIT}.
    */
   @FunctionalInterface
   public interface Completion {
@@ -56,19 +56,19 @@ public final class LinkSession implements ConnectionWatch.Watched {
      *
      * @param how SUCCESS, ERROR or DISCONNECTED
      */
-    void ended(LinkAnswer how);
+    void ended(LinkResult how);
   }
 
   private final Env env;
   private final Transport transport;
-  private final Input input;
+  private final ConnectionInput input;
   private final LinkPeer peer;
   private final LinkListener listener;
   private final PingTimes pings;
   private final LentBuffers buffers = new LentBuffers(BUFFERS, BUFFER_BYTES);
   private final LinkQueue queue;
   private final LinkReader reader;
-  private final boolean takesLoaded;
+  private final boolean acceptsInline;
 
   private final AtomicReference<@Nullable String> reason = new AtomicReference<>();
 
@@ -76,13 +76,13 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private final CountDownLatch down = new CountDownLatch(1);
 
   /** The number of the last ping that was received. */
-  private volatile long heard;
+  private volatile long lastReceivedPing;
 
   /**
    * The transfers that this head has started. The map's monitor also guards the next two fields.
    */
   @GuardedBy("itself")
-  private final Map<Long, Begun> pending = new LinkedHashMap<>();
+  private final Map<Long, PendingTransfer> pending = new LinkedHashMap<>();
 
   @GuardedBy("pending")
   private long lastId;
@@ -100,7 +100,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   LinkSession(
       Env env,
       Transport transport,
-      Input input,
+      ConnectionInput input,
       LinkPeer peer,
       LinkListener listener,
       Moment agreed,
@@ -111,20 +111,20 @@ public final class LinkSession implements ConnectionWatch.Watched {
     this.peer = peer;
     this.listener = listener;
     this.pings = new PingTimes(agreed);
-    this.takesLoaded = takesLoaded;
+    this.acceptsInline = takesLoaded;
     this.queue = new LinkQueue(transport, buffers, env::ioWhenPossible, this::end);
     this.reader = new LinkReader(env, new Frames());
   }
 
   /** A transfer that this head has started. */
-  private static final class Begun {
-    private final Loan memory;
+  private static final class PendingTransfer {
+    private final BufferLoan memory;
     private final Completion completion;
 
     /** The number of bytes that have not arrived yet, or 0 if this head is the sender. */
     private int missing;
 
-    Begun(Loan memory, int missing, Completion completion) {
+    PendingTransfer(BufferLoan memory, int missing, Completion completion) {
       this.memory = memory;
       this.missing = missing;
       this.completion = completion;
@@ -145,27 +145,27 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * @param content writes up to 256 bytes with relative puts, in little-endian order
    * @return SUCCESS, BUSY or DISCONNECTED
    */
-  public LinkAnswer send(long id, Consumer<ByteBuffer> content) {
+  public LinkResult send(long id, Consumer<ByteBuffer> content) {
     return queue.send(Kind.COMMAND, id, content);
   }
 
   /**
-   * Returns whether data of this size can be sent with {@link #sendLoaded}. Otherwise it must be
+   * Returns whether data of this size can be sent with {@link #sendInline}. Otherwise it must be
    * transferred through {@link #lend}.
    */
-  public boolean takesLoaded(int bytes) {
-    return takesLoaded && bytes <= Frame.PIECE_BYTES;
+  public boolean acceptsInline(int bytes) {
+    return acceptsInline && bytes <= Frame.PIECE_BYTES;
   }
 
   /**
-   * Sends a message followed by inline data, whose size {@link #takesLoaded} must have allowed.
+   * Sends a message followed by inline data, whose size {@link #acceptsInline} must have allowed.
    *
    * @param data the buffer whose remaining bytes are sent; it belongs to the link until completion
    *     is reported or the link is down
    * @param whenGone called once if this method returns SUCCESS; must not block
    * @return the same results as {@link #send}
    */
-  public LinkAnswer sendLoaded(
+  public LinkResult sendInline(
       long id, Consumer<ByteBuffer> content, ByteBuffer data, Runnable whenGone) {
     return queue.send(Kind.LOADED_COMMAND, id, content, data, whenGone);
   }
@@ -174,7 +174,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * Returns the inline data that follows a received message. The buffer has no remaining bytes if
    * there is no such data.
    */
-  public static ByteBuffer dataBehind(ByteBuffer message) {
+  public static ByteBuffer inlineData(ByteBuffer message) {
     return message.duplicate().position(Frame.MESSAGE_BYTES);
   }
 
@@ -184,7 +184,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
    *
    * @return the loan, or null if too many buffers are lent
    */
-  public @Nullable Loan lend(ByteBuffer memory, Access access) {
+  public @Nullable BufferLoan lend(ByteBuffer memory, Access access) {
     return buffers.lend(memory, access);
   }
 
@@ -194,7 +194,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * @param data belongs to the link until the completion is called
    * @return WAIT, or the reason why the data is not sent
    */
-  public LinkAnswer push(ByteBuffer data, Place to, Completion completion) {
+  public LinkResult push(ByteBuffer data, Region to, Completion completion) {
     return push(data, to, null, completion);
   }
 
@@ -205,20 +205,20 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * @param id the ID of the message; this parameter and the content are as for {@link #send}
    * @return WAIT, or the reason why neither the data nor the message is sent
    */
-  public LinkAnswer push(
-      ByteBuffer data, Place to, long id, Consumer<ByteBuffer> content, Completion completion) {
+  public LinkResult push(
+      ByteBuffer data, Region to, long id, Consumer<ByteBuffer> content, Completion completion) {
     return push(data, to, LinkQueue.encode(Kind.COMMAND, id, content), completion);
   }
 
-  private LinkAnswer push(
-      ByteBuffer data, Place to, @Nullable ByteBuffer behind, Completion completion) {
+  private LinkResult push(
+      ByteBuffer data, Region to, @Nullable ByteBuffer behind, Completion completion) {
     return begin(
         data,
         Access.READ,
         to,
         completion,
         (id, here) ->
-            queue.send(Kind.PUSH, id, here, to, behind) ? LinkAnswer.SUCCESS : LinkAnswer.BUSY);
+            queue.send(Kind.PUSH, id, here, to, behind) ? LinkResult.SUCCESS : LinkResult.BUSY);
   }
 
   /**
@@ -227,7 +227,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * @param into belongs to the link until the completion is called
    * @return WAIT, or the reason why the data is not requested
    */
-  public LinkAnswer pull(Place from, ByteBuffer into, Completion completion) {
+  public LinkResult pull(Region from, ByteBuffer into, Completion completion) {
     return begin(
         into,
         Access.WRITE,
@@ -244,46 +244,46 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   private interface Start {
-    LinkAnswer of(long id, Place here);
+    LinkResult of(long id, Region here);
   }
 
-  private LinkAnswer begin(
-      ByteBuffer data, Access access, Place there, Completion completion, Start start) {
+  private LinkResult begin(
+      ByteBuffer data, Access access, Region there, Completion completion, Start start) {
     if (!data.hasRemaining()
         || data.remaining() > BUFFER_BYTES
         || data.remaining() != there.length()) {
-      return LinkAnswer.INVALID;
+      return LinkResult.INVALID;
     }
-    Loan memory = buffers.lend(data, access);
+    BufferLoan memory = buffers.lend(data, access);
     if (memory == null) {
-      return LinkAnswer.BUSY;
+      return LinkResult.BUSY;
     }
     long id;
     synchronized (pending) {
       if (over) {
         memory.end();
-        return LinkAnswer.DISCONNECTED;
+        return LinkResult.DISCONNECTED;
       }
       id = ++lastId;
       int missing = access == Access.WRITE ? there.length() : 0;
-      pending.put(id, new Begun(memory, missing, completion));
+      pending.put(id, new PendingTransfer(memory, missing, completion));
     }
-    boolean isBusy = start.of(id, memory.place()) == LinkAnswer.BUSY;
+    boolean isBusy = start.of(id, memory.place()) == LinkResult.BUSY;
     if (isBusy && remove(id) != null) {
       memory.end();
-      return LinkAnswer.BUSY;
+      return LinkResult.BUSY;
     }
     // This holds even if the link goes down now, because the completion reports that.
-    return LinkAnswer.WAIT;
+    return LinkResult.WAIT;
   }
 
-  private @Nullable Begun begun(long id) {
+  private @Nullable PendingTransfer begun(long id) {
     synchronized (pending) {
       return pending.get(id);
     }
   }
 
-  private @Nullable Begun remove(long id) {
+  private @Nullable PendingTransfer remove(long id) {
     synchronized (pending) {
       return pending.remove(id);
     }
@@ -295,13 +295,13 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * Returns the number of the last ping received from the other head. When it is sent back in a
    * later message, it gives an upper bound on that message's age; see {@link #nanosSince}.
    */
-  public long heard() {
-    return heard;
+  public long lastReceivedPing() {
+    return lastReceivedPing;
   }
 
   /**
    * Returns an upper bound on the age of any action that the other head took after it had {@link
-   * #heard received} the given ping.
+   * #lastReceivedPing received} the given ping.
    *
    * @return the age in nanoseconds, or {@link Long#MAX_VALUE} if it is unknown
    */
@@ -318,8 +318,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * respond.
    */
   @Override
-  public void look(long ticks) { // The ticks are not used, because the wall clock matters too.
-    reader.look();
+  public void check(long ticks) { // The ticks are not used, because the wall clock matters too.
+    reader.replaceIfBlocked();
     Moment now = now();
     if (pings.isSilent(now)) {
       end("no answer for 2 s");
@@ -367,10 +367,10 @@ public final class LinkSession implements ConnectionWatch.Watched {
       Uninterruptibles.awaitUninterruptibly(down);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       end("no thread is available for the connection: " + e.getMessage());
-      tellDown();
+      notifyDown();
     } catch (RuntimeException | Error e) {
       fail(e);
-      tellDown();
+      notifyDown();
     }
   }
 
@@ -390,14 +390,14 @@ public final class LinkSession implements ConnectionWatch.Watched {
     reader.begin(start);
   }
 
-  private void tellDown() {
-    List<Begun> rest;
+  private void notifyDown() {
+    List<PendingTransfer> rest;
     synchronized (pending) {
       over = true;
       rest = ImmutableList.copyOf(pending.values());
       pending.clear();
     }
-    rest.forEach(one -> tell(one, LinkAnswer.DISCONNECTED));
+    rest.forEach(one -> complete(one, LinkResult.DISCONNECTED));
     try {
       listener.down(this, reason());
     } catch (RuntimeException | Error e) {
@@ -405,7 +405,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     }
   }
 
-  private void tell(Begun one, LinkAnswer how) {
+  private void complete(PendingTransfer one, LinkResult how) {
     one.memory.end();
     try {
       one.completion.ended(how);
@@ -448,7 +448,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
     @Override
     public void over() {
       end("closed");
-      tellDown();
+      notifyDown();
       down.countDown();
     }
   }
@@ -468,7 +468,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   private void take(Frame frame, ByteBuffer payload) throws ProtocolViolation {
     switch (frame.kind()) {
       case PING -> {
-        heard = frame.id();
+        lastReceivedPing = frame.id();
         queue.answer(Kind.PONG, frame.id(), LinkQueue.NOTHING);
       }
       case PONG -> pings.answered(frame.id());
@@ -481,16 +481,16 @@ public final class LinkSession implements ConnectionWatch.Watched {
           queue.answer(Kind.DONE, frame.id(), lent ? LinkQueue.NOTHING : LinkQueue.FAILED);
         }
       }
-      case PULL -> pulled(frame.id(), Place.read(payload), Place.read(payload));
+      case PULL -> pulled(frame.id(), Region.read(payload), Region.read(payload));
       case PULLED -> takePulled(frame, payload);
       case DONE -> {
         boolean good = payload.getInt() == 0;
-        Begun one = begun(frame.id());
+        PendingTransfer one = begun(frame.id());
         if (one == null || (good && one.missing > 0)) {
           throw new ProtocolViolation("received the completion of a transfer that has not ended");
         }
         boolean _ = remove(frame.id()) != null;
-        tell(one, good ? LinkAnswer.SUCCESS : LinkAnswer.ERROR);
+        complete(one, good ? LinkResult.SUCCESS : LinkResult.ERROR);
       }
       case HELLO, READY, REFUSED ->
           throw new ProtocolViolation(frame.kind() + " in the middle of a connection");
@@ -501,7 +501,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
    * Copies a piece to its destination. Returns false if the destination buffer is no longer lent.
    */
   private boolean put(ByteBuffer piece) throws ProtocolViolation {
-    Place to = Place.read(piece);
+    Region to = Region.read(piece);
     if (to.length() != piece.remaining()) {
       throw new ProtocolViolation("%d bytes for %s".formatted(piece.remaining(), to));
     }
@@ -509,7 +509,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   /** Handles the other head's request for data. */
-  private void pulled(long id, Place from, Place to) throws ProtocolViolation {
+  private void pulled(long id, Region from, Region to) throws ProtocolViolation {
     if (from.length() != to.length()) {
       throw new ProtocolViolation(
           "the lengths of the source %s and the destination %s differ".formatted(from, to));
@@ -522,8 +522,8 @@ public final class LinkSession implements ConnectionWatch.Watched {
   }
 
   private void takePulled(Frame frame, ByteBuffer payload) throws ProtocolViolation {
-    int length = payload.remaining() - Place.BYTES;
-    Begun one = begun(frame.id());
+    int length = payload.remaining() - Region.BYTES;
+    PendingTransfer one = begun(frame.id());
     if (one == null || !put(payload)) {
       throw new ProtocolViolation("received data that was not requested");
     }
@@ -533,7 +533,7 @@ public final class LinkSession implements ConnectionWatch.Watched {
         throw new ProtocolViolation("a transfer that ends %d bytes short".formatted(one.missing));
       }
       boolean _ = remove(frame.id()) != null;
-      tell(one, LinkAnswer.SUCCESS);
+      complete(one, LinkResult.SUCCESS);
     }
   }
 

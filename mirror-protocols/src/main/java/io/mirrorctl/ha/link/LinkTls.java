@@ -2,7 +2,7 @@ package io.mirrorctl.ha.link;
 
 import com.google.common.base.Throwables;
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
 import java.io.IOException;
@@ -58,7 +58,7 @@ record LinkTls(LinkConfig files) {
    * @throws IOException if the peer or its certificate is not acceptable; the message gives the
    *     reason
    */
-  TlsStream shakeHands(Line line, boolean dialled, String node) throws IOException {
+  TlsStream handshake(PeerSocket line, boolean dialled, String node) throws IOException {
     SSLContext context = context();
     SSLEngine engine = context.createSSLEngine();
     engine.setUseClientMode(dialled);
@@ -73,8 +73,8 @@ record LinkTls(LinkConfig files) {
           dialled ? TlsStream.connect(line, engine) : TlsStream.accept(line, context, engine);
       certificate = engine.getSession().getPeerCertificates()[0];
     } catch (SSLException e) {
-      if (!isTold(e)) {
-        hearOut(line);
+      if (!isPeerAlert(e)) {
+        drainUntilClosed(line);
       }
       throw new IOException(explain(e), e);
     }
@@ -87,7 +87,7 @@ record LinkTls(LinkConfig files) {
   }
 
   /** Returns whether the other side detected the failure and sent an alert. */
-  private static boolean isTold(SSLException e) {
+  private static boolean isPeerAlert(SSLException e) {
     return String.valueOf(e.getMessage()).contains("Received fatal alert");
   }
 
@@ -95,7 +95,7 @@ record LinkTls(LinkConfig files) {
    * Reads until the other head closes the connection. Closing first could prevent that head from
    * receiving the reason.
    */
-  private static void hearOut(Line line) {
+  private static void drainUntilClosed(PeerSocket line) {
     ByteBuffer rest = ByteBuffer.allocate(1 << 12);
     try {
       while (line.read(rest.clear()) >= 0) {}
@@ -133,7 +133,7 @@ record LinkTls(LinkConfig files) {
     if (String.valueOf(e.getMessage()).contains("protocol_version")) {
       return "it does not speak TLS 1.3 (%s)".formatted(e.getMessage());
     }
-    return isTold(e)
+    return isPeerAlert(e)
         ? "it does not accept this head's certificate (%s); see its log".formatted(e.getMessage())
         : "TLS fails: " + e.getMessage();
   }

@@ -12,10 +12,10 @@ import java.util.concurrent.TimeUnit;
  * <p>Threading: safe to call from any thread.
  */
 final class PingTimes {
-  private static final long EVERY = TimeUnit.MILLISECONDS.toNanos(500);
+  private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
   /** The link is considered down this long after the last answered ping was sent. */
-  private static final long SILENCE = TimeUnit.SECONDS.toNanos(2);
+  private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
    * The number of send times that are kept. It exceeds the number of pings that can be in flight,
@@ -43,7 +43,7 @@ final class PingTimes {
 
   /** Returns whether the next ping is due. */
   synchronized boolean isDue(Moment now) {
-    return now.nanos() - sentAt(last).nanos() >= EVERY;
+    return now.nanos() - sentAt(last).nanos() >= INTERVAL_NANOS;
   }
 
   /**
@@ -67,7 +67,7 @@ final class PingTimes {
 
   /** Returns whether the other head has been silent for too long. */
   synchronized boolean isSilent(Moment now) {
-    return last - answered >= KEPT || now.nanos() - sentAt(answered).nanos() > SILENCE;
+    return last - answered >= KEPT || now.nanos() - sentAt(answered).nanos() > TIMEOUT_NANOS;
   }
 
   /**

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
-import io.mirrorctl.core.block.Burst;
+import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -50,7 +50,7 @@ final class ClientConnection implements ReplyReader.Requests {
   private static final int READER_ROUNDS = 64;
 
   private final ClientSocket socket;
-  private final Optional<HostWatch> host;
+  private final Optional<HostLivenessMonitor> host;
   private final UnflushedWrites unflushed;
   private volatile Duration requestTimeout;
   private final Env env;
@@ -78,16 +78,16 @@ final class ClientConnection implements ReplyReader.Requests {
   private volatile boolean answeredAny;
 
   /** The cookie to send with the disconnect request. */
-  private volatile long goodbye;
+  private volatile long disconnectCookie;
 
   /** The time at which the reader thread last checked for overdue replies. */
   private long checkedNanos;
 
   /** Whether any data has arrived since the last timeout check. */
-  private boolean heard;
+  private boolean receivedSinceCheck;
 
   /** The time of the last timeout check that found that data had arrived. */
-  private long heardNanos;
+  private long lastReceivedNanos;
 
   /** See {@link #timeLeft}. */
   private volatile Duration timeLeft = Duration.ZERO;
@@ -105,7 +105,8 @@ final class ClientConnection implements ReplyReader.Requests {
       ClientSession.Setup setup,
       Consumer<ClientConnection> whenEnded) {
     this.socket = socket;
-    this.host = export.toleratesResets() ? Optional.of(new HostWatch(socket)) : Optional.empty();
+    this.host =
+        export.toleratesResets() ? Optional.of(new HostLivenessMonitor(socket)) : Optional.empty();
     this.unflushed = setup.unflushed();
     this.requestTimeout = setup.config().requestTimeout();
     this.env = setup.env();
@@ -113,13 +114,13 @@ final class ClientConnection implements ReplyReader.Requests {
     this.whenEnded = whenEnded;
     this.replies = new ReplyReader(export, this);
     this.requests = new ConnectionRequests(env.ticker(), socket::wakeup);
-    this.heardNanos = env.ticker().read();
+    this.lastReceivedNanos = env.ticker().read();
   }
 
   // ---- for the owner -----------------------------------------------------------------------
 
   /** Changes the request timeout, also for requests in flight. */
-  void answerWithin(Duration limit) {
+  void setRequestTimeout(Duration limit) {
     requestTimeout = limit;
   }
 
@@ -190,7 +191,7 @@ final class ClientConnection implements ReplyReader.Requests {
    * @param cookie the cookie to send with the disconnect request
    */
   void finish(long cookie) {
-    goodbye = cookie;
+    disconnectCookie = cookie;
     requests.finish();
     socket.wakeup();
   }
@@ -199,7 +200,7 @@ final class ClientConnection implements ReplyReader.Requests {
    * Ends the connection as soon as possible, and records the reason unless one is already recorded.
    * Requests submitted from now on are not sent.
    */
-  void breakOff(IOException why) {
+  void abort(IOException why) {
     reason.compareAndSet(null, why);
     requests.end();
     socket.wakeup();
@@ -241,7 +242,7 @@ final class ClientConnection implements ReplyReader.Requests {
       } finally {
         sendLock.unlock();
       }
-      requests.tellForbidden();
+      requests.completeForbidden();
     }
   }
 
@@ -254,13 +255,13 @@ final class ClientConnection implements ReplyReader.Requests {
         socket.wantWrite(true);
       }
     } catch (IOException e) {
-      breakOff(e);
+      abort(e);
     } catch (RuntimeException | Error e) {
-      breakOff(new IOException("sending failed unexpectedly: " + e, e));
+      abort(new IOException("sending failed unexpectedly: " + e, e));
     }
   }
 
-  private void sendOn() throws IOException {
+  private void resumeSending() throws IOException {
     sendLock.lock();
     try {
       blocked = false;
@@ -269,7 +270,7 @@ final class ClientConnection implements ReplyReader.Requests {
     } finally {
       sendLock.unlock();
     }
-    requests.tellForbidden();
+    requests.completeForbidden();
   }
 
   // ---- the reader thread -------------------------------------------------------------------
@@ -282,9 +283,9 @@ final class ClientConnection implements ReplyReader.Requests {
     try {
       serve();
     } catch (IOException e) {
-      breakOff(e);
+      abort(e);
     } catch (RuntimeException | Error e) {
-      breakOff(new IOException("reading failed unexpectedly: " + e, e));
+      abort(new IOException("reading failed unexpectedly: " + e, e));
     } finally {
       try {
         end();
@@ -297,15 +298,15 @@ final class ClientConnection implements ReplyReader.Requests {
 
   private void serve() throws IOException {
     // Bytes of the first replies may have arrived with the end of the TLS handshake.
-    boolean more = socket.holdsBytesBack();
+    boolean more = socket.mayHaveBufferedInput();
     boolean quiet = false;
     while (reason.get() == null) {
-      int ready = more ? socket.poll() : socket.await(patience(quiet));
+      int ready = more ? socket.poll() : socket.await(selectTimeoutMillis(quiet));
       // No code should interrupt this thread. Clear the flag, because the selector would otherwise
       // stop blocking.
       var _ = Thread.interrupted();
       if ((ready & SelectionKey.OP_WRITE) != 0) {
-        sendOn();
+        resumeSending();
       }
       if (more || ready != 0) {
         more = receive();
@@ -320,8 +321,8 @@ final class ClientConnection implements ReplyReader.Requests {
   }
 
   /** Returns how long to wait for the socket in milliseconds, or zero to wait until it is ready. */
-  private long patience(boolean quiet) {
-    return quiet && requests.readerMayDoze() ? 0 : tickMillis();
+  private long selectTimeoutMillis(boolean quiet) {
+    return quiet && requests.readerMaySleep() ? 0 : tickMillis();
   }
 
   /** Returns the interval between checks for overdue replies. */
@@ -341,9 +342,9 @@ final class ClientConnection implements ReplyReader.Requests {
       if (n == 0) {
         return false;
       }
-      heard = true;
-      boolean drained = into.hasRemaining() && !socket.holdsBytesBack();
-      Burst.of(() -> take(direct));
+      receivedSinceCheck = true;
+      boolean drained = into.hasRemaining() && !socket.mayHaveBufferedInput();
+      CompletionBurst.of(() -> take(direct));
       if (drained || reason.get() != null) {
         return false;
       }
@@ -361,7 +362,7 @@ final class ClientConnection implements ReplyReader.Requests {
       replies.consume(received);
       received.compact();
     } catch (IOException e) {
-      breakOff(e);
+      abort(e);
     }
   }
 
@@ -372,7 +373,7 @@ final class ClientConnection implements ReplyReader.Requests {
 
   @Override
   public void answered(long cookie, NbdRequest request) throws IOException {
-    checkWhollySent(request);
+    checkFullySent(request);
     answeredAny = true;
     boolean over = request.answered(unflushed);
     requests.answered(cookie, request, over);
@@ -385,7 +386,7 @@ final class ClientConnection implements ReplyReader.Requests {
    * Rejects a reply to a request that is still being sent, because the caller may reuse the buffer
    * as soon as the request completes.
    */
-  private void checkWhollySent(NbdRequest request) throws ProtocolViolation {
+  private void checkFullySent(NbdRequest request) throws ProtocolViolation {
     if (stream.sending() != request) {
       return;
     }
@@ -406,15 +407,15 @@ final class ClientConnection implements ReplyReader.Requests {
       return;
     }
     checkedNanos = now;
-    if (heard) {
-      heard = false;
-      heardNanos = now;
+    if (receivedSinceCheck) {
+      receivedSinceCheck = false;
+      lastReceivedNanos = now;
     }
     long waiting = now - requests.oldestNanos(now);
-    long silent = Math.min(waiting, now - heardNanos);
+    long silent = Math.min(waiting, now - lastReceivedNanos);
     if (host.isPresent()) {
-      boolean isGone = host.get().isGone(silent);
-      long left = host.get().isAsking() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
+      boolean isGone = host.get().isUnreachable(silent);
+      long left = host.get().isProbing() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
       // Record it now, because the kernel may close the connection.
       timeLeft = Duration.ofNanos(left);
       if (isGone) {
@@ -431,7 +432,7 @@ final class ClientConnection implements ReplyReader.Requests {
   private void end() {
     requests.end();
     try {
-      hangUp();
+      closeSocket();
     } finally {
       // A submitting thread may still be writing to the socket. It returns immediately, and no
       // other thread follows.
@@ -444,7 +445,7 @@ final class ClientConnection implements ReplyReader.Requests {
     }
   }
 
-  private void hangUp() {
+  private void closeSocket() {
     IOException why = reason.get();
     boolean shutdown = why instanceof DeviceException e && e.failure() == IoFailure.GONE;
     if (why == null || shutdown) {
@@ -458,7 +459,7 @@ final class ClientConnection implements ReplyReader.Requests {
   private void disconnect() {
     sendLock.lock();
     try {
-      stream.disconnect(socket, goodbye);
+      stream.disconnect(socket, disconnectCookie);
     } catch (IOException e) {
       // The disconnect request is only a courtesy to the server.
     } finally {

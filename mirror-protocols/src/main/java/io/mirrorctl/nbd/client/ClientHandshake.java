@@ -100,7 +100,7 @@ final class ClientHandshake {
       endsSessions = server.ask(Nbd.OPT_SESSION, session.toBytes()).isAck();
     }
     OptionalInt context = structured ? allocationContext() : OptionalInt.empty();
-    ServerExport export = choose(Nbd.OPT_GO, structured, context);
+    ServerExport export = requestExport(Nbd.OPT_GO, structured, context);
     if (server.hasMore()) {
       throw new ProtocolViolation("replies were sent before any request");
     }
@@ -114,14 +114,14 @@ final class ClientHandshake {
    * @return the export, or empty if the client disconnected because the server does not identify
    *     its clients
    */
-  Optional<ServerExport> look(DiskClient.Single reader, boolean insists) throws IOException {
+  Optional<ServerExport> probe(DiskClient.Single reader, boolean insists) throws IOException {
     boolean structured = structuredReplies();
     claim(reader);
     if (!known && !insists) {
       server.abort();
       return Optional.empty();
     }
-    return Optional.of(choose(Nbd.OPT_GO, structured, OptionalInt.empty()));
+    return Optional.of(requestExport(Nbd.OPT_GO, structured, OptionalInt.empty()));
   }
 
   /** Requests the report about the server's host. Servers of earlier releases have none. */
@@ -162,7 +162,7 @@ final class ClientHandshake {
 
   /** Queries the current properties of the export, and disconnects. */
   ServerExport describe() throws IOException {
-    ServerExport export = choose(Nbd.OPT_INFO, false, OptionalInt.empty());
+    ServerExport export = requestExport(Nbd.OPT_INFO, false, OptionalInt.empty());
     server.abort();
     return export;
   }
@@ -348,7 +348,7 @@ final class ClientHandshake {
    *
    * @param option {@code OPT_GO}, or {@code OPT_INFO} to query only its properties
    */
-  private ServerExport choose(int option, boolean structured, OptionalInt context)
+  private ServerExport requestExport(int option, boolean structured, OptionalInt context)
       throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     ByteBuffer request = ByteBuffer.allocate(4 + export.length + 2 + 2 + 2);

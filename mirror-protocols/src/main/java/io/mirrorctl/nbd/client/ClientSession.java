@@ -4,7 +4,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.LostSession;
-import io.mirrorctl.core.block.OwedFences;
+import io.mirrorctl.core.block.PendingFences;
 import io.mirrorctl.core.block.VolatileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.DiskClient;
@@ -34,7 +34,7 @@ import java.util.function.Supplier;
  */
 final class ClientSession {
   /** The timeout for opening each connection after the first. */
-  private static final Duration FURTHER_TIMEOUT = Duration.ofSeconds(2);
+  private static final Duration EXTRA_CONNECTION_TIMEOUT = Duration.ofSeconds(2);
 
   private final ServerExport export;
   private final Map<Integer, Long> refused;
@@ -48,7 +48,7 @@ final class ClientSession {
   private IOException reason;
 
   /** Whether the session has yet to verify that it leads to the expected disk. */
-  private volatile boolean onTrial;
+  private volatile boolean verifying;
 
   private ClientSession(ServerExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
     this.export = export;
@@ -67,7 +67,7 @@ final class ClientSession {
       NbdClientConfig config,
       DiskClient self,
       UnflushedWrites unflushed,
-      OwedFences owed,
+      PendingFences owed,
       Supplier<SessionId> sessions,
       Env env) {
 
@@ -77,7 +77,7 @@ final class ClientSession {
           config,
           self,
           new UnflushedWrites(),
-          new OwedFences(),
+          new PendingFences(),
           SessionId.ofNewDevice(env),
           env);
     }
@@ -121,12 +121,12 @@ final class ClientSession {
     List<ClientSocket> sockets = new ArrayList<>(List.of(socket));
     boolean opened = false;
     try {
-      Map<Integer, Long> owed = setup.owed().owed();
+      Map<Integer, Long> owed = setup.owed().pending();
       SessionId id = setup.sessions().get();
       DiskClient self = before.isPresent() ? setup.self().returning() : setup.self();
       ServerExport export = setup.greet(socket, deadline).negotiate(self, id, owed);
       export.checkUsable(config.readOnly());
-      Optional<String> whyNot = before.flatMap(b -> b.whyNot(export));
+      Optional<String> whyNot = before.flatMap(b -> b.incompatibilityWith(export));
       if (whyNot.isPresent()) {
         throw new IncompatibleException(whyNot.get());
       }
@@ -147,14 +147,14 @@ final class ClientSession {
   }
 
   /**
-   * Opens a read-only session with {@link ClientHandshake#look}, to be used only for {@link
+   * Opens a read-only session with {@link ClientHandshake#probe}, to be used only for {@link
    * #check}.
    *
    * @param insists whether to open the export even if the server does not identify its clients
    * @return the session, or empty if none was opened because the server does not identify its
    *     clients
    */
-  static Optional<ClientSession> look(Setup setup, boolean insists, Deadline deadline)
+  static Optional<ClientSession> probe(Setup setup, boolean insists, Deadline deadline)
       throws IOException {
     ClientSocket socket = ClientSocket.connect(setup.uri().address(), deadline);
     boolean opened = false;
@@ -165,7 +165,7 @@ final class ClientSession {
               false,
               false,
               "a client that is probing the disk's identity");
-      Optional<ServerExport> export = setup.greet(socket, deadline).look(reader, insists);
+      Optional<ServerExport> export = setup.greet(socket, deadline).probe(reader, insists);
       if (export.isEmpty()) {
         return Optional.empty();
       }
@@ -199,7 +199,7 @@ final class ClientSession {
     while (sockets.size() < setup.config().connections()) {
       // Use a short deadline, because requests may be waiting for the first connection, which is
       // ready.
-      Deadline soon = setup.in(FURTHER_TIMEOUT).orEarlier(deadline);
+      Deadline soon = setup.in(EXTRA_CONNECTION_TIMEOUT).orEarlier(deadline);
       ClientSocket socket = null;
       boolean same = false;
       try {
@@ -213,7 +213,7 @@ final class ClientSession {
                 "{0}: continuing with {1} connections, because opening another failed: {2}",
                 setup.uri(),
                 sockets.size(),
-                Outage.words(e));
+                Outage.describe(e));
       }
       if (same) {
         sockets.add(socket);
@@ -245,10 +245,10 @@ final class ClientSession {
     }
     IOException why = reason == null ? new EOFException("closed") : reason;
     if (reason != null) {
-      connections.forEach(c -> c.breakOff(why));
+      connections.forEach(c -> c.abort(why));
     }
-    if (onTrial) { // No other code collects the unanswered requests during verification.
-      var failure = new Failure(DeviceException.kindOf(why), Outage.words(why), why);
+    if (verifying) { // No other code collects the unanswered requests during verification.
+      var failure = new Failure(DeviceException.kindOf(why), Outage.describe(why), why);
       connection.orphans().forEach(request -> request.fail(failure));
     }
     notifyAll();
@@ -263,14 +263,14 @@ final class ClientSession {
    */
   void check(VolatileDevice.Admission admission, Setup setup, Deadline deadline)
       throws IOException {
-    onTrial = true;
+    verifying = true;
     long usual = setup.config().requestTimeout().toMillis();
-    answerWithin(Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, usual)));
+    setRequestTimeout(Duration.ofMillis(Math.clamp(deadline.millisLeft(), 1, usual)));
     for (ClientConnection connection : connections) {
-      admission.check(new LookedAtDisk(setup.uri().toString(), export, connection));
+      admission.check(new DiskProbe(setup.uri().toString(), export, connection));
     }
-    answerWithin(setup.config().requestTimeout());
-    onTrial = false;
+    setRequestTimeout(setup.config().requestTimeout());
+    verifying = false;
   }
 
   /**
@@ -332,13 +332,13 @@ final class ClientSession {
   }
 
   /** Ends the session immediately. */
-  void breakOff(IOException why) {
-    connections.forEach(c -> c.breakOff(why));
+  void abort(IOException why) {
+    connections.forEach(c -> c.abort(why));
   }
 
   /** Changes the request timeout, also for requests in flight. */
-  void answerWithin(Duration limit) {
-    connections.forEach(c -> c.answerWithin(limit));
+  void setRequestTimeout(Duration limit) {
+    connections.forEach(c -> c.setRequestTimeout(limit));
   }
 
   /** Waits uninterruptibly until all connections have ended. */

@@ -6,7 +6,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Line.Keepalive;
+import io.mirrorctl.net.PeerSocket.Keepalive;
 import io.mirrorctl.net.Retransmissions;
 import java.io.Closeable;
 import java.io.IOException;
@@ -49,19 +49,19 @@ final class ClientSocket implements Closeable {
    * The default keepalive settings, which detect a dead host after 20 seconds, even on an idle
    * connection.
    */
-  private static final Keepalive USUAL = new Keepalive(5, 5, 3);
+  private static final Keepalive DEFAULT_KEEPALIVE = new Keepalive(5, 5, 3);
 
   /**
    * The keepalive settings used while a reply is overdue, which detect a dead host after four
    * seconds.
    */
-  private static final Keepalive URGENT = new Keepalive(1, 1, 3);
+  private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
   /**
    * The timeout of one connection attempt. The kernel retries an unresponsive host after 1, 3 and 7
    * seconds, so a new attempt reaches a recovered host sooner.
    */
-  private static final Duration ATTEMPT = Duration.ofSeconds(2);
+  private static final Duration ATTEMPT_TIMEOUT = Duration.ofSeconds(2);
 
   private final SocketChannel channel;
   private final Selector selector;
@@ -163,7 +163,7 @@ final class ClientSocket implements Closeable {
   private static ClientSocket connectTo(InetSocketAddress server, Deadline deadline)
       throws IOException {
     while (true) {
-      Deadline soon = Deadline.in(ATTEMPT, deadline.ticker()).orEarlier(deadline);
+      Deadline soon = Deadline.in(ATTEMPT_TIMEOUT, deadline.ticker()).orEarlier(deadline);
       try {
         return connect(SocketChannel.open(), server, soon);
       } catch (DeviceException e) {
@@ -191,7 +191,7 @@ final class ClientSocket implements Closeable {
       key.interestOps(SelectionKey.OP_READ);
       if (address instanceof InetSocketAddress) {
         channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
-        USUAL.startOn(channel);
+        DEFAULT_KEEPALIVE.startOn(channel);
       }
       ready = true;
       return new ClientSocket(channel, selector, key);
@@ -289,7 +289,7 @@ final class ClientSocket implements Closeable {
   }
 
   /** Returns whether the TLS layer may have buffered input that {@link #await} cannot detect. */
-  boolean holdsBytesBack() {
+  boolean mayHaveBufferedInput() {
     return tls != null;
   }
 
@@ -390,7 +390,7 @@ final class ClientSocket implements Closeable {
    * detects a dead host.
    */
   void probe(boolean urgently) {
-    (urgently ? URGENT : USUAL).startOn(channel);
+    (urgently ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).startOn(channel);
   }
 
   /**

@@ -45,7 +45,7 @@ final class ConnectionRequests {
    * a new request.
    */
   @GuardedBy("lock")
-  private boolean readerDozes;
+  private boolean readerSleeping;
 
   /**
    * Creates an empty set of requests.
@@ -125,7 +125,7 @@ final class ConnectionRequests {
   /**
    * Moves the next request from the send queue to the requests in flight, and returns it. Returns
    * null if the queue is empty or the in-flight limit has been reached. The caller must call {@link
-   * #tellForbidden} afterwards.
+   * #completeForbidden} afterwards.
    *
    * @param stream notified of the request before any reply can be matched to it
    */
@@ -148,8 +148,8 @@ final class ConnectionRequests {
       stream.announce(request);
       request.aboutToBeSent(unflushed.beforeFlush());
       long cookie = slots.add(request, ticker.read());
-      if (readerDozes) {
-        readerDozes = false;
+      if (readerSleeping) {
+        readerSleeping = false;
         wakeReader.run();
       }
       return new RequestStream.Outgoing(request, cookie);
@@ -162,7 +162,7 @@ final class ConnectionRequests {
    * Completes the requests that were not allowed to be sent. Must be called without holding a lock,
    * because their callbacks may acquire other locks.
    */
-  void tellForbidden() {
+  void completeForbidden() {
     for (NbdRequest next = forbidden.poll(); next != null; next = forbidden.poll()) {
       next.withdrawn();
     }
@@ -220,11 +220,11 @@ final class ConnectionRequests {
   }
 
   /** Returns whether the idle reader thread may wait indefinitely until it is woken. */
-  boolean readerMayDoze() {
+  boolean readerMaySleep() {
     lock.lock();
     try {
-      readerDozes = queue.isEmpty() && slots.isEmpty() && !finishing;
-      return readerDozes;
+      readerSleeping = queue.isEmpty() && slots.isEmpty() && !finishing;
+      return readerSleeping;
     } finally {
       lock.unlock();
     }

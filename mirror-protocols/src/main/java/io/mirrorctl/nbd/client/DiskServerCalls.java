@@ -24,16 +24,16 @@ import java.util.Optional;
  * <p>Threading: thread-safe.
  */
 final class DiskServerCalls implements RemoteSessions {
-  private static final Duration CUT_LIMIT = Duration.ofSeconds(2);
+  private static final Duration CUT_TIMEOUT = Duration.ofSeconds(2);
 
   /** The timeout for connecting to a server that has just responded to another node. */
-  private static final Duration CONNECT_LIMIT = Duration.ofSeconds(1);
+  private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   /**
    * The timeout for the greeting. The host has already accepted the connection, so only a proxy or
    * a busy server can delay it.
    */
-  private static final Duration GREETING_LIMIT = Duration.ofSeconds(3);
+  private static final Duration GREETING_TIMEOUT = Duration.ofSeconds(3);
 
   private final ServerLink link;
   private final ClientSession.Setup setup;
@@ -57,14 +57,14 @@ final class DiskServerCalls implements RemoteSessions {
       call(setup.in(Timeouts.RECONNECT), _ -> {});
       Deadline deadline = setup.connectDeadline();
       // The server of a different disk would also fence the nodes, but to no effect.
-      link.disk().look(deadline);
+      link.disk().probe(deadline);
       call(deadline, socket -> setup.greet(socket, deadline).fence(self, victims, link.storage()));
-      setup.owed().paid(nodes);
+      setup.owed().markDelivered(nodes);
       return Fence.DONE;
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
-      breakOff("a dead node has to be fenced first: " + Outage.words(e));
+      abortSession("a dead node has to be fenced first: " + Outage.describe(e));
       return Fence.BEFORE_USE;
     }
   }
@@ -72,17 +72,17 @@ final class DiskServerCalls implements RemoteSessions {
   /** See {@link FencingDevice#fenceFirst}. */
   void fenceFirst(Map<Integer, Long> nodes) {
     if (setup.owed().addNew(nodes)) {
-      breakOff("a dead node has to be fenced first");
+      abortSession("a dead node has to be fenced first");
     }
   }
 
   /**
    * Aborts the current session. The next session notifies the server before it accepts a request.
    */
-  private void breakOff(String why) {
+  private void abortSession(String why) {
     // GONE would close the session cleanly, but data that the server has not yet read must not
     // reach it.
-    link.breakOff(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + why));
+    link.abortSession(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + why));
   }
 
   @Override
@@ -95,13 +95,13 @@ final class DiskServerCalls implements RemoteSessions {
     if (link.status().connection() != NbdStatus.Connection.CONNECTED) {
       throw new DeviceException(IoFailure.GONE, setup.uri() + ": there is no connection");
     }
-    Deadline deadline = setup.in(CUT_LIMIT);
+    Deadline deadline = setup.in(CUT_TIMEOUT);
     call(deadline, socket -> setup.greet(socket, deadline).cut(self, session));
   }
 
   @Override
   public boolean abandon(LostSession cut) {
-    return !mayBeBack() && link.abandon(cut);
+    return !mayBeReachable() && link.abandon(cut);
   }
 
   /**
@@ -109,11 +109,11 @@ final class DiskServerCalls implements RemoteSessions {
    * backing off before its next attempt. An unresolvable host name proves nothing, because Java
    * caches a failed lookup for 10 s, such as one made while a container was restarting.
    */
-  private boolean mayBeBack() {
+  private boolean mayBeReachable() {
     try {
       call(
-          setup.in(CONNECT_LIMIT),
-          socket -> new OptionChannel(socket, setup.in(GREETING_LIMIT)).greet());
+          setup.in(CONNECT_TIMEOUT),
+          socket -> new OptionChannel(socket, setup.in(GREETING_TIMEOUT)).greet());
       return true;
     } catch (IOException e) {
       return e.getCause() instanceof UnknownHostException;

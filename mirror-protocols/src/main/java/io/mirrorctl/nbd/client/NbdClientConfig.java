@@ -38,7 +38,7 @@ public record NbdClientConfig(
     Optional<NodeIdentity> node,
     String user) {
 
-  private static final Duration LONGEST = Duration.ofDays(1);
+  private static final Duration MAX_TIMEOUT = Duration.ofDays(1);
 
   /**
    * The default settings: read-write access, one connection, a connect timeout of 10 s, a request
@@ -59,10 +59,10 @@ public record NbdClientConfig(
     checkPositive("connect timeout", connectTimeout);
     checkPositive("request timeout", requestTimeout);
     checkArgument(
-        !retryLimit.isNegative() && retryLimit.compareTo(LONGEST) <= 0,
+        !retryLimit.isNegative() && retryLimit.compareTo(MAX_TIMEOUT) <= 0,
         "retry limit %s is not between 0 and %s",
         retryLimit,
-        LONGEST);
+        MAX_TIMEOUT);
     checkArgument(
         connections >= 1 && connections <= 16,
         "%s connections is not in the range 1 to 16",
@@ -71,11 +71,11 @@ public record NbdClientConfig(
 
   private static void checkPositive(String what, Duration time) {
     checkArgument(
-        time.toMillis() > 0 && time.compareTo(LONGEST) <= 0,
+        time.toMillis() > 0 && time.compareTo(MAX_TIMEOUT) <= 0,
         "%s %s is not between 1 ms and %s",
         what,
         time,
-        LONGEST);
+        MAX_TIMEOUT);
   }
 
   public NbdClientConfig withTls(NbdClientTls newTls) {

@@ -98,7 +98,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
         setup
             .config()
             .node()
-            .filter(_ -> knowsNodes())
+            .filter(_ -> supportsFencing())
             .map(self -> new DiskServerCalls(link, setup, self));
   }
 
@@ -144,9 +144,9 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     } catch (InterruptedIOException e) {
       throw e;
     } catch (DeviceException e) {
-      throw new DeviceException(e.failure(), uri + ": " + Outage.words(e), e);
+      throw new DeviceException(e.failure(), uri + ": " + Outage.describe(e), e);
     } catch (IOException e) {
-      throw new DeviceException(IoFailure.GONE, uri + ": " + Outage.words(e), e);
+      throw new DeviceException(IoFailure.GONE, uri + ": " + Outage.describe(e), e);
     }
   }
 
@@ -206,7 +206,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   @Override
-  public void hurry() {
+  public void cancelRetryExtension() {
     link.hurry();
   }
 
@@ -226,7 +226,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   @Override
-  public void admitBy(Admission admission) {
+  public void setAdmission(Admission admission) {
     link.disk().admitBy(admission);
   }
 
@@ -252,7 +252,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /** Returns whether the server can fence dead nodes. */
-  public boolean knowsNodes() {
+  public boolean supportsFencing() {
     return export.storage().isPresent();
   }
 
@@ -274,7 +274,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
 
   @Override
   public void detach() {
-    link.close(Nbd.DETACHES);
+    link.close(Nbd.DETACH_COOKIE);
   }
 
   // ---- requests ----------------------------------------------------------------------------
@@ -310,7 +310,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
     int length = buffer.remaining();
     boolean possible =
         length > 0
-            && whatIsWrong(offset, length, export.blockSizes().maximum()).isEmpty()
+            && validationError(offset, length, export.blockSizes().maximum()).isEmpty()
             && !(transfer.isWrite()
                 ? features.contains(DeviceFeature.READ_ONLY)
                 : buffer.isReadOnly());
@@ -477,7 +477,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
 
   private void checkRequest(String what, long offset, long length, long most)
       throws DeviceException {
-    String wrong = whatIsWrong(offset, length, most);
+    String wrong = validationError(offset, length, most);
     if (!wrong.isEmpty()) {
       throw new DeviceException(
           IoFailure.INVALID,
@@ -486,7 +486,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /** Returns a description of why the request is invalid, or an empty string if it is valid. */
-  private String whatIsWrong(long offset, long length, long most) {
+  private String validationError(long offset, long length, long most) {
     int block = export.blockSizes().minimum();
     if (offset < 0 || length < 0 || offset > sizeBytes() || length > sizeBytes() - offset) {
       return "reaches outside the device of %d bytes".formatted(sizeBytes());

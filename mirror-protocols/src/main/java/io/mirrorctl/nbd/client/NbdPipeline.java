@@ -47,7 +47,7 @@ public final class NbdPipeline implements Closeable {
   private final ClientSocket socket;
   private final ServerExport export;
   private final Env env;
-  private final HostWatch host;
+  private final HostLivenessMonitor host;
   private final ReplyReader replies;
   private final RequestStream stream = new RequestStream();
   private final ByteBuffer received = ByteBuffer.allocateDirect(RECEIVE_BYTES);
@@ -61,7 +61,7 @@ public final class NbdPipeline implements Closeable {
     this.socket = socket;
     this.export = export;
     this.env = env;
-    this.host = new HostWatch(socket);
+    this.host = new HostLivenessMonitor(socket);
     this.replies = new ReplyReader(export, new PendingRequests());
     this.heardNanos = env.ticker().read();
   }
@@ -160,7 +160,7 @@ public final class NbdPipeline implements Closeable {
         return;
       }
       heardNanos = env.ticker().read();
-      more = socket.holdsBytesBack() || (direct == null && !into.hasRemaining());
+      more = socket.mayHaveBufferedInput() || (direct == null && !into.hasRemaining());
       if (direct != null) {
         replies.filled();
       } else {
@@ -178,7 +178,7 @@ public final class NbdPipeline implements Closeable {
   public void checkTimeout(Duration timeout) throws DeviceException {
     long now = env.ticker().read();
     long waiting = pending.isEmpty() ? 0 : now - pending.firstEntry().getValue().startNanos;
-    if (host.isGone(Math.min(waiting, now - heardNanos))) {
+    if (host.isUnreachable(Math.min(waiting, now - heardNanos))) {
       throw new DeviceException(IoFailure.GONE, "the server's host does not respond");
     }
     if (waiting > timeout.toNanos()) {
@@ -201,7 +201,7 @@ public final class NbdPipeline implements Closeable {
   /** Notifies the node that other hosts may attach the array, and closes the connection. */
   public void detach() {
     try (socket) {
-      stream.disconnect(socket, Nbd.DETACHES);
+      stream.disconnect(socket, Nbd.DETACH_COOKIE);
     } catch (IOException e) {
       // The node releases the array after a timeout instead.
     }

@@ -31,7 +31,7 @@ final class NbdRequest {
       this(kind, text, null);
     }
 
-    Failure by(Throwable why) {
+    Failure withCause(Throwable why) {
       return new Failure(kind, text, why);
     }
   }
@@ -69,7 +69,7 @@ final class NbdRequest {
   private long flushMark;
   private ReadCoverage coverage;
   private List<Extent> extents;
-  private boolean extentsCut;
+  private boolean extentsTruncated;
   private Failure refusal;
 
   // State that persists across connections.
@@ -172,7 +172,7 @@ final class NbdRequest {
     flushing = false;
     coverage = null;
     extents = null;
-    extentsCut = false;
+    extentsTruncated = false;
     refusal = null;
   }
 
@@ -182,7 +182,9 @@ final class NbdRequest {
    */
   boolean mayBeSent() {
     return sent
-        || (transfer != null ? transfer.mayBegin() : change.isEmpty() || change.get().mayGoOn());
+        || (transfer != null
+            ? transfer.mayBegin()
+            : change.isEmpty() || change.get().mayContinue());
   }
 
   /**
@@ -254,7 +256,7 @@ final class NbdRequest {
    */
   void addExtent(Extent extent) {
     int last = extents.size() - 1;
-    if (extentsCut) {
+    if (extentsTruncated) {
       return;
     }
     if (last >= 0
@@ -265,7 +267,7 @@ final class NbdRequest {
     } else if (extents.size() < MAX_EXTENTS) {
       extents.add(extent);
     } else {
-      extentsCut = true;
+      extentsTruncated = true;
     }
   }
 
@@ -356,7 +358,7 @@ final class NbdRequest {
    */
   void withdrawn() {
     if (transfer != null) {
-      tell(Transfer.Outcome.UNFINISHED);
+      notifyTransfer(Transfer.Outcome.UNFINISHED);
     } else {
       end(
           new Failure(
@@ -377,7 +379,8 @@ final class NbdRequest {
 
   private void end(Failure why) {
     if (transfer != null) {
-      tell(why == null ? Transfer.Outcome.DONE : new Transfer.Failed(exception(why, device)));
+      notifyTransfer(
+          why == null ? Transfer.Outcome.DONE : new Transfer.Failed(exception(why, device)));
       return;
     }
     failure = why;
@@ -385,7 +388,7 @@ final class NbdRequest {
     LockSupport.unpark(caller);
   }
 
-  private void tell(Transfer.Outcome outcome) {
+  private void notifyTransfer(Transfer.Outcome outcome) {
     try {
       transfer.ended(outcome);
     } catch (RuntimeException | Error e) {

@@ -24,8 +24,8 @@ final class Outage {
 
   private long sinceNanos;
   private Duration extension = Duration.ZERO;
-  private IOException trouble;
-  private Failure verdict;
+  private IOException lastError;
+  private Failure failure;
 
   /**
    * Creates the outage state of a link.
@@ -45,7 +45,7 @@ final class Outage {
    * @param left the session's unanswered requests
    */
   void sessionEnded(boolean ofUse, List<NbdRequest> left, IOException why) {
-    trouble = why;
+    lastError = why;
     long now = ticker.read();
     if (ofUse) {
       sinceNanos = now;
@@ -76,44 +76,44 @@ final class Outage {
    * @return whether the error differs from the previous error
    */
   boolean attemptFailed(IOException why, boolean hadFullTime) {
-    boolean news = !words(why).equals(words(trouble));
+    boolean news = !describe(why).equals(describe(lastError));
     if (hadFullTime || DeviceException.kindOf(why) != IoFailure.TIMEOUT) {
-      trouble = why;
+      lastError = why;
     }
     return news;
   }
 
   /** Records that a new session has been established, although it may yet prove unusable. */
   void connected() {
-    verdict = null;
+    failure = null;
   }
 
   /** Returns the failure to report for requests, or null while requests still wait. */
-  Failure verdict() {
-    return verdict;
+  Failure failure() {
+    return failure;
   }
 
   /**
    * Returns true once the retry limit has expired, but only the first time since {@link
    * #connected}.
    */
-  boolean givesUp() {
-    if (verdict != null || !deadline().over()) {
+  boolean expireIfDue() {
+    if (failure != null || !deadline().over()) {
       return false;
     }
-    boolean silent = DeviceException.kindOf(trouble) == IoFailure.TIMEOUT;
-    verdict =
+    boolean silent = DeviceException.kindOf(lastError) == IoFailure.TIMEOUT;
+    failure =
         new Failure(
             silent ? IoFailure.TIMEOUT : IoFailure.GONE,
             "no working connection for %.1f s: %s"
-                .formatted(limit.plus(extension).toMillis() / 1e3, words(trouble)),
-            trouble);
+                .formatted(limit.plus(extension).toMillis() / 1e3, describe(lastError)),
+            lastError);
     return true;
   }
 
   /** Makes requests fail from now on, because waiting is pointless. */
-  void giveUp(Failure why) {
-    verdict = why;
+  void failWith(Failure why) {
+    failure = why;
   }
 
   /** Returns the time at which the waiting requests will fail. */
@@ -122,12 +122,12 @@ final class Outage {
   }
 
   /** Returns a description of the last error. */
-  String words() {
-    return trouble == null ? "" : words(trouble);
+  String describe() {
+    return lastError == null ? "" : describe(lastError);
   }
 
   /** Returns a human-readable description of an error. */
-  static String words(IOException e) {
+  static String describe(IOException e) {
     if (e instanceof ProtocolViolation) {
       return "the server violated the NBD protocol: " + e.getMessage();
     }

@@ -9,7 +9,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 /**
  * The requests that are waiting for a session, oldest first.
  *
- * <p>Threading: guarded by its owner's lock. Only {@link #tellOfFailures} is called without the
+ * <p>Threading: guarded by its owner's lock. Only {@link #reportFailures} is called without the
  * lock, because the callback of a failed request may acquire other locks.
  */
 final class ParkedRequests {
@@ -42,14 +42,14 @@ final class ParkedRequests {
   }
 
   /**
-   * Marks all waiting requests as failed. The caller must call {@link #tellOfFailures} afterwards.
+   * Marks all waiting requests as failed. The caller must call {@link #reportFailures} afterwards.
    */
   void fail(Failure why) {
     List<NbdRequest> failed = takeAll();
     failures.add(() -> failed.forEach(request -> request.fail(why)));
   }
 
-  void tellOfFailures() {
+  void reportFailures() {
     for (Runnable next = failures.poll(); next != null; next = failures.poll()) {
       next.run();
     }

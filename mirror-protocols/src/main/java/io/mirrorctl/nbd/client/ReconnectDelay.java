@@ -15,7 +15,7 @@ final class ReconnectDelay {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(20), Duration.ofSeconds(2));
 
   /** The end of a connection that lasted at least this long does not count as a failure. */
-  private static final Duration LONG = Duration.ofSeconds(1);
+  private static final Duration STABLE_CONNECTION_TIME = Duration.ofSeconds(1);
 
   private final RandomGenerator random;
   private Duration delay = Duration.ZERO;
@@ -31,7 +31,7 @@ final class ReconnectDelay {
    * @param ofUse whether the server replied to any request
    */
   void ended(long afterNanos, boolean ofUse) {
-    if (afterNanos >= LONG.toNanos()) {
+    if (afterNanos >= STABLE_CONNECTION_TIME.toNanos()) {
       delay = Duration.ZERO;
     } else {
       delay = ofUse ? BACKOFF.first() : BACKOFF.after(delay);

@@ -165,7 +165,7 @@ record ServerExport(
    * that the server offers now, or empty if it can. Every capability on which this client relies
    * must still be present. Additional capabilities are allowed.
    */
-  Optional<String> whyNot(ServerExport now) {
+  Optional<String> incompatibilityWith(ServerExport now) {
     if (now.sizeBytes != sizeBytes) {
       return Optional.of(
           "the export has %s bytes now and had %s"

@@ -30,8 +30,8 @@ import java.util.concurrent.TimeUnit;
  * retry limit expires, the waiting requests fail and new requests fail immediately, but the link
  * keeps trying to reconnect.
  *
- * <p>A new session accepts requests only after its disk has been {@linkplain DiskCheck checked}.
- * The outage lasts until then.
+ * <p>A new session accepts requests only after its disk has been {@linkplain DiskIdentityCheck
+ * checked}. The outage lasts until then.
  *
  * <p>Threading: any thread may call {@link #submit} and the accessors. One thread, the keeper,
  * waits for a session to end and opens the next session. The monitor guards all state. It is not
@@ -68,7 +68,7 @@ final class ServerLink {
 
   private final ServerExport export;
 
-  private final DiskCheck disk;
+  private final DiskIdentityCheck disk;
 
   /** The session that accepts requests; null while there is no session or it must not be used. */
   private volatile ClientSession open;
@@ -98,7 +98,7 @@ final class ServerLink {
   private final Outage outage;
 
   @GuardedBy("this")
-  private final Doubt doubt;
+  private final InDoubtWrites doubt;
 
   @GuardedBy("this")
   private long reconnects;
@@ -123,9 +123,9 @@ final class ServerLink {
     this.env = setup.env();
     this.name = setup.uri().toString();
     this.export = first.export();
-    this.disk = new DiskCheck(setup, export);
+    this.disk = new DiskIdentityCheck(setup, export);
 
-    this.doubt = new Doubt(env.ticker());
+    this.doubt = new InDoubtWrites(env.ticker());
     this.outage = new Outage(env.ticker(), setup.config().retryLimit());
     this.session = first;
     this.latest = first.asLost();
@@ -142,12 +142,12 @@ final class ServerLink {
     var first = ClientSession.open(setup, Optional.empty(), setup.connectDeadline());
     var link = new ServerLink(setup, first);
     try {
-      setup.env().io().execute(() -> link.keep(first));
+      setup.env().io().execute(() -> link.runKeeper(first));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       var why =
           new IOException(
               "cannot start a thread to maintain the connection: " + noThread, noThread);
-      first.breakOff(why);
+      first.abort(why);
       throw why;
     }
     return link;
@@ -169,7 +169,7 @@ final class ServerLink {
       }
       Failure refusal;
       synchronized (this) {
-        refusal = closing ? closed : loss != null ? loss : outage.verdict();
+        refusal = closing ? closed : loss != null ? loss : outage.failure();
         if (refusal == null && (open == now || open == null)) {
           // Either there is no session, or the keeper has not yet noticed that the session has
           // ended.
@@ -222,7 +222,7 @@ final class ServerLink {
     return doubt.exists(closing);
   }
 
-  /** See {@link io.mirrorctl.core.block.VolatileDevice#hurry}. */
+  /** See {@link io.mirrorctl.core.block.VolatileDevice#cancelRetryExtension}. */
   synchronized void hurry() {
     outage.extend(Duration.ZERO);
     notifyAll();
@@ -244,11 +244,11 @@ final class ServerLink {
       closed = ABANDONED;
       beginClosing();
     }
-    parked.tellOfFailures();
+    parked.reportFailures();
     return true;
   }
 
-  DiskCheck disk() {
+  DiskIdentityCheck disk() {
     return disk;
   }
 
@@ -260,11 +260,11 @@ final class ServerLink {
   }
 
   /** Aborts the current session, if there is one. */
-  void breakOff(DeviceException why) {
-    present().ifPresent(now -> now.breakOff(why));
+  void abortSession(DeviceException why) {
+    currentSession().ifPresent(now -> now.abort(why));
   }
 
-  private synchronized Optional<ClientSession> present() {
+  private synchronized Optional<ClientSession> currentSession() {
     return Optional.ofNullable(session);
   }
 
@@ -274,10 +274,10 @@ final class ServerLink {
             ? NbdStatus.Connection.CLOSED
             : session != null
                 ? NbdStatus.Connection.CONNECTED
-                : outage.verdict() != null
+                : outage.failure() != null
                     ? NbdStatus.Connection.GONE
                     : NbdStatus.Connection.RECONNECTING;
-    String text = session != null ? "" : outage.words();
+    String text = session != null ? "" : outage.describe();
     return new NbdStatus(connection, text, loss != null, reconnects);
   }
 
@@ -294,7 +294,7 @@ final class ServerLink {
       last = session;
       beginClosing();
     }
-    parked.tellOfFailures();
+    parked.reportFailures();
     if (last != null) {
       last.finish(goodbye);
     }
@@ -320,8 +320,7 @@ final class ServerLink {
       } catch (InterruptedException e) {
         interrupted = true;
         if (last != null) {
-          last.breakOff(
-              new DeviceException(IoFailure.CLOSED, "interrupted while closing the device"));
+          last.abort(new DeviceException(IoFailure.CLOSED, "interrupted while closing the device"));
         }
       }
     }
@@ -332,7 +331,7 @@ final class ServerLink {
 
   // ---- the keeper --------------------------------------------------------------------------
 
-  private void keep(ClientSession first) {
+  private void runKeeper(ClientSession first) {
     Thread thread = Thread.currentThread();
     String idleName = thread.getName();
     thread.setName("nbd-keeper " + name);
@@ -343,8 +342,8 @@ final class ServerLink {
         long since = env.ticker().read();
         present.awaitEnd();
         backoff.ended(env.ticker().read() - since, present.answeredAny());
-        boolean last = !takeApart(present, present == first);
-        parked.tellOfFailures();
+        boolean last = !handleSessionEnd(present, present == first);
+        parked.reportFailures();
         present = last ? null : reconnect(backoff);
       }
     } finally {
@@ -354,7 +353,7 @@ final class ServerLink {
         admit();
         parked.fail(CLOSED);
       }
-      parked.tellOfFailures();
+      parked.reportFailures();
       keeperEnds();
     }
   }
@@ -368,7 +367,7 @@ final class ServerLink {
    * Decides the fate of all requests of a session that has ended. Returns false if the link is
    * closing.
    */
-  private synchronized boolean takeApart(ClientSession ended, boolean first) {
+  private synchronized boolean handleSessionEnd(ClientSession ended, boolean first) {
     session = null;
     admit();
     List<NbdRequest> left = ended.orphans();
@@ -388,11 +387,11 @@ final class ServerLink {
     }
     log(Level.WARNING, "connection lost; requests in flight: " + left.size());
     if (storage.isEmpty() && setup.config().node().isPresent()) {
-      lost(SHARED_LOSS.by(ended.reason()));
+      lost(SHARED_LOSS.withCause(ended.reason()));
     } else if (storage.isEmpty() && unflushed.exist()) {
-      lost(LOSS.by(ended.reason()));
+      lost(LOSS.withCause(ended.reason()));
     } // Otherwise the next session will reveal any loss.
-    var _ = giveUpIfLate();
+    var _ = failIfRetryLimitExpired();
     return true;
   }
 
@@ -402,7 +401,7 @@ final class ServerLink {
       Deadline full = setup.connectDeadline();
       Deadline deadline = full.orEarlier(retryDeadline(full));
       try {
-        disk.look(deadline);
+        disk.probe(deadline);
         ClientSession next = ClientSession.open(setup, Optional.of(export), deadline);
         disk.check(next, deadline);
         if (install(next)) {
@@ -428,12 +427,12 @@ final class ServerLink {
   private boolean pause(long nanos) {
     long until = env.ticker().read() + nanos;
     while (true) {
-      parked.tellOfFailures();
+      parked.reportFailures();
       synchronized (this) {
         if (closing) {
           return false;
         }
-        if (giveUpIfLate()) {
+        if (failIfRetryLimitExpired()) {
           continue;
         }
         long now = env.ticker().read();
@@ -442,7 +441,7 @@ final class ServerLink {
           connecting = Thread.currentThread();
           return true;
         }
-        if (outage.verdict() == null) {
+        if (outage.failure() == null) {
           left = Math.min(left, outage.deadline().atNanos() - now);
         }
         try {
@@ -459,7 +458,7 @@ final class ServerLink {
    * already fail immediately.
    */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {
-    return outage.verdict() != null ? withoutLimit : outage.deadline();
+    return outage.failure() != null ? withoutLimit : outage.deadline();
   }
 
   @GuardedBy("this")
@@ -474,13 +473,13 @@ final class ServerLink {
       connectingIsOver();
       boolean news = outage.attemptFailed(e, hadFullTime);
       log(news ? Level.INFO : Level.DEBUG, "cannot reconnect yet");
-      if (e instanceof ClientSession.IncompatibleException && outage.verdict() == null) {
-        outage.giveUp(new Failure(IoFailure.GONE, Outage.words(e), e));
-        parked.fail(outage.verdict());
+      if (e instanceof ClientSession.IncompatibleException && outage.failure() == null) {
+        outage.failWith(new Failure(IoFailure.GONE, Outage.describe(e), e));
+        parked.fail(outage.failure());
       }
-      var _ = giveUpIfLate();
+      var _ = failIfRetryLimitExpired();
     }
-    parked.tellOfFailures();
+    parked.reportFailures();
   }
 
   /** Starts using a session. Returns false if the server must first fence another node. */
@@ -489,10 +488,10 @@ final class ServerLink {
     boolean unwanted;
     synchronized (this) {
       connectingIsOver();
-      setup.owed().paid(next.refused());
+      setup.owed().markDelivered(next.refused());
       if (setup.owed().any() && !closing) {
         // Another node has to be fenced since this session sent its list to the server.
-        next.breakOff(new DeviceException(IoFailure.CLOSED, "not used"));
+        next.abort(new DeviceException(IoFailure.CLOSED, "not used"));
         return false;
       }
       session = next;
@@ -509,7 +508,7 @@ final class ServerLink {
       reconnects++;
       unwanted = closing;
     }
-    parked.tellOfFailures();
+    parked.reportFailures();
     LOG.log(Level.INFO, () -> name + ": connected again");
     waiting.forEach(this::submit);
     if (unwanted) {
@@ -520,11 +519,11 @@ final class ServerLink {
 
   /** Fails the waiting requests if the retry limit has just expired, and returns whether it has. */
   @GuardedBy("this")
-  private boolean giveUpIfLate() {
-    boolean late = outage.givesUp();
+  private boolean failIfRetryLimitExpired() {
+    boolean late = outage.expireIfDue();
     if (late) {
       log(Level.WARNING, "the retry limit has expired; requests that fail: " + parked.size());
-      parked.fail(outage.verdict());
+      parked.fail(outage.failure());
     }
     return late;
   }
@@ -546,6 +545,6 @@ final class ServerLink {
 
   @GuardedBy("this")
   private void log(Level level, String what) {
-    LOG.log(level, "{0}: {1}: {2}", name, what, outage.words());
+    LOG.log(level, "{0}: {1}: {2}", name, what, outage.describe());
   }
 }

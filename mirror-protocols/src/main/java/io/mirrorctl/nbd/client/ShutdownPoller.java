@@ -66,7 +66,7 @@ final class ShutdownPoller {
       if (DeviceException.kindOf(e) == IoFailure.NOT_SUPPORTED) {
         unsupportedAt = reconnects;
       }
-      LOG.log(Level.DEBUG, "{0}: cannot poll for a shutdown: {1}", setup.uri(), Outage.words(e));
+      LOG.log(Level.DEBUG, "{0}: cannot poll for a shutdown: {1}", setup.uri(), Outage.describe(e));
     } catch (RuntimeException | OutOfMemoryError e) {
       LOG.log(
           Level.WARNING, setup.uri() + ": polling for a shutdown failed and will be retried", e);

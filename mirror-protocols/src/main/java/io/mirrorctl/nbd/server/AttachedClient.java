@@ -5,7 +5,7 @@ import com.google.errorprone.annotations.concurrent.GuardedBy;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.DiskClient;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.PeerSocket;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -20,19 +20,19 @@ import org.jspecify.annotations.Nullable;
  * The single client that has an export attached, and its sessions. The client keeps the export
  * until its last session has ended and all its requests have completed. If another client is
  * waiting, sessions whose host is unresponsive are terminated. Unless the client has reported that
- * it detached the array, the export stays {@linkplain KeptPlace reserved} for it for a grace
- * period.
+ * it detached the array, the export stays {@linkplain AttachGracePeriod reserved} for it for a
+ * grace period.
  *
  * <p>Threading: thread-safe.
  */
 final class AttachedClient {
-  private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
    * How long the hosts are probed. The time is limited because a client that wants the array
    * retries after a while.
    */
-  private static final long ASK_NANOS = TimeUnit.SECONDS.toNanos(10);
+  private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   private final AttachLock shared;
 
@@ -51,11 +51,11 @@ final class AttachedClient {
   private boolean detached;
 
   /** Used only by the thread that has set {@link #taking}. */
-  private final KeptPlace place = new KeptPlace();
+  private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
 
-  /** The number of threads in {@link #endSilent}. */
+  /** The number of threads in {@link #endUnresponsiveSessions}. */
   @GuardedBy("this")
-  private int asking;
+  private int probingThreads;
 
   AttachedClient(AttachLock shared) {
     this.shared = shared;
@@ -72,7 +72,7 @@ final class AttachedClient {
     long until = env.ticker().read() + nanos;
     synchronized (this) {
       if (isHeldAgainst(client)) {
-        env.ioWhenPossible(() -> endSilent(env.ticker()));
+        env.ioWhenPossible(() -> endUnresponsiveSessions(env.ticker()));
       }
       while (taking || isHeldAgainst(client)) {
         long left = until - env.ticker().read();
@@ -94,12 +94,12 @@ final class AttachedClient {
     try {
       long left = Math.max(0, until - env.ticker().read());
       obstacle =
-          shared.take(
+          shared.acquire(
               new AttachLock.Client(client.id(), client.name()),
               client.returns(),
               Duration.ofNanos(left),
-              claim -> place.obstacle(claim, env),
-              () -> endSilent(env.ticker()));
+              claim -> gracePeriod.refusalReason(claim, env),
+              () -> endUnresponsiveSessions(env.ticker()));
     } finally {
       synchronized (this) {
         taking = false;
@@ -125,7 +125,7 @@ final class AttachedClient {
       }
     }
     AttachLock.Claim last = shared.last();
-    return last.stands() ? Optional.of(last.holder().name()) : Optional.empty();
+    return last.isHeld() ? Optional.of(last.holder().name()) : Optional.empty();
   }
 
   /**
@@ -136,7 +136,7 @@ final class AttachedClient {
     if (present == null) {
       return Optional.empty();
     }
-    env.ioWhenPossible(() -> endSilent(env.ticker()));
+    env.ioWhenPossible(() -> endUnresponsiveSessions(env.ticker()));
     return Optional.of(present.name());
   }
 
@@ -161,35 +161,35 @@ final class AttachedClient {
    * Terminates the sessions of a dead host on behalf of a waiting client. The host's death would
    * otherwise be detected much later.
    */
-  private synchronized void endSilent(Ticker ticker) {
-    asking++;
+  private synchronized void endUnresponsiveSessions(Ticker ticker) {
+    probingThreads++;
     try {
-      askForLife(ticker);
+      probeHosts(ticker);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
     } finally {
-      asking--;
-      if (asking == 0) { // Otherwise another thread is still waiting for the probe results.
+      probingThreads--;
+      if (probingThreads == 0) { // Otherwise another thread is still waiting for the probe results.
         sessions.forEach(session -> session.line().probe(false));
       }
     }
   }
 
   @GuardedBy("this")
-  private void askForLife(Ticker ticker) throws InterruptedException {
-    long until = ticker.read() + ASK_NANOS;
-    Set<Line> probed = new HashSet<>();
+  private void probeHosts(Ticker ticker) throws InterruptedException {
+    long until = ticker.read() + PROBE_DURATION_NANOS;
+    Set<PeerSocket> probed = new HashSet<>();
     while (!sessions.isEmpty() && ticker.read() - until < 0) {
       for (Session session : List.copyOf(sessions)) {
-        Line line = session.line();
+        PeerSocket line = session.line();
         if (probed.add(line)) {
           line.probe(true);
         }
-        if (line.isUnanswered()) {
+        if (line.isUnresponsive()) {
           session.cut("closed, its host does not answer", Level.WARNING);
         }
       }
-      TimeUnit.NANOSECONDS.timedWait(this, LOOK_AGAIN_NANOS);
+      TimeUnit.NANOSECONDS.timedWait(this, POLL_INTERVAL_NANOS);
     }
   }
 }

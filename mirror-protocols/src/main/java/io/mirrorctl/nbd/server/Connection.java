@@ -1,9 +1,9 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.nbd.DiskClient;
-import io.mirrorctl.net.ConnectionWatch;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -19,16 +19,16 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>Threading: {@link #run} runs on a dedicated thread. Any thread may call the other methods.
  */
-final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation.Gate {
+final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiation.Gate {
   private static final System.Logger LOG = System.getLogger(Connection.class.getName());
 
   /** The maximum time that a client may pause between two options. */
-  private static final long LONGEST_PAUSE_NANOS = TimeUnit.MINUTES.toNanos(15);
+  private static final long MAX_PAUSE_NANOS = TimeUnit.MINUTES.toNanos(15);
 
   private final String peer;
-  private final Line line;
+  private final PeerSocket line;
   private final ServerTls tls;
-  private final Resources server;
+  private final NbdServerContext server;
   private final Optional<String> refusal;
   private final Runnable whenOver;
   private final long arrival;
@@ -59,10 +59,10 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
    * @param whenOver runs once, when the socket is closed and all threads have finished
    */
   Connection(
-      Line line,
+      PeerSocket line,
       String peer,
       ServerTls tls,
-      Resources server,
+      NbdServerContext server,
       Optional<String> refusal,
       Runnable whenOver) {
     this.peer = peer;
@@ -105,9 +105,9 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
     boolean agreed = false;
     try {
       Transport plain = Transport.plain(line);
-      ByteBuffer memory = server.memory().acquire(Input.BUFFER_BYTES);
+      ByteBuffer memory = server.memory().acquire(ConnectionInput.BUFFER_BYTES);
       inputMemory = memory;
-      var input = new Input(plain, memory);
+      var input = new ConnectionInput(plain, memory);
       agreed = new Negotiation(server, tls, this, plain, input).run();
     } catch (ProtocolViolation e) {
       LOG.log(Level.WARNING, "nbd {0}: closed, {1}", peer, e.getMessage());
@@ -141,13 +141,13 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
    * Returns how long the client may be kept waiting. This is half of its remaining time, which must
    * also cover the rest of the handshake.
    */
-  private long patience() {
+  private long maxWaitNanos() {
     return (deadline - server.env().ticker().read()) / 2;
   }
 
   @Override
   public void pause(boolean over) {
-    long longest = over ? server.config().handshakeLimit().toNanos() : LONGEST_PAUSE_NANOS;
+    long longest = over ? server.config().handshakeLimit().toNanos() : MAX_PAUSE_NANOS;
     deadline = server.env().ticker().read() + longest;
   }
 
@@ -158,19 +158,19 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
       return false;
     }
     if (server.fences().isPresent()) {
-      return server.fences().get().isReadOnlyFor(client, arrival, going ? patience() : 0);
+      return server.fences().get().isReadOnlyFor(client, arrival, going ? maxWaitNanos() : 0);
     }
     if (!going || export.isReadOnly()) {
       return false;
     }
-    WriterLock.Answer answer = export.writerLock().enter(Duration.ofNanos(patience()));
+    WriterLock.Answer answer = export.writerLock().enter(Duration.ofNanos(maxWaitNanos()));
     if (answer == WriterLock.Answer.YES) {
       written = export;
     }
     return answer == WriterLock.Answer.NO;
   }
 
-  private void writeNoMore() {
+  private void releaseWriterLock() {
     Export left = written;
     if (left != null) {
       written = null;
@@ -179,29 +179,29 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
   }
 
   @Override
-  public @Nullable String admit(Negotiated agreed, Transport transport, Input input)
+  public @Nullable String admit(HandshakeResult agreed, Transport transport, ConnectionInput input)
       throws InterruptedException {
     if (refusal.isPresent()) {
       return refusal.get();
     }
     boolean writes = !agreed.rules().isReadOnly();
     if (!writes) {
-      writeNoMore();
+      releaseWriterLock();
     } else if (written == null && server.fences().isEmpty()) {
       return "the cluster cannot currently confirm that the export may be written to; connect again";
     }
     Export export = agreed.export();
     var candidate = new Session(peer, transport, input, agreed, server, () -> end(export));
-    String obstacle = export.admit(candidate, arrival, patience());
+    String obstacle = export.admit(candidate, arrival, maxWaitNanos());
     if (obstacle == null && agreed.client() instanceof DiskClient.Attached client) {
-      obstacle = export.attached().admit(candidate, client, patience(), server.env());
+      obstacle = export.attached().admit(candidate, client, maxWaitNanos(), server.env());
       if (obstacle != null) {
         export.ended(candidate);
       }
     }
     if (obstacle == null && server.fences().isPresent()) {
       NodeFences fences = server.fences().get();
-      obstacle = fences.admit(candidate, agreed.client(), writes, arrival, patience());
+      obstacle = fences.admit(candidate, agreed.client(), writes, arrival, maxWaitNanos());
       if (obstacle != null) {
         export.ended(candidate);
       }
@@ -210,7 +210,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
       session = candidate;
     } else {
       candidate.abandon();
-      writeNoMore();
+      releaseWriterLock();
     }
     return obstacle;
   }
@@ -226,7 +226,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
   }
 
   private void end() {
-    writeNoMore();
+    releaseWriterLock();
     if (inputMemory != null) {
       server.memory().release(inputMemory);
     }
@@ -234,7 +234,7 @@ final class Connection implements Runnable, ConnectionWatch.Watched, Negotiation
   }
 
   @Override
-  public void look(long now) {
+  public void check(long now) {
     if (now - deadline > 0 && !late) {
       late = true;
       line.abort();

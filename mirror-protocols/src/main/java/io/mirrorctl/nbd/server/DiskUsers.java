@@ -47,10 +47,10 @@ final class DiskUsers<S> {
   }
 
   /** Returns the writers that prevent the given client from writing. */
-  List<Present<S>> inTheWayOf(DiskClient client) {
+  List<Present<S>> conflictingWriters(DiskClient client) {
     return all().stream()
         .filter(user -> users.get(user.connection()).writes)
-        .filter(user -> !client.getsAlongWith(user.client()))
+        .filter(user -> !client.canShareDiskWith(user.client()))
         .toList();
   }
 
@@ -61,7 +61,7 @@ final class DiskUsers<S> {
    */
   Optional<DiskClient> successorOf(DiskClient client) {
     boolean returns = client instanceof DiskClient.Single single && single.returns();
-    return lastWriter.filter(last -> returns && !client.getsAlongWith(last));
+    return lastWriter.filter(last -> returns && !client.canShareDiskWith(last));
   }
 
   /** Returns whether any cluster node has the disk open. */

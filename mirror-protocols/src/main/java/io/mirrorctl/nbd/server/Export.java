@@ -33,7 +33,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class Export {
   /** How long to wait to learn whether the client of a busy session is still connected. */
-  static final Duration LEAVING = Duration.ofSeconds(1);
+  static final Duration DISCONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   private static final Backoff POLLING =
       new Backoff(Duration.ofNanos(50_000), Duration.ofMillis(5));
@@ -179,7 +179,7 @@ final class Export {
    * Returns the reason why a new session cannot start yet, or null if it can. All sessions whose
    * state is unknown are probed together, so that one wait covers all of them.
    */
-  private @Nullable String obstacle(Session candidate, long arrival) {
+  private @Nullable String reasonToWait(Session candidate, long arrival) {
     String obstacle = null;
     for (Session session : sessions) {
       if (!session.client().isSameAs(candidate.client())) {
@@ -193,7 +193,7 @@ final class Export {
           obstacle = "writes of a closed connection are still in flight";
         }
       } else if (!session.line().wasOpenAfter(arrival)) {
-        session.line().askWhetherOpen();
+        session.line().requestOpenCheck();
         obstacle =
             "another connection is too busy to determine whether its client is still"
                 + " connected";
@@ -222,7 +222,7 @@ final class Export {
         if (readOnly && session.mayWrite()) {
           return "the export has just become read-only; connect again";
         }
-        String obstacle = obstacle(session, arrival);
+        String obstacle = reasonToWait(session, arrival);
         if (obstacle == null) {
           sessions.add(session);
           return null;
@@ -278,7 +278,7 @@ final class Export {
           leaving.add(session);
         }
       } else if (!session.line().wasOpenAfter(time)) {
-        session.line().askWhetherOpen();
+        session.line().requestOpenCheck();
         leaving.add(session);
       }
     }
@@ -318,7 +318,8 @@ final class Export {
       return;
     }
     try {
-      awaitLeaving(all, LEAVING); // The clients may have reported that they will not reconnect.
+      awaitLeaving(
+          all, DISCONNECT_TIMEOUT); // The clients may have reported that they will not reconnect.
       all.forEach(Session::drain);
       Ticker ticker = all.getFirst().ticker();
       long until = ticker.read() + drain.toNanos();

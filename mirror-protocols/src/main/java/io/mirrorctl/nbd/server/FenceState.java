@@ -60,18 +60,18 @@ final class FenceState {
     } catch (NoSuchFileException e) {
       return new TreeMap<>();
     } catch (CharacterCodingException e) {
-      throw notOurs("it is not a text file");
+      throw unusableFile("it is not a text file");
     } catch (FileSystemException e) {
       throw e;
     } catch (IOException e) {
-      throw notOurs(e.getMessage());
+      throw unusableFile(e.getMessage());
     }
     return parse(text);
   }
 
   private SortedMap<Node, Long> parse(String text) throws IOException {
     if (!text.startsWith(HEADER + "\n") || !text.endsWith("\n")) {
-      throw notOurs("it does not begin with \"%s\", or is cut off".formatted(HEADER));
+      throw unusableFile("it does not begin with \"%s\", or is cut off".formatted(HEADER));
     }
     var fenced = new TreeMap<Node, Long>();
     for (String line : text.lines().skip(1).toList()) {
@@ -88,13 +88,13 @@ final class FenceState {
           throw new IllegalArgumentException("the node is listed twice");
         }
       } catch (IllegalArgumentException e) {
-        throw notOurs("\"%s\": %s".formatted(line, e.getMessage()));
+        throw unusableFile("\"%s\": %s".formatted(line, e.getMessage()));
       }
     }
     return fenced;
   }
 
-  private IOException notOurs(String why) {
+  private IOException unusableFile(String why) {
     return new IOException(
         "%s cannot be used, so the list of fenced nodes is unknown: %s; restore"
                 .formatted(file, why)

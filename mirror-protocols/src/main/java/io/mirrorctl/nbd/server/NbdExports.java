@@ -98,7 +98,7 @@ public final class NbdExports {
     Export export = byName.get(name);
     if (export != null) {
       try {
-        export.awaitLeaving(Export.LEAVING);
+        export.awaitLeaving(Export.DISCONNECT_TIMEOUT);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
       }

@@ -3,10 +3,10 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.ConnectionWatch;
+import io.mirrorctl.net.ConnectionWatchdog;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Line;
 import io.mirrorctl.net.Listener;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.Quota;
 import io.mirrorctl.net.SharedReader;
 import java.io.Closeable;
@@ -41,21 +41,21 @@ public final class NbdServer implements Closeable {
    * The maximum number of clients above the connection limit that are sent an explicit refusal at
    * one time. Further connections are simply closed.
    */
-  private static final int MOST_TURNED_AWAY = 16;
+  private static final int MAX_CONCURRENT_REFUSALS = 16;
 
-  private final Resources server;
+  private final NbdServerContext server;
   private final ServerTls tls;
   private final List<Listener> listeners;
   private final Set<Connection> connections = ConcurrentHashMap.newKeySet();
-  private final Quota places;
-  private final Quota turnedAway = new Quota(MOST_TURNED_AWAY);
+  private final Quota connectionQuota;
+  private final Quota refusalQuota = new Quota(MAX_CONCURRENT_REFUSALS);
   private volatile boolean closed;
 
-  private NbdServer(Resources server, ServerTls tls, List<Listener> listeners) {
+  private NbdServer(NbdServerContext server, ServerTls tls, List<Listener> listeners) {
     this.server = server;
     this.tls = tls;
     this.listeners = listeners;
-    this.places = new Quota(server.config().connections());
+    this.connectionQuota = new Quota(server.config().connections());
   }
 
   /** Starts a server that uses the system clock and system threads. */
@@ -82,7 +82,7 @@ public final class NbdServer implements Closeable {
   public static NbdServer start(
       NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env)
       throws IOException {
-    return start(config, exports, fences, env, SharedReader.usuallyMany());
+    return start(config, exports, fences, env, SharedReader.defaultThreshold());
   }
 
   /**
@@ -119,9 +119,9 @@ public final class NbdServer implements Closeable {
       ServerTls tls,
       List<Listener> listeners)
       throws IOException {
-    var watch = new ConnectionWatch(env);
+    var watch = new ConnectionWatchdog(env);
     var resources =
-        new Resources(
+        new NbdServerContext(
             env,
             config,
             exports,
@@ -149,7 +149,7 @@ public final class NbdServer implements Closeable {
 
   /** Returns the number of connections, including handshakes but not polls for a shutdown. */
   public int connections() {
-    return Math.max(0, places.used() - server.shutdown().connections());
+    return Math.max(0, connectionQuota.used() - server.shutdown().connections());
   }
 
   /** Returns the number of connections that the shared reader thread is currently reading. */
@@ -165,22 +165,22 @@ public final class NbdServer implements Closeable {
   private void admit(Listener listener, SocketChannel socket) throws IOException {
     String peer = listener.peer(socket);
     Optional<String> refusal = Optional.empty();
-    Quota quota = places;
-    if (!places.tryTake()) {
+    Quota quota = connectionQuota;
+    if (!connectionQuota.tryTake()) {
       String full =
           "there are %d connections already, and no more are served at a time"
               .formatted(server.config().connections());
       LOG.log(Level.WARNING, "nbd {0}: refused, {1}", peer, full);
-      if (!turnedAway.tryTake()) {
+      if (!refusalQuota.tryTake()) {
         socket.close();
         return;
       }
-      quota = turnedAway;
+      quota = refusalQuota;
       refusal = Optional.of(full);
     }
-    Line line;
+    PeerSocket line;
     try {
-      line = new Line(socket, server.env().ticker());
+      line = new PeerSocket(socket, server.env().ticker());
     } catch (IOException e) {
       quota.give();
       throw e;

@@ -8,9 +8,9 @@ import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.nbd.ShutdownVotes;
-import io.mirrorctl.nbd.server.Negotiated.Headers;
+import io.mirrorctl.nbd.server.HandshakeResult.Headers;
 import io.mirrorctl.nbd.server.OptionData.Malformed;
-import io.mirrorctl.net.Input;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -36,13 +36,13 @@ final class Negotiation {
    * The maximum size of an option's data, enough for two long names and a few queries. A larger
    * option is skipped and rejected.
    */
-  private static final int MOST_OPTION_BYTES = 32 << 10;
+  private static final int MAX_OPTION_BYTES = 32 << 10;
 
   /**
    * The maximum size of an option that is skipped. Anything larger is an attack or is not an
    * option.
    */
-  private static final int MOST_SKIPPED_BYTES = 1 << 20;
+  private static final int MAX_SKIPPED_BYTES = 1 << 20;
 
   /** The admission control that decides whether a client may enter the transmission phase. */
   interface Gate {
@@ -51,7 +51,7 @@ final class Negotiation {
      *
      * @return the reason for refusing the client, or null if it is admitted
      */
-    @Nullable String admit(Negotiated agreed, Transport transport, Input input)
+    @Nullable String admit(HandshakeResult agreed, Transport transport, ConnectionInput input)
         throws InterruptedException;
 
     /**
@@ -72,12 +72,12 @@ final class Negotiation {
     void pause(boolean over);
   }
 
-  private final Resources server;
+  private final NbdServerContext server;
   private final ServerTls tls;
   private final Gate gate;
 
   private Transport transport;
-  private Input input;
+  private ConnectionInput input;
   private boolean fixed;
   private boolean zeroes;
   private Headers headers = Headers.SIMPLE;
@@ -89,9 +89,14 @@ final class Negotiation {
   private Optional<SessionId> session = Optional.empty();
 
   /** Whether the client has sent an option that nodes of earlier releases never sent. */
-  private boolean foreign;
+  private boolean unlikeReleasedNode;
 
-  Negotiation(Resources server, ServerTls tls, Gate gate, Transport transport, Input input) {
+  Negotiation(
+      NbdServerContext server,
+      ServerTls tls,
+      Gate gate,
+      Transport transport,
+      ConnectionInput input) {
     this.server = server;
     this.tls = tls;
     this.gate = gate;
@@ -120,7 +125,7 @@ final class Negotiation {
       }
       int option = header.getInt();
       int length = header.getInt();
-      if (length < 0 || length > MOST_SKIPPED_BYTES) {
+      if (length < 0 || length > MAX_SKIPPED_BYTES) {
         throw new ProtocolViolation(
             "option %d with %d bytes".formatted(option, Integer.toUnsignedLong(length)));
       }
@@ -164,7 +169,7 @@ final class Negotiation {
   /** Handles any option that can be answered with an error reply. */
   private Step option(int option, int length) throws IOException, InterruptedException {
     var replies = new OptionReplies(option);
-    if (length > MOST_OPTION_BYTES) {
+    if (length > MAX_OPTION_BYTES) {
       input.skip(length);
       replies.error(
           Nbd.REP_ERR_TOO_BIG, "%d bytes of option data exceed the limit".formatted(length));
@@ -200,7 +205,7 @@ final class Negotiation {
           }
         }
         case Nbd.OPT_EXTENDED_HEADERS -> {
-          foreign = true;
+          unlikeReleasedNode = true;
           data.end();
           headers = Headers.EXTENDED;
           replies.ack();
@@ -211,14 +216,14 @@ final class Negotiation {
           metaContext(true, data, replies);
         }
         case Nbd.OPT_IDENTIFY, Nbd.OPT_FENCE, Nbd.OPT_CLAIM, Nbd.OPT_CUT ->
-            whoIs(option, data, replies);
+            handleDiskServerOption(option, data, replies);
         case Nbd.OPT_SESSION -> session(data, replies);
         case Nbd.OPT_CHECK_PATH -> checkPath(data, replies);
         case Nbd.OPT_HOST_REPORT -> hostReport(data, replies);
         case Nbd.OPT_POLL_SHUTDOWN -> pollShutdown(data, replies);
         case Nbd.OPT_ATTACH -> attach(data, replies);
         default -> {
-          foreign = true;
+          unlikeReleasedNode = true;
           replies.error(Nbd.REP_ERR_UNSUP, "option %d is not known".formatted(option));
         }
       }
@@ -254,7 +259,7 @@ final class Negotiation {
     }
     answer(replies.ack());
     transport = tls.accept(transport.line());
-    input = new Input(transport, input.bytes());
+    input = new ConnectionInput(transport, input.bytes());
     headers = Headers.SIMPLE;
     allocationOf = Optional.empty();
     client = new DiskClient.Unknown();
@@ -285,7 +290,7 @@ final class Negotiation {
     // Sent even if not requested, because a client such as nbd-client may know the size from
     // elsewhere.
     replies.blockSizes(export.advertisedSizes(server.config().maxRequestBytes()));
-    Negotiated agreed = agreed(export, name, option == Nbd.OPT_GO);
+    HandshakeResult agreed = resultFor(export, name, option == Nbd.OPT_GO);
     replies.exportInfo(export.device().sizeBytes(), agreed.rules().flags());
     if (option == Nbd.OPT_INFO) {
       return answer(replies.ack());
@@ -325,7 +330,7 @@ final class Negotiation {
             .find(name)
             .orElseThrow(
                 () -> new ProtocolViolation("no export \"%s\"".formatted(printable(name))));
-    Negotiated agreed = agreed(export, name, true);
+    HandshakeResult agreed = resultFor(export, name, true);
     String obstacle = gate.admit(agreed, transport, input);
     if (obstacle != null) {
       throw new ProtocolViolation("%s: %s".formatted(export.name(), obstacle));
@@ -336,15 +341,17 @@ final class Negotiation {
     return Step.TRANSMISSION;
   }
 
-  private Negotiated agreed(Export export, String name, boolean going) throws InterruptedException {
+  private HandshakeResult resultFor(Export export, String name, boolean going)
+      throws InterruptedException {
     boolean allocation = allocationOf.equals(Optional.of(name));
     boolean readOnly = gate.isReadOnlyFor(export, client, going);
     int flags = export.transmissionFlags(headers.haveChunks(), readOnly);
-    if (!readOnly && !mayWriteByMoreConnections(allocation)) {
+    if (!readOnly && !mayOfferMultiConn(allocation)) {
       flags &= ~Nbd.FLAG_CAN_MULTI_CONN;
     }
-    var rules = new Rules(export.device(), flags, allocation, server.config().maxRequestBytes());
-    return new Negotiated(export, rules, headers, client, session);
+    var rules =
+        new RequestValidator(export.device(), flags, allocation, server.config().maxRequestBytes());
+    return new HandshakeResult(export, rules, headers, client, session);
   }
 
   /**
@@ -354,8 +361,8 @@ final class Negotiation {
    * open only one connection, but they do not reconnect to a server that has stopped offering
    * multiple connections.
    */
-  private boolean mayWriteByMoreConnections(boolean allocation) {
-    boolean likeReleasedNode = headers.haveChunks() && allocation && !foreign;
+  private boolean mayOfferMultiConn(boolean allocation) {
+    boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;
     return server.fences().isEmpty() || !(client instanceof DiskClient.Unknown) || likeReleasedNode;
   }
 
@@ -385,7 +392,7 @@ final class Negotiation {
     replies.ack();
   }
 
-  private void whoIs(int option, OptionData data, OptionReplies replies)
+  private void handleDiskServerOption(int option, OptionData data, OptionReplies replies)
       throws InterruptedException, Malformed {
     if (server.fences().isEmpty()) {
       replies.error(Nbd.REP_ERR_UNSUP, "this is not a disk server");
@@ -396,14 +403,14 @@ final class Negotiation {
       if (option == Nbd.OPT_IDENTIFY) {
         var who = new DiskClient.Member(data.identity());
         data.end();
-        checkOnlyOne(who);
+        checkSameIdentity(who);
         fences.identify(who.node());
         client = who;
         replies.storage(fences.storage()).ack();
       } else if (option == Nbd.OPT_CLAIM) {
         DiskClient.Single who = data.single();
         data.end();
-        checkOnlyOne(who);
+        checkSameIdentity(who);
         client = who;
         replies.ack();
       } else if (option == Nbd.OPT_CUT) {
@@ -461,7 +468,7 @@ final class Negotiation {
     }
     DiskClient.Attached who = data.attached();
     data.end();
-    checkOnlyOne(who);
+    checkSameIdentity(who);
     client = who;
     replies.ack();
   }
@@ -479,7 +486,7 @@ final class Negotiation {
     }
   }
 
-  private void checkOnlyOne(DiskClient who) throws Malformed {
+  private void checkSameIdentity(DiskClient who) throws Malformed {
     if (!(client instanceof DiskClient.Unknown) && !client.equals(who)) {
       throw new Malformed(
           "the client identified itself as %s, but previously as %s".formatted(who, client));

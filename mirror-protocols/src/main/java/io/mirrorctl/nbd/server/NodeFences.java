@@ -6,7 +6,7 @@ import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.nbd.server.FenceState.Node;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.PeerSocket;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.nio.file.Path;
@@ -46,10 +46,10 @@ public final class NodeFences {
   private static final System.Logger LOG = System.getLogger(NodeFences.class.getName());
 
   /** The maximum number of recorded nodes, far more than would legitimately use one disk. */
-  private static final int MOST_NODES = 4096;
+  private static final int MAX_NODES = 4096;
 
   /** The interval between checks of whether a conflicting client has disconnected. */
-  private static final long LOOK_AGAIN_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+  private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   private final FenceState state;
   private final UUID storage;
@@ -139,28 +139,28 @@ public final class NodeFences {
     synchronized (this) {
       checkNotFenced(who);
       checkRoom(who);
-      if (stranger(who).isPresent()) {
+      if (nonNodeWriter(who).isPresent()) {
         return;
       }
     }
-    refuseEarlierLives(who);
+    fenceEarlierIncarnations(who);
   }
 
   /** Returns a connected writer that is not a node of any cluster. */
   @GuardedBy("this")
-  private Optional<DiskUsers.Present<Session>> stranger(NodeIdentity who) {
-    return users.inTheWayOf(new DiskClient.Member(who)).stream()
+  private Optional<DiskUsers.Present<Session>> nonNodeWriter(NodeIdentity who) {
+    return users.conflictingWriters(new DiskClient.Member(who)).stream()
         .filter(other -> !(other.client() instanceof DiskClient.Member))
         .findFirst();
   }
 
-  private static String inTheWay(DiskUsers.Present<Session> other) {
+  private static String conflictMessage(DiskUsers.Present<Session> other) {
     return "%s has it open for writing, from %s; stop that client first"
         .formatted(other.client(), other.connection().peer());
   }
 
-  private void refuseEarlierLives(NodeIdentity who) throws IOException, InterruptedException {
-    refuseUpTo(
+  private void fenceEarlierIncarnations(NodeIdentity who) throws IOException, InterruptedException {
+    fenceUpTo(
         List.of(who.peer(who.node(), Math.max(0, who.incarnation() - 1))),
         "the node is back as " + who);
   }
@@ -185,22 +185,22 @@ public final class NodeFences {
     }
     synchronized (this) {
       checkNotFenced(asker);
-      Optional<DiskUsers.Present<Session>> stranger = stranger(asker);
+      Optional<DiskUsers.Present<Session>> stranger = nonNodeWriter(asker);
       if (stranger.isPresent()) {
-        throw new RefusedException(inTheWay(stranger.get()));
+        throw new RefusedException(conflictMessage(stranger.get()));
       }
       for (NodeIdentity victim : victims) {
         checkRoom(victim);
       }
     }
-    refuseUpTo(victims, "fenced by " + asker);
+    fenceUpTo(victims, "fenced by " + asker);
     if (victims.size()
         == 1) { // Otherwise a node has just connected and is reporting all dead nodes.
       LOG.log(Level.INFO, "{0} is fenced, by {1}", victims.getFirst(), asker);
     }
   }
 
-  private void refuseUpTo(List<NodeIdentity> last, String why)
+  private void fenceUpTo(List<NodeIdentity> last, String why)
       throws IOException, InterruptedException {
     Map<Session, NodeIdentity> victims = new HashMap<>();
     synchronized (this) {
@@ -215,7 +215,7 @@ public final class NodeFences {
       }
     }
     victims.keySet().forEach(session -> session.cut("closed, " + why, Level.INFO));
-    keep();
+    persist();
     awaitOver(victims);
   }
 
@@ -260,7 +260,7 @@ public final class NodeFences {
     }
   }
 
-  private void keep() throws IOException {
+  private void persist() throws IOException {
     writing.lock();
     try {
       SortedMap<Node, Long> now;
@@ -297,12 +297,12 @@ public final class NodeFences {
 
   @GuardedBy("this")
   private void checkRoom(NodeIdentity who) throws RefusedException {
-    if (fenced.size() >= MOST_NODES && !fenced.containsKey(node(who))) {
+    if (fenced.size() >= MAX_NODES && !fenced.containsKey(node(who))) {
       throw new RefusedException(
           ("the limit of %d nodes that have used the disk is reached; stop all nodes that"
                   + " may have the disk open, then remove %s and restart this server. Removing the"
                   + " file earlier could let a fenced node corrupt the disk")
-              .formatted(MOST_NODES, state.file()));
+              .formatted(MAX_NODES, state.file()));
     }
   }
 
@@ -320,10 +320,10 @@ public final class NodeFences {
       return client instanceof DiskClient.Single single && !single.writes();
     }
     synchronized (this) {
-      if (isKeptForNodes()) {
+      if (isReservedForNodes()) {
         return true;
       }
-      return !awaitWay(client, nanos, other -> isThere(other, arrival));
+      return !awaitConflictingWriters(client, nanos, other -> isDifferentClient(other, arrival));
     }
   }
 
@@ -331,11 +331,11 @@ public final class NodeFences {
    * Returns whether a writer is certainly a different client from an anonymous client that
    * connected later.
    */
-  private static boolean isThere(DiskUsers.Present<Session> writer, long arrival) {
-    Line line = writer.connection().line();
+  private static boolean isDifferentClient(DiskUsers.Present<Session> writer, long arrival) {
+    PeerSocket line = writer.connection().line();
     return writer.client() instanceof DiskClient.Single
         ? line.wasOpenAfter(arrival)
-        : line.isHeldAfter(arrival);
+        : line.wasAliveAfter(arrival);
   }
 
   /**
@@ -343,7 +343,7 @@ public final class NodeFences {
    * may return at any time.
    */
   @GuardedBy("this")
-  private boolean isKeptForNodes() {
+  private boolean isReservedForNodes() {
     return users.hasNode() || (!fenced.isEmpty() && !anonymousWriters);
   }
 
@@ -361,7 +361,7 @@ public final class NodeFences {
       Session session, DiskClient client, boolean writer, long arrival, long nanos)
       throws InterruptedException {
     synchronized (this) {
-      String obstacle = writer ? obstacle(client, arrival, nanos) : null;
+      String obstacle = writer ? refusalReason(client, arrival, nanos) : null;
       if (obstacle != null) {
         return obstacle;
       }
@@ -370,7 +370,7 @@ public final class NodeFences {
     boolean admitted = false;
     try {
       if (client instanceof DiskClient.Member(NodeIdentity node)) {
-        refuseEarlierLives(node);
+        fenceEarlierIncarnations(node);
       }
       admitted = true;
       return null;
@@ -384,10 +384,10 @@ public final class NodeFences {
   }
 
   @GuardedBy("this")
-  private @Nullable String obstacle(DiskClient client, long arrival, long nanos)
+  private @Nullable String refusalReason(DiskClient client, long arrival, long nanos)
       throws InterruptedException {
     var _ =
-        awaitWay(
+        awaitConflictingWriters(
             client,
             nanos,
             other ->
@@ -400,16 +400,17 @@ public final class NodeFences {
         return e.getMessage();
       }
     }
-    Optional<DiskUsers.Present<Session>> other = users.inTheWayOf(client).stream().findFirst();
+    Optional<DiskUsers.Present<Session>> other =
+        users.conflictingWriters(client).stream().findFirst();
     if (other.isPresent()) {
-      return inTheWay(other.get());
+      return conflictMessage(other.get());
     }
     Optional<DiskClient> successor = users.successorOf(client);
     if (successor.isPresent()) {
       return "%s has written to it since %s lost its connection; the disk has to be opened again"
           .formatted(successor.get(), client);
     }
-    if (!(client instanceof DiskClient.Member) && isKeptForNodes()) {
+    if (!(client instanceof DiskClient.Member) && isReservedForNodes()) {
       return "nodes of a cluster have used the disk, so it is reserved for them; start its"
           + " server with --allow-anonymous if no node will use it again";
     }
@@ -423,29 +424,29 @@ public final class NodeFences {
    * @return whether all of those users have disconnected
    */
   @GuardedBy("this")
-  private boolean awaitWay(
+  private boolean awaitConflictingWriters(
       DiskClient client, long nanos, Predicate<DiskUsers.Present<Session>> stays)
       throws InterruptedException {
     long until = ticker.read() + Math.min(nanos, limit.toNanos());
-    Set<Line> probed = new HashSet<>();
+    Set<PeerSocket> probed = new HashSet<>();
     try {
       while (true) {
-        List<DiskUsers.Present<Session>> others = users.inTheWayOf(client);
+        List<DiskUsers.Present<Session>> others = users.conflictingWriters(client);
         long left = until - ticker.read();
         if (others.isEmpty() || left <= 0 || others.stream().anyMatch(stays)) {
           return others.isEmpty();
         }
         for (DiskUsers.Present<Session> other : others) {
-          Line line = other.connection().line();
+          PeerSocket line = other.connection().line();
           if (probed.add(line)) {
             line.probe(true);
           }
-          line.askWhetherOpen();
-          if (line.isUnanswered()) {
+          line.requestOpenCheck();
+          if (line.isUnresponsive()) {
             other.connection().cut("closed, its host does not answer", Level.WARNING);
           }
         }
-        TimeUnit.NANOSECONDS.timedWait(this, Math.min(left, LOOK_AGAIN_NANOS));
+        TimeUnit.NANOSECONDS.timedWait(this, Math.min(left, POLL_INTERVAL_NANOS));
       }
     } finally {
       probed.forEach(line -> line.probe(false));

@@ -3,8 +3,8 @@ package io.mirrorctl.nbd.server;
 import com.google.common.primitives.ImmutableLongArray;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.Nbd;
-import io.mirrorctl.nbd.server.Negotiated.Headers;
-import io.mirrorctl.net.Gathered;
+import io.mirrorctl.nbd.server.HandshakeResult.Headers;
+import io.mirrorctl.net.GatheringWriteBuffer;
 import io.mirrorctl.net.Outbox;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -18,18 +18,18 @@ import java.util.Arrays;
  *
  * <p>Threading: used by one thread at a time.
  */
-final class ReplyBatch implements Outbox.Packing<Reply> {
+final class ReplyBatch implements Outbox.BatchEncoder<Reply> {
   /**
    * The maximum staging space that one reply needs, which is for the chunk headers of a sparse
    * read.
    */
   private static final int SHORT_BYTES = 4096;
 
-  private static final int MOST_TEXT = 512;
+  private static final int MAX_TEXT_BYTES = 512;
 
   private final Headers headers;
   private final int contextId;
-  private final Gathered out;
+  private final GatheringWriteBuffer out;
 
   /** The buffer in which {@link #out} collects headers and short replies. */
   private final ByteBuffer staging;
@@ -41,7 +41,7 @@ final class ReplyBatch implements Outbox.Packing<Reply> {
    * @param contextId the ID of base:allocation
    */
   ReplyBatch(Headers headers, int contextId, AlignedBuffers memory) {
-    this.out = new Gathered(memory);
+    this.out = new GatheringWriteBuffer(memory);
     this.staging = out.staging();
     this.headers = headers;
     this.contextId = contextId;
@@ -49,7 +49,7 @@ final class ReplyBatch implements Outbox.Packing<Reply> {
 
   @Override
   public boolean hasRoom() {
-    return out.hasRoom(SHORT_BYTES, ZeroRuns.MOST_RUNS);
+    return out.hasRoom(SHORT_BYTES, ZeroRuns.MAX_RUNS);
   }
 
   @Override
@@ -178,10 +178,10 @@ final class ReplyBatch implements Outbox.Packing<Reply> {
 
   private static byte[] shortened(String text) {
     byte[] bytes = text.getBytes(StandardCharsets.UTF_8);
-    if (bytes.length <= MOST_TEXT) {
+    if (bytes.length <= MAX_TEXT_BYTES) {
       return bytes;
     }
-    int end = MOST_TEXT;
+    int end = MAX_TEXT_BYTES;
     while ((bytes[end] & 0xc0) == 0x80) {
       end--;
     }

@@ -1,8 +1,8 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.DeviceException;
-import io.mirrorctl.core.block.ElsewhereException;
 import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RetryElsewhereException;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
 import java.io.IOException;
@@ -38,7 +38,7 @@ record RequestError(int error, String text) {
    */
   static RequestError of(IOException e, Request request, DiskClient client) {
     String text = e.getMessage() == null ? e.toString() : e.getMessage();
-    if (e instanceof ElsewhereException) {
+    if (e instanceof RetryElsewhereException) {
       return new RequestError(Nbd.ESHUTDOWN, text);
     }
     int error =

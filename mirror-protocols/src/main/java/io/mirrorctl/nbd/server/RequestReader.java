@@ -3,11 +3,11 @@ package io.mirrorctl.nbd.server;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
-import io.mirrorctl.nbd.server.Negotiated.Headers;
+import io.mirrorctl.nbd.server.HandshakeResult.Headers;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.net.ProtocolViolation;
+import io.mirrorctl.net.StallTimer;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
@@ -24,14 +24,14 @@ final class RequestReader {
    * The payload of a rejected write is skipped only if it is at most this many times the maximum
    * request size.
    */
-  private static final int SKIPPABLE = 4;
+  private static final int MAX_SKIP_FACTOR = 4;
 
-  private final Input input;
+  private final ConnectionInput input;
   private final Headers headers;
-  private final Rules rules;
+  private final RequestValidator rules;
   private final AlignedBuffers memory;
   private final ByteBudget.Share share;
-  private final Patience patience;
+  private final StallTimer patience;
   private final DiskClient client;
 
   /** Whether {@link #awaitsRest} has started the stall timer. */
@@ -43,12 +43,12 @@ final class RequestReader {
    * @param patience the stall timer for a request that has begun to arrive
    */
   RequestReader(
-      Input input,
+      ConnectionInput input,
       Headers headers,
-      Rules rules,
+      RequestValidator rules,
       AlignedBuffers memory,
       ByteBudget.Share share,
-      Patience patience,
+      StallTimer patience,
       DiskClient client) {
     this.input = input;
     this.headers = headers;
@@ -115,7 +115,7 @@ final class RequestReader {
     int headerBytes = headers.requestBytes();
     return header.getInt(begin) == magic()
             && payload >= 0
-            && payload <= Input.BUFFER_BYTES - headerBytes
+            && payload <= ConnectionInput.BUFFER_BYTES - headerBytes
         ? headerBytes + (int) payload
         : 0;
   }
@@ -202,7 +202,7 @@ final class RequestReader {
   private static int memoryOf(Request request) {
     return switch (request.type()) {
       case Nbd.CMD_WRITE, Nbd.CMD_READ -> (int) request.length();
-      case Nbd.CMD_CACHE -> (int) Math.min(request.length(), Commands.CACHE_STEP);
+      case Nbd.CMD_CACHE -> (int) Math.min(request.length(), NbdCommandExecutor.CACHE_STEP);
       default -> 0;
     };
   }
@@ -257,7 +257,7 @@ final class RequestReader {
   }
 
   private void skip(long length) throws IOException {
-    if (Long.compareUnsigned(length, (long) SKIPPABLE * rules.maxRequest()) > 0) {
+    if (Long.compareUnsigned(length, (long) MAX_SKIP_FACTOR * rules.maxRequest()) > 0) {
       throw new ProtocolViolation(
           "a request with %s bytes of data".formatted(Long.toUnsignedString(length)));
     }

@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.nbd.NbdTls;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
@@ -42,7 +42,7 @@ final class ServerTls {
   ServerTls(NbdTls settings) throws IOException {
     this.settings = settings;
     if (offered()) {
-      stamps = look();
+      stamps = currentStamps();
       context = read();
     }
   }
@@ -61,7 +61,7 @@ final class ServerTls {
    *
    * @throws ProtocolViolation if the handshake fails
    */
-  Transport accept(Line line) throws IOException {
+  Transport accept(PeerSocket line) throws IOException {
     SSLContext from = context();
     SSLEngine engine = from.createSSLEngine();
     engine.setUseClientMode(false);
@@ -76,7 +76,7 @@ final class ServerTls {
 
   /** Returns the context for a new connection, after reloading the files if they have changed. */
   private synchronized SSLContext context() {
-    List<String> now = look();
+    List<String> now = currentStamps();
     if (!now.equals(stamps)) {
       stamps = now;
       try {
@@ -103,7 +103,7 @@ final class ServerTls {
   }
 
   /** Returns a stamp for each file, which changes when the file is written or replaced. */
-  private List<String> look() {
+  private List<String> currentStamps() {
     return Stream.of(settings.certificates(), settings.key(), settings.clientAuthority())
         .flatMap(Optional::stream)
         .map(ServerTls::stamp)

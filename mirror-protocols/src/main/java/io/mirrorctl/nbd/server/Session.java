@@ -8,10 +8,10 @@ import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.SessionId;
 import io.mirrorctl.net.ByteBudget;
-import io.mirrorctl.net.Exchange;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
-import io.mirrorctl.net.Patience;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.PeerSocket;
+import io.mirrorctl.net.RequestDispatcher;
+import io.mirrorctl.net.StallTimer;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
@@ -21,18 +21,19 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * An NBD connection in the transmission phase. This class handles the NBD requests, their memory,
- * and their effect on the device. The {@link Exchange} receives, schedules and answers them.
+ * and their effect on the device. The {@link RequestDispatcher} receives, schedules and answers
+ * them.
  *
  * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
  * which may be before the session ends. The other methods are thread-safe.
  */
-final class Session implements Exchange.Protocol<Request, Reply> {
+final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   private final String peer;
   private final RequestReader reader;
-  private final Patience arriving;
-  private final Commands commands;
-  private final StartedCommands started;
-  private final Exchange<Request, Reply> exchange;
+  private final StallTimer arriving;
+  private final NbdCommandExecutor commands;
+  private final AsyncCommandStarter started;
+  private final RequestDispatcher<Request, Reply> exchange;
   private final AlignedBuffers memory;
   private final ByteBudget.Share share;
   private final DiskClient client;
@@ -57,9 +58,9 @@ final class Session implements Exchange.Protocol<Request, Reply> {
   Session(
       String peer,
       Transport transport,
-      Input input,
-      Negotiated agreed,
-      Resources server,
+      ConnectionInput input,
+      HandshakeResult agreed,
+      NbdServerContext server,
       Runnable whenOver) {
     this.peer = peer;
     this.memory = server.memory();
@@ -67,13 +68,13 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     this.client = agreed.client();
     this.id = agreed.session();
     this.mayWrite = !agreed.rules().isReadOnly();
-    this.arriving = new Patience(server.env().ticker(), server.config().stallLimit());
+    this.arriving = new StallTimer(server.env().ticker(), server.config().stallLimit());
     this.reader =
         new RequestReader(input, agreed.headers(), agreed.rules(), memory, share, arriving, client);
     BlockDevice device = agreed.rules().device();
-    this.commands = new Commands(device, memory, agreed.headers().haveChunks(), client);
+    this.commands = new NbdCommandExecutor(device, memory, agreed.headers().haveChunks(), client);
     this.exchange =
-        new Exchange<>(
+        new RequestDispatcher<>(
             peer + " " + agreed.export().name(),
             transport,
             this,
@@ -81,8 +82,13 @@ final class Session implements Exchange.Protocol<Request, Reply> {
             server.terms(device),
             whenOver);
     this.started =
-        new StartedCommands(
-            device, commands, memory, () -> !exchange.isCut(), exchange::undone, this::answered);
+        new AsyncCommandStarter(
+            device,
+            commands,
+            memory,
+            () -> !exchange.isCut(),
+            exchange::executeOnThread,
+            this::answered);
   }
 
   @Override
@@ -90,12 +96,12 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     return exchange.toString();
   }
 
-  /** See {@link Exchange#serve}. */
+  /** See {@link RequestDispatcher#serve}. */
   void serve() {
     exchange.serve();
   }
 
-  /** See {@link Exchange#abandon}. */
+  /** See {@link RequestDispatcher#abandon}. */
   void abandon() {
     exchange.abandon();
   }
@@ -110,7 +116,7 @@ final class Session implements Exchange.Protocol<Request, Reply> {
     return changes.get() > 0;
   }
 
-  Line line() {
+  PeerSocket line() {
     return exchange.line();
   }
 
@@ -205,13 +211,13 @@ final class Session implements Exchange.Protocol<Request, Reply> {
 
   @Override
   public boolean isStalled(long now) {
-    return arriving.isOver(now);
+    return arriving.isExpired(now);
   }
 
   @Override
-  public boolean isGoodbye(Request request) {
+  public boolean isDisconnect(Request request) {
     boolean goodbye = request.type() == Nbd.CMD_DISC;
-    if (goodbye && request.cookie() == Nbd.DETACHES) {
+    if (goodbye && request.cookie() == Nbd.DETACH_COOKIE) {
       detached = true;
     }
     return goodbye;
@@ -225,7 +231,7 @@ final class Session implements Exchange.Protocol<Request, Reply> {
   }
 
   @Override
-  public void giveUp(Request request) {
+  public void discard(Request request) {
     if (request.modifies()) {
       changes.decrementAndGet();
     }
@@ -237,7 +243,7 @@ final class Session implements Exchange.Protocol<Request, Reply> {
 
   @Override
   public Request refused(Request request) {
-    giveUp(request);
+    discard(request);
     return request.refused(RequestError.SHUTDOWN);
   }
 
@@ -261,7 +267,7 @@ final class Session implements Exchange.Protocol<Request, Reply> {
       return new Reply.Failed(request, request.fault());
     }
     if (exchange.isCut()) {
-      giveUp(request);
+      discard(request);
       return new Reply.Failed(request, RequestError.SHUTDOWN);
     }
     Reply reply = commands.execute(request);
@@ -280,13 +286,13 @@ final class Session implements Exchange.Protocol<Request, Reply> {
   }
 
   @Override
-  public Exchange.Ended gone(Reply reply) {
+  public RequestDispatcher.Ended gone(Reply reply) {
     if (reply instanceof Reply.Data data) {
       memory.release(data.payload());
       share.give(data.request().reserved());
     }
     return RequestError.SHUTDOWN.equals(reply.request().fault())
-        ? Exchange.Ended.REFUSED
-        : Exchange.Ended.REQUEST;
+        ? RequestDispatcher.Ended.REFUSED
+        : RequestDispatcher.Ended.REQUEST;
   }
 }

@@ -19,10 +19,10 @@ final class ZeroRuns {
    * The minimum length of a hole within data. A shorter hole costs more in chunks than it saves in
    * bytes.
    */
-  private static final int SHORTEST = 16 << 10;
+  private static final int MIN_HOLE_BYTES = 16 << 10;
 
   /** The maximum number of runs in one reply, which the client has to reassemble. */
-  static final int MOST_RUNS = 64;
+  static final int MAX_RUNS = 64;
 
   private static final MemorySegment ZEROES =
       MemorySegment.ofBuffer(ByteBuffer.allocateDirect(PAGE));
@@ -38,8 +38,8 @@ final class ZeroRuns {
     int at = 0;
     while (at < length) {
       int zero = zeroLength(segment, data, at);
-      boolean worthIt = zero >= SHORTEST || zero == length;
-      if (worthIt && runs.size() < MOST_RUNS - 2) {
+      boolean worthIt = zero >= MIN_HOLE_BYTES || zero == length;
+      if (worthIt && runs.size() < MAX_RUNS - 2) {
         if (runs.isEmpty()) {
           runs = new ArrayList<>();
         }

@@ -9,16 +9,16 @@ public final class BlockLimits {
   public static final int TRANSFER_BYTES = 16 << 20;
 
   /** The maximum number of blocks of a COMPARE AND WRITE. */
-  public static final int COMPARED = 255;
+  public static final int MAX_COMPARE_BLOCKS = 255;
 
   /** The maximum number of blocks of a WRITE ATOMIC. */
-  public static final int ATOMIC = 256;
+  public static final int MAX_ATOMIC_BLOCKS = 256;
 
   /** The maximum number of blocks of a WRITE SAME. */
-  public static final int WRITTEN_SAME = 32_768;
+  public static final int MAX_WRITE_SAME_BLOCKS = 32_768;
 
   /** The maximum total number of blocks of an UNMAP. */
-  public static final int UNMAPPED = 1 << 20;
+  public static final int MAX_UNMAP_BLOCKS = 1 << 20;
 
   /** The maximum number of descriptors of an UNMAP. */
   public static final int UNMAP_DESCRIPTORS = 1024;

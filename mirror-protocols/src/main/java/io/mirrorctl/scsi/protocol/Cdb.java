@@ -7,12 +7,12 @@ import java.nio.ByteBuffer;
  * reads as zero.
  */
 public final class Cdb {
-  private static final int SHORTEST = 16;
+  private static final int MIN_BYTES = 16;
 
   private final ByteBuffer bytes;
 
   public Cdb(byte[] bytes) {
-    byte[] padded = new byte[Math.max(SHORTEST, bytes.length)];
+    byte[] padded = new byte[Math.max(MIN_BYTES, bytes.length)];
     System.arraycopy(bytes, 0, padded, 0, bytes.length);
     this.bytes = ByteBuffer.wrap(padded);
   }
@@ -25,9 +25,9 @@ public final class Cdb {
    * Returns the 16-byte form of this command for a different block range. Applies to READ, WRITE
    * and similar commands of ten bytes or more.
    */
-  public Cdb about(long first, long blocks) {
+  public Cdb withRange(long first, long blocks) {
     byte longest = (byte) (0x80 | (opcode() & 0x1f));
-    ByteBuffer other = ByteBuffer.allocate(SHORTEST).put(longest).put((byte) u8(1));
+    ByteBuffer other = ByteBuffer.allocate(MIN_BYTES).put(longest).put((byte) u8(1));
     return new Cdb(other.putLong(first).putInt((int) blocks).array());
   }
 

@@ -12,11 +12,11 @@ import java.util.List;
  * @param units the NAA designators of the units
  */
 public record CopyList(int id, boolean asked, List<Long> units, List<Segment> segments) {
-  public static final int MOST_UNITS = 16;
-  public static final int MOST_SEGMENTS = 16;
+  public static final int MAX_UNITS = 16;
+  public static final int MAX_SEGMENTS = 16;
 
   /** The maximum total size of all descriptors. */
-  public static final int MOST_BYTES = 1024;
+  public static final int MAX_BYTES = 1024;
 
   /** The descriptor type that identifies a unit by one of its designators. */
   public static final int IDENTIFICATION = 0xe4;
@@ -62,7 +62,7 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
     int unitBytes = Short.toUnsignedInt(list.getShort(2));
     long segmentBytes = Integer.toUnsignedLong(list.getInt(8));
     long bytes = unitBytes + segmentBytes;
-    if (bytes > MOST_BYTES || HEADER + bytes > list.limit()) {
+    if (bytes > MAX_BYTES || HEADER + bytes > list.limit()) {
       throw lengthError();
     }
     if (list.getInt(12) != 0) { // Inline data is not supported.
@@ -82,7 +82,7 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
   }
 
   private static List<Long> units(ByteBuffer list, int end) throws CheckCondition {
-    if (end - HEADER > MOST_UNITS * UNIT_BYTES) {
+    if (end - HEADER > MAX_UNITS * UNIT_BYTES) {
       throw new CheckCondition(new Sense(0x5, 0x2606));
     }
     List<Long> units = new ArrayList<>();
@@ -100,7 +100,7 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
   }
 
   private static List<Segment> segments(ByteBuffer list, int from, int end) throws CheckCondition {
-    if (end - from > MOST_SEGMENTS * SEGMENT_BYTES) {
+    if (end - from > MAX_SEGMENTS * SEGMENT_BYTES) {
       throw new CheckCondition(new Sense(0x5, 0x2608));
     }
     List<Segment> segments = new ArrayList<>();

@@ -14,7 +14,7 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class CopyResults {
   /** The maximum number of results that are kept. Beyond this, the oldest result is discarded. */
-  public static final int MOST = 16;
+  public static final int MAX_RESULTS = 16;
 
   private static final int TRANSFERRED_KIB = 1;
 
@@ -68,7 +68,7 @@ public final class CopyResults {
         results.put(list.id(), before);
         throw new CheckCondition(new Sense(0x5, 0x0016));
       }
-      if (results.size() == MOST) {
+      if (results.size() == MAX_RESULTS) {
         results.remove(results.keySet().iterator().next());
       }
       results.put(list.id(), result);

@@ -13,11 +13,11 @@ import java.util.List;
  * @param ports the relative identifiers of the ports, which are the iSCSI portal group tags
  */
 public record PortGroup(int tag, AccessState state, boolean preferred, List<Integer> ports) {
-  private static final int MOST_PORTS = 8;
+  private static final int MAX_PORTS = 8;
 
   public PortGroup {
     checkArgument(tag > 0 && tag <= 0xffff, "port group %s", tag);
-    checkArgument(!ports.isEmpty() && ports.size() <= MOST_PORTS, "%s ports", ports.size());
+    checkArgument(!ports.isEmpty() && ports.size() <= MAX_PORTS, "%s ports", ports.size());
     ports = List.copyOf(ports);
   }
 }

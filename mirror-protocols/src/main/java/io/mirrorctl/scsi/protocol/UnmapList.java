@@ -48,7 +48,7 @@ public record UnmapList(List<Range> ranges) {
         throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
       }
       all += count;
-      if (all > BlockLimits.UNMAPPED) {
+      if (all > BlockLimits.MAX_UNMAP_BLOCKS) {
         throw new CheckCondition(Sense.inParameters(at + 8));
       }
       if (count > 0) {

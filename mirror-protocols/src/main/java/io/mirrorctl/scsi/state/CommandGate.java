@@ -15,7 +15,7 @@ import java.util.function.BooleanSupplier;
  */
 final class CommandGate {
   /** The maximum time for which a disk that does not complete its commands may stall the unit. */
-  private static final long DRAIN = TimeUnit.SECONDS.toNanos(5);
+  private static final long DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   private final Env env;
 
@@ -96,12 +96,12 @@ final class CommandGate {
    * Leaves the gate open for up to the drain timeout, so that other commands get the same amount of
    * time before it is closed again.
    */
-  void rest() throws InterruptedException {
+  void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();
   }
 
   private boolean awaitEmpty() throws InterruptedException {
-    return await(drained, () -> inside.get() == 0, env.ticker().read() + DRAIN);
+    return await(drained, () -> inside.get() == 0, env.ticker().read() + DRAIN_TIMEOUT_NANOS);
   }
 
   void open() {

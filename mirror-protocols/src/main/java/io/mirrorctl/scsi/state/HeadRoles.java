@@ -34,11 +34,11 @@ public record HeadRoles(Optional<Integer> preferred, Optional<Master> master) {
     checkArgument(group > 0 && group <= 0xffff, "port group %s", group);
   }
 
-  public HeadRoles preferring(int group) {
+  public HeadRoles withPreferred(int group) {
     return new HeadRoles(Optional.of(group), master);
   }
 
-  public HeadRoles ledBy(Optional<Master> now) {
+  public HeadRoles withMaster(Optional<Master> now) {
     return new HeadRoles(preferred, now);
   }
 }

@@ -6,9 +6,9 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The coordination that decides when a head may check commands against its {@link RecordCopy}, and
- * when it may change the record; see docs/protocols/heads.md. Deadlines refer to the environment's
- * ticker.
+ * The coordination that decides when a head may check commands against its {@link LunRecordCopy},
+ * and when it may change the record; see docs/protocols/heads.md. Deadlines refer to the
+ * environment's ticker.
  *
  * <p>Threading: only one thread at a time may be between {@link #takeTurn} and {@link #endTurn}.
  * Any thread may call the other methods.
@@ -49,7 +49,7 @@ public interface LunGate {
   boolean isSettled() throws IOException;
 
   /** Undoes {@link #takeExclusive}, but keeps the turn. */
-  void giveBack() throws IOException;
+  void releaseExclusive() throws IOException;
 
   /**
    * Lets all heads continue under the version that the copy has now.

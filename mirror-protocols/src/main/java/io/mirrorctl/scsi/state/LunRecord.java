@@ -20,7 +20,7 @@ public record LunRecord(
     long identity,
     ModeSettings modes,
     ModeSettings savedModes,
-    Optional<Sanitizing> sanitizing,
+    Optional<SanitizeState> sanitizing,
     Reservations reservations,
     SessionHolds holds,
     HeadRoles roles,
@@ -89,7 +89,7 @@ public record LunRecord(
   public LunRecord started() {
     return with(SessionHolds.NONE)
         .with(savedModes, savedModes)
-        .with(roles.ledBy(Optional.empty()))
+        .with(roles.withMaster(Optional.empty()))
         .next(START);
   }
 
@@ -97,8 +97,8 @@ public record LunRecord(
    * Returns the state that must survive a restart. The result is equal for all versions that differ
    * only in other state.
    */
-  LunRecord lasting() {
-    HeadRoles unled = roles.ledBy(Optional.empty());
+  LunRecord persistentState() {
+    HeadRoles unled = roles.withMaster(Optional.empty());
     return new LunRecord(
         0,
         identity,
@@ -122,7 +122,7 @@ public record LunRecord(
    */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))
-        .with(roles.ledBy(roles.master().filter(one -> !gone.test(one.head()))));
+        .with(roles.withMaster(roles.master().filter(one -> !gone.test(one.head()))));
   }
 
   public LunRecord with(ModeSettings now, ModeSettings saved) {
@@ -130,7 +130,7 @@ public record LunRecord(
         version, identity, now, saved, sanitizing, reservations, holds, roles, change);
   }
 
-  public LunRecord with(Optional<Sanitizing> now) {
+  public LunRecord with(Optional<SanitizeState> now) {
     return new LunRecord(
         version, identity, modes, savedModes, now, reservations, holds, roles, change);
   }

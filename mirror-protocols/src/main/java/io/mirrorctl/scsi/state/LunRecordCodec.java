@@ -2,7 +2,7 @@ package io.mirrorctl.scsi.state;
 
 import com.google.common.collect.ImmutableMap;
 import com.google.common.collect.ImmutableSet;
-import io.mirrorctl.core.env.Lines;
+import io.mirrorctl.core.env.TextRecordReader;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.TargetPort;
 import io.mirrorctl.scsi.state.LunRecord.Cause;
@@ -41,7 +41,7 @@ public final class LunRecordCodec {
   private LunRecordCodec() {}
 
   public static String encode(LunRecord record) {
-    var text = new Lines.Writer(KIND, VERSION);
+    var text = new TextRecordReader.Writer(KIND, VERSION);
     text.line("version", record.version());
     text.line("identity", hex(record.identity()));
     text.line(MODES, words(record.modes()));
@@ -73,7 +73,7 @@ public final class LunRecordCodec {
     return "%s %s".formatted(modes.descriptorSense(), modes.writeProtected());
   }
 
-  private static String words(Sanitizing one) {
+  private static String words(SanitizeState one) {
     return "%d %s %s %d %s %d %d %s"
         .formatted(
             one.action(),
@@ -129,7 +129,7 @@ public final class LunRecordCodec {
   public static LunRecord decode(String text) throws IOException {
     LunRecord record;
     try {
-      record = Lines.read(text, KIND, VERSION, LunRecordCodec::record);
+      record = TextRecordReader.read(text, KIND, VERSION, LunRecordCodec::record);
     } catch (IllegalArgumentException e) {
       throw new IOException(e.getMessage(), e);
     }
@@ -139,7 +139,7 @@ public final class LunRecordCodec {
     return record;
   }
 
-  private static LunRecord record(Lines lines) {
+  private static LunRecord record(TextRecordReader lines) {
     return new LunRecord(
         Long.parseLong(lines.value("version")),
         hex(lines.value("identity")),
@@ -157,13 +157,13 @@ public final class LunRecordCodec {
         change(lines));
   }
 
-  private static ModeSettings modes(Lines lines, String key) {
+  private static ModeSettings modes(TextRecordReader lines, String key) {
     List<String> words = lines.words(key, 2);
     return new ModeSettings(flag(words.get(0)), flag(words.get(1)));
   }
 
-  private static Sanitizing sanitizing(List<String> words) {
-    return new Sanitizing(
+  private static SanitizeState sanitizing(List<String> words) {
+    return new SanitizeState(
         Integer.parseInt(words.get(0)),
         flag(words.get(1)),
         flag(words.get(2)),
@@ -174,7 +174,7 @@ public final class LunRecordCodec {
         flag(words.get(7)));
   }
 
-  private static Reservations reservations(Lines lines) {
+  private static Reservations reservations(TextRecordReader lines) {
     int generation = Integer.parseUnsignedInt(lines.value(GENERATION));
     var keys = ImmutableMap.<Registrant, Long>builder();
     for (List<String> words : lines.all(REGISTRATION, 5, words -> words)) {
@@ -186,7 +186,7 @@ public final class LunRecordCodec {
         lines.at(RESERVATION) ? Optional.of(held(lines)) : Optional.empty());
   }
 
-  private static Held held(Lines lines) {
+  private static Held held(TextRecordReader lines) {
     List<String> words = lines.words(RESERVATION);
     ReservationType type = ReservationType.of(Integer.parseInt(words.getFirst()));
     if (type == null) {
@@ -203,7 +203,7 @@ public final class LunRecordCodec {
     return new HeadRoles.Master(Integer.parseInt(words.get(0)), hex(words.get(1)));
   }
 
-  private static Change change(Lines lines) {
+  private static Change change(TextRecordReader lines) {
     List<String> words = lines.words(CHANGE);
     return new Change(
         Cause.valueOf(words.getFirst()),

@@ -19,7 +19,7 @@ import org.jspecify.annotations.Nullable;
 /**
  * The record of a unit, as used and changed by the unit's commands. While a command is admitted,
  * the record does not change on any head. The {@link LunGate} represents the other heads; a
- * standalone node uses the {@link OpenGate}.
+ * standalone node uses the {@link SingleHeadGate}.
  *
  * <p>Threading: safe to call from any thread. An admitted command must neither change the record
  * nor wait for an initiator.
@@ -34,18 +34,18 @@ public class LunState implements Closeable {
    * The time after which an initiator receives BUSY, which is before it would give up on the
    * command.
    */
-  private static final long PATIENCE = TimeUnit.SECONDS.toNanos(25);
+  private static final long BUSY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
   /** Polling interval for changes that come with no notification. */
-  private static final Duration LOOK = Duration.ofMillis(100);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
-  private static final String NOT_LEFT =
+  private static final String HELD_ELSEWHERE =
       "another node does not release it, because a disk does not answer there or the"
           + " node's death is not confirmed";
   private static final String OTHER_CHANGE = "another change to it is still in progress";
   private static final String OVER = "this node no longer serves it";
 
-  private final RecordCopy copy;
+  private final LunRecordCopy copy;
   private final CommandGate commands;
   private final LunGate gate;
   private final boolean isAlone;
@@ -58,7 +58,7 @@ public class LunState implements Closeable {
   }
 
   /** Creates the state over a gate that has not been started yet. */
-  protected LunState(RecordCopy copy, LunGate gate) {
+  protected LunState(LunRecordCopy copy, LunGate gate) {
     this.copy = copy;
     this.commands = copy.commands();
     this.gate = gate;
@@ -73,15 +73,15 @@ public class LunState implements Closeable {
    * @throws IOException if the store has a record that cannot be used, or cannot save a record
    */
   public static LunState open(LunStore store, long identity, Env env) throws IOException {
-    var copy = new RecordCopy(store, identity, env);
-    return open(copy, new OpenGate(copy));
+    var copy = new LunRecordCopy(store, identity, env);
+    return open(copy, new SingleHeadGate(copy));
   }
 
   /**
    * Starts participating in serving a unit. The first head continues with the stored record,
    * without the state that ended with the previous head. See {@link LunGate#begin}.
    */
-  public static LunState open(RecordCopy copy, LunGate gate) throws IOException {
+  public static LunState open(LunRecordCopy copy, LunGate gate) throws IOException {
     var state = new LunState(copy, gate);
     boolean open = false;
     try {
@@ -105,7 +105,7 @@ public class LunState implements Closeable {
    * Other heads may admit commands regardless.
    */
   public boolean isServed() {
-    return copy.isKnown() && !copy.isOver();
+    return copy.isKnown() && !copy.isStopped();
   }
 
   /**
@@ -117,8 +117,8 @@ public class LunState implements Closeable {
   }
 
   /** Returns the maximum size of the record in its store, in bytes. */
-  public int mostBytes() {
-    return copy.store().mostBytes();
+  public int maxBytes() {
+    return copy.store().maxBytes();
   }
 
   /**
@@ -144,7 +144,7 @@ public class LunState implements Closeable {
    * skips the check, because its medium refuses commands once the unit is closed.
    */
   private @Nullable LunRecord recordOrLeave() {
-    if (!isAlone && (copy.isOver() || !gate.hasLease())) {
+    if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
       commands.leave();
       return null;
     }
@@ -158,11 +158,11 @@ public class LunState implements Closeable {
    */
   public LunRecord enter() throws Refusal, InterruptedException {
     LunRecord now = tryEnter();
-    return now == null ? enter(env.ticker().read() + PATIENCE) : now;
+    return now == null ? enter(env.ticker().read() + BUSY_TIMEOUT_NANOS) : now;
   }
 
   private LunRecord enter(long deadline) throws Refusal, InterruptedException {
-    while (!copy.isOver() && commands.enter(deadline)) {
+    while (!copy.isStopped() && commands.enter(deadline)) {
       LunRecord now = recordOrLeave();
       if (now != null) {
         return now;
@@ -170,9 +170,9 @@ public class LunState implements Closeable {
       if (isPast(deadline)) {
         break;
       }
-      env.sleep(LOOK);
+      env.sleep(POLL_INTERVAL);
     }
-    throw busy(copy.isOver() ? OVER : "this node does not serve it now");
+    throw busy(copy.isStopped() ? OVER : "this node does not serve it now");
   }
 
   /**
@@ -196,14 +196,14 @@ public class LunState implements Closeable {
    *     LunGate#failed}.
    */
   public LunRecord change(Change why, Transition to) throws Refusal, InterruptedException {
-    long deadline = env.ticker().read() + PATIENCE;
+    long deadline = env.ticker().read() + BUSY_TIMEOUT_NANOS;
     LunRecord seen = enter();
     try {
       if (seen.changed(why, to).equals(seen)) {
         return seen; // A command that changes nothing must not block other commands.
       }
       if (isLost()) { // Check while admitted: once the record is found again, the snapshot is no
-                      // longer the record.
+        // longer the record.
         throw busy(LOST);
       }
     } finally {
@@ -226,11 +226,11 @@ public class LunState implements Closeable {
     if (!gate.takeTurn(deadline)) {
       throw busy(OTHER_CHANGE);
     }
-    String obstacle = NOT_LEFT;
+    String obstacle = HELD_ELSEWHERE;
     boolean exclusive = false;
     try {
       if (!isServed()) { // The unit stopped being served after this change began.
-        throw busy(copy.isOver() ? OVER : LOST);
+        throw busy(copy.isStopped() ? OVER : LOST);
       }
       while (gate.takeExclusive(deadline)) {
         exclusive = true;
@@ -244,12 +244,12 @@ public class LunState implements Closeable {
             commands.open();
           }
         }
-        gate.giveBack();
+        gate.releaseExclusive();
         exclusive = false;
         if (settled) {
           obstacle = "a disk does not answer requests of this node";
           if (!isPast(deadline)) {
-            commands.rest();
+            commands.pauseBeforeRetry();
           }
         } else {
           obstacle = "the takeover from a dead node is not complete yet";
@@ -270,7 +270,7 @@ public class LunState implements Closeable {
    */
   private boolean isSettledBy(long deadline) throws InterruptedException, IOException {
     while (!gate.isSettled() && !isPast(deadline)) {
-      env.sleep(LOOK);
+      env.sleep(POLL_INTERVAL);
     }
     return !isPast(deadline);
   }
@@ -293,7 +293,7 @@ public class LunState implements Closeable {
     var why = new Change(Cause.HOLD, Optional.of(session));
     LunRecord seen = record();
     if (isAlone) { // This only releases holds, so commands may stay admitted, and a restart
-                   // releases them too.
+      // releases them too.
       copy.free(why, session);
     } else if (!seen.without(session).equals(seen)) {
       return CompletableFuture.runAsync(
@@ -313,7 +313,7 @@ public class LunState implements Closeable {
 
   /** Changes the record, retrying until the change succeeds or the unit is no longer served. */
   private void free(Change why, Transition to) {
-    while (!copy.isOver()) {
+    while (!copy.isStopped()) {
       try {
         var _ = change(why, to);
         return;
@@ -334,7 +334,7 @@ public class LunState implements Closeable {
     gate.renew();
   }
 
-  /** Rewrites the record if the store has lost it; see {@link RecordCopy#restore}. */
+  /** Rewrites the record if the store has lost it; see {@link LunRecordCopy#restore}. */
   public boolean restore() throws IOException {
     return copy.restore();
   }
@@ -344,8 +344,8 @@ public class LunState implements Closeable {
    * head. No initiator has read or written under the old record, because the array was not
    * available.
    */
-  public void goOnWith(LunRecord newer) throws IOException {
-    copy.goOnWith(newer);
+  public void adoptNewer(LunRecord newer) throws IOException {
+    copy.continueWith(newer);
   }
 
   /**

@@ -25,7 +25,7 @@ public interface LunStore {
   }
 
   /** Returns the maximum size of a record, in bytes. */
-  default int mostBytes() {
+  default int maxBytes() {
     return Integer.MAX_VALUE;
   }
 
@@ -39,7 +39,7 @@ public interface LunStore {
    * version is kept. A store that other heads read saves every version instead.
    */
   default void replace(LunRecord old, LunRecord next) throws IOException {
-    if (next.lasting().equals(old.lasting())) {
+    if (next.persistentState().equals(old.persistentState())) {
       return;
     }
     try {

@@ -95,9 +95,9 @@ public record RegistrationRequest(
     if (actionKey == 0 && keys.size() == now.keys().size()) {
       return now;
     }
-    if (keys.size() > Reservations.MOST_REGISTRATIONS) {
-      nameTheMost(keys.keySet());
-      throw new CheckCondition(RecordRoom.FOR_REGISTRATION);
+    if (keys.size() > Reservations.MAX_REGISTRATIONS) {
+      logTopRegistrant(keys.keySet());
+      throw new CheckCondition(LunRecordSizeLimit.FOR_REGISTRATION);
     }
     return now.next(keys, now.held());
   }
@@ -106,7 +106,7 @@ public record RegistrationRequest(
    * Logs the initiator with the most registrations. Some hosts register with a new ISID at each
    * login and never remove their old registrations.
    */
-  private static void nameTheMost(Set<Registrant> all) {
+  private static void logTopRegistrant(Set<Registrant> all) {
     all.stream().collect(groupingBy(one -> one.initiator().name(), counting())).entrySet().stream()
         .max(Map.Entry.comparingByValue())
         .ifPresent(most ->
@@ -114,7 +114,7 @@ public record RegistrationRequest(
                 Level.WARNING,
                 "a LUN takes no more registrations: it has {0}, and {1} of them belong"
                     + " to {2}; a registered host can remove them with CLEAR",
-                Reservations.MOST_REGISTRATIONS,
+                Reservations.MAX_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));
   }

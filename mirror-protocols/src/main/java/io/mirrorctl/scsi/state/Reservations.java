@@ -15,7 +15,7 @@ import java.util.Optional;
  */
 public record Reservations(
     int generation, ImmutableMap<Registrant, Long> keys, Optional<Held> held) {
-  public static final int MOST_REGISTRATIONS = 256;
+  public static final int MAX_REGISTRATIONS = 256;
 
   public static final Reservations NONE = new Reservations(0, ImmutableMap.of(), Optional.empty());
 
@@ -31,7 +31,7 @@ public record Reservations(
   }
 
   public Reservations {
-    checkArgument(keys.size() <= MOST_REGISTRATIONS, "%s registrations", keys.size());
+    checkArgument(keys.size() <= MAX_REGISTRATIONS, "%s registrations", keys.size());
     checkArgument(!keys.containsValue(0L), "a registration without a key");
     held.ifPresent(one ->
         checkArgument(

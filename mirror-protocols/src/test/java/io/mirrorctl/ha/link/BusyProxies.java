@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.ha.CommandProxy;
 import io.mirrorctl.scsi.LogicalUnit;
@@ -17,7 +17,7 @@ import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -82,7 +82,7 @@ final class BusyProxies implements Closeable {
    */
   BusyProxies(Path directory) throws IOException {
     array = LocalMirror.create(NewArray.of("data", disk(directory, "a"), disk(directory, "b")));
-    Env steady = SteadyTime.env();
+    Env steady = StallTolerantClock.env();
     var env = new Env(steady.ticker(), steady.wallClock(), steady.random(), threads, timer);
     first = new CommandProxy(_ -> Optional.of(master), env);
     second = new CommandProxy(_ -> Optional.of(slave), env);
@@ -107,7 +107,7 @@ final class BusyProxies implements Closeable {
             return proxy;
           }
         };
-    var shape = new UnitShape(new UUID(1, 2), "data", BLOCK, 4096, true, false, false);
+    var shape = new UnitProperties(new UUID(1, 2), "data", BLOCK, 4096, true, false, false);
     return new LogicalUnit(disk, shape, state, heads, env);
   }
 
@@ -253,7 +253,7 @@ final class BusyProxies implements Closeable {
     ScsiResult result = command.execute(data == null ? null : data.position(0), caller);
     while (result
         == null) { // The initiator relies on the command again once the heads have heard from each
-                   // other.
+      // other.
       LockSupport.parkNanos(PAUSE);
       result = command.execute(data == null ? null : data.position(0), caller);
     }

@@ -8,9 +8,9 @@ import static org.awaitility.Awaitility.await;
 import com.google.common.base.Ticker;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
 import io.mirrorctl.nbd.Certificates;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -87,13 +87,13 @@ class HostileHeadsTest {
         .pollDelay(Duration.ZERO)
         .ignoreExceptionsInstanceOf(IOException.class)
         .until(
-            () -> tls.shakeHands(new Line(dial(), Ticker.systemTicker()), true, "n2"),
+            () -> tls.handshake(new PeerSocket(dial(), Ticker.systemTicker()), true, "n2"),
             Objects::nonNull);
   }
 
   private static LinkHandshake handshake(Transport transport) {
-    ByteBuffer memory = ByteBuffer.allocate(2 * Frame.LONGEST).order(ByteOrder.LITTLE_ENDIAN);
-    return new LinkHandshake(transport, new Input(transport, memory));
+    ByteBuffer memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
+    return new LinkHandshake(transport, new ConnectionInput(transport, memory));
   }
 
   /**
@@ -118,7 +118,7 @@ class HostileHeadsTest {
 
     assertRefused(other, expected, why);
 
-    assertThat(head.told).isEmpty();
+    assertThat(head.events).isEmpty();
   }
 
   /**
@@ -146,7 +146,7 @@ class HostileHeadsTest {
   }
 
   @Test
-  void whoConnectsWithOlderTlsIsRefusedByName() throws IOException {
+  void aPeerThatConnectsWithOlderTlsIsRefusedWithTheReason() throws IOException {
     Endpoint.Tcp at = head.link.address();
     try (var socket =
         (SSLSocket) olderTls().getSocketFactory().createSocket(at.host(), at.port())) {
@@ -155,11 +155,11 @@ class HostileHeadsTest {
       assertThatThrownBy(socket::startHandshake).hasMessageContaining("protocol_version");
     }
     await().untilAsserted(() -> assertThat(head.trouble()).startsWith("it does not speak TLS 1.3"));
-    assertThat(head.told).isEmpty();
+    assertThat(head.events).isEmpty();
   }
 
   @Test
-  void whoAnswersWithOlderTlsIsRefusedByName() throws IOException {
+  void aPeerThatRespondsWithOlderTlsIsRefusedWithTheReason() throws IOException {
     InetAddress here = InetAddress.getLoopbackAddress();
     try (var door =
             (SSLServerSocket) olderTls().getServerSocketFactory().createServerSocket(0, 9, here);
@@ -173,7 +173,7 @@ class HostileHeadsTest {
       }
       await()
           .untilAsserted(() -> assertThat(dials.trouble()).startsWith("it does not speak TLS 1.3"));
-      assertThat(dials.told).isEmpty();
+      assertThat(dials.events).isEmpty();
     }
   }
 
@@ -184,15 +184,15 @@ class HostileHeadsTest {
     Hello right = Hello.of(TestHead.peer(1), TestHead.TERMS);
     for (Record terms : LinkTermsTest.terms().toList()) {
       Hello other = Hello.of(TestHead.peer(1), (LinkTerms) terms);
-      String why = "the heads differ in " + right.from(other).orElseThrow();
+      String why = "the heads differ in " + right.firstDifference(other).orElseThrow();
       assertRefused(other, expected, why);
     }
-    assertThat(head.told).isEmpty();
+    assertThat(head.events).isEmpty();
   }
 
   @Tag("slow")
   @Test
-  void garbageBehindAGoodCertificateIsRefused() throws IOException {
+  void garbageAfterAValidCertificateIsRefused() throws IOException {
     for (int seed = 0; seed < 20; seed++) {
       byte[] garbage = new byte[new Random(seed).nextInt(2000)];
       new Random(seed).nextBytes(garbage);
@@ -204,7 +204,7 @@ class HostileHeadsTest {
         // The head has closed the connection by then.
       }
     }
-    assertThat(head.told).isEmpty();
+    assertThat(head.events).isEmpty();
   }
 
   @Test
@@ -218,7 +218,7 @@ class HostileHeadsTest {
         // The head has closed the connection by then.
       }
     }
-    assertThat(head.told).isEmpty();
+    assertThat(head.events).isEmpty();
   }
 
   /** Connects and sends a head's greeting, and then sends nothing more. */
@@ -234,7 +234,7 @@ class HostileHeadsTest {
 
   @Tag("slow")
   @Test
-  void whoSaysNothingMoreIsDropped() throws IOException {
+  void aPeerThatFallsSilentIsDisconnected() throws IOException {
     List<Transport> halfOpen = List.of(dialWithCertificate(), dialAndSayHello());
     List<SocketChannel> silent = new ArrayList<>();
     for (int i = 0; i < 40; i++) {
@@ -245,7 +245,7 @@ class HostileHeadsTest {
       var at = new Endpoint.Tcp("127.0.0.1", deaf.getLocalPort());
       dials.other = Optional.of(new LinkPeer(2, "n2", 12, at));
       await().until(() -> dials.trouble().equals("no answer for 5 s"));
-      assertThat(dials.told).isEmpty();
+      assertThat(dials.events).isEmpty();
     }
     for (SocketChannel socket : silent) {
       awaitEnd(socket::read);
@@ -255,7 +255,7 @@ class HostileHeadsTest {
       awaitEnd(transport::read);
       transport.abort();
     }
-    assertThat(head.told).isEmpty();
+    assertThat(head.events).isEmpty();
   }
 
   private interface Stream {

@@ -5,7 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.Loan.Access;
+import io.mirrorctl.ha.link.BufferLoan.Access;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -80,9 +80,9 @@ class InterlinkFlapsTest {
         int good = commands.good();
         SOON.until(() -> commands.good() > good + 10);
         flap(first, second, wire, sessions);
-        assertThat(first.told).startsWith("up").endsWith("down");
-        first.told.clear();
-        second.told.clear();
+        assertThat(first.events).startsWith("up").endsWith("down");
+        first.events.clear();
+        second.events.clear();
       }
       assertThat(first.link.status().connections()).isGreaterThanOrEqualTo(times);
       assertThat(commands.broken()).isGreaterThan(times);
@@ -120,13 +120,13 @@ class InterlinkFlapsTest {
 
   private static void flap(
       TestHead first, TestHead second, TcpProxy wire, List<WeakReference<LinkSession>> sessions) {
-    Queue<LinkAnswer> ended = new ConcurrentLinkedQueue<>();
+    Queue<LinkResult> ended = new ConcurrentLinkedQueue<>();
     LinkSession here = first.connected();
     LinkSession there = second.connected();
     sessions.add(new WeakReference<>(here));
     sessions.add(new WeakReference<>(there));
-    Loan full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
-    Loan empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
+    BufferLoan full = there.lend(ByteBuffer.allocate(LENGTH), Access.READ);
+    BufferLoan empty = there.lend(ByteBuffer.allocate(LENGTH), Access.WRITE);
     int begun = 0;
     for (int i = 0; i < 10; i++) {
       begun += begins(here.pull(full.place(), ByteBuffer.allocate(LENGTH), ended::add));
@@ -141,11 +141,11 @@ class InterlinkFlapsTest {
 
   /** Returns whether the link is down and that has also been reported. */
   private static boolean isDown(TestHead head) {
-    return head.session == null && head.told.getLast().equals("down");
+    return head.session == null && head.events.getLast().equals("down");
   }
 
-  private static int begins(LinkAnswer answer) {
-    return answer == LinkAnswer.WAIT ? 1 : 0;
+  private static int begins(LinkResult answer) {
+    return answer == LinkResult.WAIT ? 1 : 0;
   }
 
   private static long sockets() throws IOException {

@@ -7,11 +7,11 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.core.fuzz.FuzzTests;
 import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.ha.link.BufferLoan.Access;
+import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.ha.link.LinkHandshake.Hello;
-import io.mirrorctl.ha.link.Loan.Access;
-import io.mirrorctl.ha.link.Loan.Place;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.ProtocolViolation;
 import io.mirrorctl.net.Transport;
 import java.io.IOException;
@@ -45,7 +45,7 @@ class InterlinkFuzzTest {
     ByteBuffer in = ByteBuffer.wrap(input).order(ByteOrder.LITTLE_ENDIAN);
     try {
       Frame frame = Frame.read(in);
-      assertThat(frame.length()).isBetween(0, Frame.LONGEST - Frame.HEADER_BYTES);
+      assertThat(frame.length()).isBetween(0, Frame.MAX_BYTES - Frame.HEADER_BYTES);
       ByteBuffer again = ByteBuffer.allocate(Frame.HEADER_BYTES).order(ByteOrder.LITTLE_ENDIAN);
       frame.write(again);
       assertThat(again.flip()).isEqualTo(ByteBuffer.wrap(input, 0, Frame.HEADER_BYTES));
@@ -58,7 +58,7 @@ class InterlinkFuzzTest {
     try {
       Hello hello = Hello.decode(input);
       assertThat(hello.encode()).isEqualTo(input);
-      assertThat(Hello.of(TestHead.peer(1), TestHead.TERMS).from(hello).toString())
+      assertThat(Hello.of(TestHead.peer(1), TestHead.TERMS).firstDifference(hello).toString())
           .doesNotContain("\n");
     } catch (ProtocolViolation e) {
       assertThat(e.getMessage()).isNotBlank();
@@ -82,14 +82,14 @@ class InterlinkFuzzTest {
   private static void listen(SocketChannel socket, SocketChannel there, byte[] input)
       throws IOException, InterruptedException {
     var ticker = Ticker.systemTicker();
-    Transport transport = Transport.plain(new Line(socket, ticker));
-    ByteBuffer memory = ByteBuffer.allocate(2 * Frame.LONGEST).order(ByteOrder.LITTLE_ENDIAN);
+    Transport transport = Transport.plain(new PeerSocket(socket, ticker));
+    ByteBuffer memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     List<String> told = new CopyOnWriteArrayList<>();
     var session =
         new LinkSession(
             Env.system(),
             transport,
-            new Input(transport, memory),
+            new ConnectionInput(transport, memory),
             TestHead.peer(2),
             new Told(told),
             Moment.now(ticker, InstantSource.system()),
@@ -97,7 +97,7 @@ class InterlinkFuzzTest {
     ByteBuffer read = ByteBuffer.allocate(LENGTH);
     assertThat(session.lend(read, Access.READ)).isNotNull();
     assertThat(session.lend(ByteBuffer.allocate(LENGTH), Access.WRITE)).isNotNull();
-    var place = new Place(3, 1, 0, LENGTH);
+    var place = new Region(3, 1, 0, LENGTH);
     session.push(ByteBuffer.allocate(LENGTH), place, _ -> told.add("pushed"));
     session.pull(place, ByteBuffer.allocate(LENGTH), _ -> told.add("pulled"));
 

@@ -5,8 +5,8 @@ import static org.awaitility.Awaitility.await;
 
 import com.google.common.util.concurrent.Uninterruptibles;
 import io.mirrorctl.dlm.zookeeper.TcpProxy;
-import io.mirrorctl.ha.link.Loan.Access;
-import io.mirrorctl.ha.link.Loan.Place;
+import io.mirrorctl.ha.link.BufferLoan.Access;
+import io.mirrorctl.ha.link.BufferLoan.Region;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
@@ -80,51 +80,51 @@ class InterlinkTest {
   }
 
   @Test
-  void messagesArriveInOrderWhileDataAreOnTheirWay() {
+  void messagesArriveInOrderWhileDataIsInFlight() {
     keepConnected();
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     ByteBuffer room = ByteBuffer.allocateDirect(1 << 20);
-    Loan loan = there.lend(room, Access.WRITE);
+    BufferLoan loan = there.lend(room, Access.WRITE);
     byte[] data = bytes(1 << 20);
-    var ended = new ConcurrentLinkedQueue<LinkAnswer>();
+    var ended = new ConcurrentLinkedQueue<LinkResult>();
 
     assertThat(here.push(ByteBuffer.wrap(data), loan.place(), ended::add))
-        .isEqualTo(LinkAnswer.WAIT);
+        .isEqualTo(LinkResult.WAIT);
     for (int i = 0; i < 500; i++) {
       byte content = (byte) i;
-      assertThat(here.send(i, message -> message.put(content))).isEqualTo(LinkAnswer.SUCCESS);
+      assertThat(here.send(i, message -> message.put(content))).isEqualTo(LinkResult.SUCCESS);
     }
 
-    await().until(() -> second.told.size() == 501 && !ended.isEmpty());
-    assertThat(second.told.subList(1, 501))
+    await().until(() -> second.events.size() == 501 && !ended.isEmpty());
+    assertThat(second.events.subList(1, 501))
         .isEqualTo(
             IntStream.range(0, 500).mapToObj(i -> "message %d %d".formatted(i, (byte) i)).toList());
-    assertThat(ended).containsExactly(LinkAnswer.SUCCESS);
+    assertThat(ended).containsExactly(LinkResult.SUCCESS);
     assertThat(room).isEqualTo(ByteBuffer.wrap(data));
   }
 
   @Test
-  void anotherThreadReadsOnWhileOneIsHeldByItsWork() {
+  void anotherThreadKeepsReadingWhileOneIsBlockedByItsWork() {
     keepConnected();
     var disk = new CountDownLatch(1);
     second.work = () -> Uninterruptibles.awaitUninterruptibly(disk);
     LinkSession here = first.connected();
     for (int i = 1; i <= 3; i++) {
       int number = i;
-      assertThat(here.send(i, message -> message.put((byte) number))).isEqualTo(LinkAnswer.SUCCESS);
-      await().until(() -> second.heard(number) == 1);
+      assertThat(here.send(i, message -> message.put((byte) number))).isEqualTo(LinkResult.SUCCESS);
+      await().until(() -> second.receivedCount(number) == 1);
     }
 
     disk.countDown();
-    assertThat(here.send(4, message -> message.put((byte) 4))).isEqualTo(LinkAnswer.SUCCESS);
-    await().until(() -> second.heard(4) == 1);
-    assertThat(second.told).hasSize(5).doesNotContain("down");
+    assertThat(here.send(4, message -> message.put((byte) 4))).isEqualTo(LinkResult.SUCCESS);
+    await().until(() -> second.receivedCount(4) == 1);
+    assertThat(second.events).hasSize(5).doesNotContain("down");
   }
 
   /** A second report would close the next connection. */
   @Test
-  void theEndIsToldOnceWhenARelievedThreadFails() throws IOException {
+  void theDisconnectIsReportedOnceWhenARelievedThreadFails() throws IOException {
     var disk = new CountDownLatch(1);
     var isHeld = new AtomicBoolean();
     second.work =
@@ -135,17 +135,17 @@ class InterlinkTest {
           }
         };
     LinkSession here = first.connected();
-    assertThat(here.send(1, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
+    assertThat(here.send(1, _ -> {})).isEqualTo(LinkResult.SUCCESS);
     await().untilTrue(isHeld);
-    assertThat(here.send(2, _ -> {})).isEqualTo(LinkAnswer.SUCCESS);
-    await().until(() -> second.heard(0) == 2); // Another thread has read the message.
+    assertThat(here.send(2, _ -> {})).isEqualTo(LinkResult.SUCCESS);
+    await().until(() -> second.receivedCount(0) == 2); // Another thread has read the message.
 
     disk.countDown();
-    await().until(() -> second.told.contains("down"));
+    await().until(() -> second.events.contains("down"));
     second.close();
 
-    assertThat(Collections.frequency(second.told, "down"))
-        .isEqualTo(Collections.frequency(second.told, "up"));
+    assertThat(Collections.frequency(second.events, "down"))
+        .isEqualTo(Collections.frequency(second.events, "up"));
   }
 
   /**
@@ -166,13 +166,13 @@ class InterlinkTest {
     ByteBuffer data = ByteBuffer.allocate(Frame.PIECE_BYTES);
     for (int i = 1; i <= 10; i++) {
       int sent = i;
-      assertThat(here.sendLoaded(i, message -> message.put((byte) 7), data, () -> {}))
-          .isEqualTo(LinkAnswer.SUCCESS);
+      assertThat(here.sendInline(i, message -> message.put((byte) 7), data, () -> {}))
+          .isEqualTo(LinkResult.SUCCESS);
       await().until(() -> held.get() == sent);
     }
 
     disk.countDown();
-    assertThat(second.told).hasSize(11).doesNotContain("down");
+    assertThat(second.events).hasSize(11).doesNotContain("down");
     assertThat(second.readers.subList(1, 10)).containsOnly(second.readers.get(1));
   }
 
@@ -184,8 +184,8 @@ class InterlinkTest {
     for (int length : new int[] {1, 511, 65_535, 65_536, 65_537, 3 * 65_536 + 9}) {
       byte[] data = bytes(length);
       ByteBuffer room = ByteBuffer.allocate(length + 10).position(3);
-      var ended = new ConcurrentLinkedQueue<LinkAnswer>();
-      Loan source = there.lend(ByteBuffer.wrap(data), Access.READ);
+      var ended = new ConcurrentLinkedQueue<LinkResult>();
+      BufferLoan source = there.lend(ByteBuffer.wrap(data), Access.READ);
 
       here.pull(source.place(), room.slice(3, length), ended::add);
       await().until(() -> !ended.isEmpty());
@@ -193,12 +193,12 @@ class InterlinkTest {
       assertThat(room.get(2) + room.get(length + 3)).isZero();
 
       ByteBuffer back = ByteBuffer.allocate(length + 10);
-      Loan target = there.lend(back, Access.WRITE);
+      BufferLoan target = there.lend(back, Access.WRITE);
       here.push(ByteBuffer.wrap(data), target.place().part(5, length), ended::add);
       await().until(() -> ended.size() == 2);
       assertThat(back.slice(5, length)).isEqualTo(ByteBuffer.wrap(data));
       assertThat(back.getInt(0) + back.getInt(length + 6)).isZero();
-      assertThat(ended).containsOnly(LinkAnswer.SUCCESS);
+      assertThat(ended).containsOnly(LinkResult.SUCCESS);
       source.end();
       target.end();
     }
@@ -210,89 +210,89 @@ class InterlinkTest {
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     ByteBuffer room = ByteBuffer.allocate(1000);
-    Loan read = there.lend(room, Access.READ);
-    Loan written = there.lend(room, Access.WRITE);
+    BufferLoan read = there.lend(room, Access.READ);
+    BufferLoan written = there.lend(room, Access.WRITE);
     read.end();
     written.end();
     ByteBuffer next = ByteBuffer.allocate(1000); // This buffer may get the same number.
-    List<Loan> others = new ArrayList<>();
+    List<BufferLoan> others = new ArrayList<>();
     for (int i = 0; i < LinkSession.BUFFERS; i++) {
       others.add(there.lend(next, Access.WRITE));
     }
-    var ended = new ConcurrentLinkedQueue<LinkAnswer>();
+    var ended = new ConcurrentLinkedQueue<LinkResult>();
 
     here.push(ByteBuffer.wrap(bytes(1000)), written.place(), ended::add);
     here.pull(read.place(), ByteBuffer.allocate(1000), ended::add);
 
     await().until(() -> ended.size() == 2);
-    assertThat(ended).containsOnly(LinkAnswer.ERROR);
+    assertThat(ended).containsOnly(LinkResult.ERROR);
     assertThat(room).isEqualTo(ByteBuffer.allocate(1000));
     assertThat(next).isEqualTo(ByteBuffer.allocate(1000));
     assertThat(there.lend(room, Access.READ)).isNull();
-    assertThat(there.push(room, written.place(), ended::add)).isEqualTo(LinkAnswer.BUSY);
-    others.forEach(Loan::end);
+    assertThat(there.push(room, written.place(), ended::add)).isEqualTo(LinkResult.BUSY);
+    others.forEach(BufferLoan::end);
   }
 
   @Test
-  void whatCannotBeIsNotSent() {
+  void anInvalidMessageIsNotSent() {
     LinkSession here = first.connected();
-    var place = new Place(0, 1, 0, 100);
+    var place = new Region(0, 1, 0, 100);
 
-    assertThat(here.push(ByteBuffer.allocate(99), place, _ -> {})).isEqualTo(LinkAnswer.INVALID);
-    assertThat(here.pull(new Place(0, 1, 0, 0), ByteBuffer.allocate(0), _ -> {}))
-        .isEqualTo(LinkAnswer.INVALID);
+    assertThat(here.push(ByteBuffer.allocate(99), place, _ -> {})).isEqualTo(LinkResult.INVALID);
+    assertThat(here.pull(new Region(0, 1, 0, 0), ByteBuffer.allocate(0), _ -> {}))
+        .isEqualTo(LinkResult.INVALID);
   }
 
   @Test
   void aHeadThatReachesForWhatItWasNotLentIsDisconnected() {
-    var ended = new ConcurrentLinkedQueue<LinkAnswer>();
-    Loan loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
-    Place lent = loan.place();
+    var ended = new ConcurrentLinkedQueue<LinkResult>();
+    BufferLoan loan = second.connected().lend(ByteBuffer.allocate(100), Access.READ);
+    Region lent = loan.place();
 
-    for (Place wrong :
+    for (Region wrong :
         List.of(
             lent, // This buffer was lent for reading, not for writing.
-            new Place(lent.buffer(), lent.use() + 1, 0, 100),
-            new Place(LinkSession.BUFFERS, 1, 0, 100),
-            new Place(-1, 1, 0, 100))) {
+            new Region(lent.buffer(), lent.use() + 1, 0, 100),
+            new Region(LinkSession.BUFFERS, 1, 0, 100),
+            new Region(-1, 1, 0, 100))) {
       LinkSession before = first.connected();
       before.push(ByteBuffer.allocate(100), wrong, ended::add);
       await().until(() -> !before.equals(first.session));
       lent = second.connected().lend(ByteBuffer.allocate(100), Access.READ).place();
     }
 
-    assertThat(ended).hasSize(4).containsOnly(LinkAnswer.DISCONNECTED);
+    assertThat(ended).hasSize(4).containsOnly(LinkResult.DISCONNECTED);
   }
 
   @Test
-  void whatWaitsWhenTheLinkBreaksEndsOnceBeforeItIsDown() {
+  void pendingTransfersCompleteOnceBeforeABrokenLinkIsDown() {
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     ByteBuffer source = ByteBuffer.allocate(8 << 20);
-    Queue<LinkAnswer> ended = new ConcurrentLinkedQueue<>();
+    Queue<LinkResult> ended = new ConcurrentLinkedQueue<>();
     List<Integer> endedAtDown = new ArrayList<>();
     int begun = 0;
     for (int i = 0; i < 50; i++) {
-      Loan loan = there.lend(source, Access.READ);
-      LinkAnswer answer =
+      BufferLoan loan = there.lend(source, Access.READ);
+      LinkResult answer =
           here.pull(
               loan.place(),
               ByteBuffer.allocate(8 << 20),
               how -> {
                 ended.add(how);
-                endedAtDown.add(first.told.indexOf("down"));
+                endedAtDown.add(first.events.indexOf("down"));
               });
-      begun += answer == LinkAnswer.WAIT ? 1 : 0;
+      begun += answer == LinkResult.WAIT ? 1 : 0;
     }
 
     wire.cut();
 
-    await().until(() -> first.told.contains("down"));
-    assertThat(ended).hasSize(begun).contains(LinkAnswer.DISCONNECTED);
+    await().until(() -> first.events.contains("down"));
+    assertThat(ended).hasSize(begun).contains(LinkResult.DISCONNECTED);
     assertThat(endedAtDown).containsOnly(-1);
-    assertThat(here.send(1, _ -> {})).isEqualTo(LinkAnswer.DISCONNECTED);
-    assertThat(here.push(ByteBuffer.allocate(1), new Place(0, 1, 0, 1), ended::add))
-        .isEqualTo(LinkAnswer.DISCONNECTED);
+    assertThat(here.send(1, _ -> {})).isEqualTo(LinkResult.DISCONNECTED);
+    assertThat(here.push(ByteBuffer.allocate(1), new Region(0, 1, 0, 1), ended::add))
+        .isEqualTo(LinkResult.DISCONNECTED);
     assertThat(ended).hasSize(begun);
     wire.restore();
     assertThat(first.connected()).isNotEqualTo(here);
@@ -301,18 +301,18 @@ class InterlinkTest {
   @Test
   void aSilentLinkIsDownAndComesBack() {
     LinkSession before = first.connected();
-    Loan loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
-    Queue<LinkAnswer> ended = new ConcurrentLinkedQueue<>();
+    BufferLoan loan = second.connected().lend(ByteBuffer.allocate(32 << 20), Access.WRITE);
+    Queue<LinkResult> ended = new ConcurrentLinkedQueue<>();
 
     wire.hold(); // More data is in flight than the sockets can buffer.
     before.push(ByteBuffer.allocate(32 << 20), loan.place(), ended::add);
-    await().until(() -> first.told.contains("down") && second.told.contains("down"));
-    assertThat(ended).containsExactly(LinkAnswer.DISCONNECTED);
+    await().until(() -> first.events.contains("down") && second.events.contains("down"));
+    assertThat(ended).containsExactly(LinkResult.DISCONNECTED);
     await().untilAsserted(() -> assertThat(first.trouble()).startsWith("no answer for "));
     wire.restore();
 
     assertThat(first.connected()).isNotEqualTo(before);
-    await().untilAsserted(() -> assertThat(second.told).endsWith("up"));
+    await().untilAsserted(() -> assertThat(second.events).endsWith("up"));
     assertThat(second.link.status().up()).isTrue();
   }
 
@@ -321,10 +321,10 @@ class InterlinkTest {
     LinkSession there = second.connected();
     LinkSession here = first.connected();
     long before = System.nanoTime();
-    long known = there.heard();
+    long known = there.lastReceivedPing();
 
-    await().until(() -> there.heard() > known + 1);
-    long mark = there.heard();
+    await().until(() -> there.lastReceivedPing() > known + 1);
+    long mark = there.lastReceivedPing();
 
     assertThat(here.nanosSince(mark)).isBetween(0L, System.nanoTime() - before);
     assertThat(here.nanosSince(known)).isGreaterThan(here.nanosSince(mark));
@@ -340,14 +340,14 @@ class InterlinkTest {
     first.link.close();
 
     await().untilAsserted(() -> assertThat(second.trouble()).isEqualTo("closed by the other head"));
-    assertThat(first.told).containsExactly("up", "down");
-    await().untilAsserted(() -> assertThat(second.told).containsExactly("up", "down"));
+    assertThat(first.events).containsExactly("up", "down");
+    await().untilAsserted(() -> assertThat(second.events).containsExactly("up", "down"));
   }
 
   @Test
   void aLinkEndsWhenAnotherHeadIsDue() {
     assertThat(first.connected()).isNotNull();
     first.other = Optional.of(TestHead.peer(3));
-    await().until(() -> first.told.contains("down") && second.told.contains("down"));
+    await().until(() -> first.events.contains("down") && second.events.contains("down"));
   }
 }

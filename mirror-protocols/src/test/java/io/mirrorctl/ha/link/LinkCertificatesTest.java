@@ -60,8 +60,8 @@ class LinkCertificatesTest {
 
       await().untilAsserted(() -> assertThat(first.trouble()).contains(why));
       await().untilAsserted(() -> assertThat(second.trouble()).contains(whySecond));
-      assertThat(first.told).isEmpty();
-      assertThat(second.told).isEmpty();
+      assertThat(first.events).isEmpty();
+      assertThat(second.events).isEmpty();
 
       copy(TestHead.config(ours, "n2"), files);
       assertThat(first.connected()).isNotNull();
@@ -106,8 +106,8 @@ class LinkCertificatesTest {
           .untilAsserted(() ->
               assertThat(first.trouble())
                   .isEqualTo("its certificate is made for [n2], and the other head is n3"));
-      assertThat(first.told).isEmpty();
-      assertThat(second.told).isEmpty();
+      assertThat(first.events).isEmpty();
+      assertThat(second.events).isEmpty();
     }
   }
 

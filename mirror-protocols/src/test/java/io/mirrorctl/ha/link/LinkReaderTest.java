@@ -69,7 +69,7 @@ class LinkReaderTest implements LinkReader.Source {
   }
 
   private void look() {
-    reader.look();
+    reader.replaceIfBlocked();
     settle();
   }
 
@@ -85,7 +85,7 @@ class LinkReaderTest implements LinkReader.Source {
   }
 
   @Test
-  void oneThreadReadsOnHoweverManyADiskBlocks() {
+  void oneThreadKeepsReadingHoweverManyADiskBlocks() {
     for (int i = 0; i < 5; i++) {
       var _ = command();
       look();
@@ -114,7 +114,7 @@ class LinkReaderTest implements LinkReader.Source {
       delimiter = '|',
       value = {
         "now == lastSeen | lastSeen != null | aBusyReaderStays | [readers]",
-        "held.get() > 0 | false | oneThreadReadsOnHoweverManyADiskBlocks | [readers]",
+        "held.get() > 0 | false | oneThreadKeepsReadingHoweverManyADiskBlocks | [readers]",
         "held.decrementAndGet(); return; | held.decrementAndGet(); | aRelievedThreadThatFailsLeavesTheEndToTheReader | [ends]"
       })
   void aMissingRuleIsNoticed(String right, String wrong, String test, String shows)

@@ -81,10 +81,10 @@ class LinkTermsTest {
     Hello expected = Hello.of(HEAD, TestHead.TERMS);
     Hello came = Hello.of(HEAD, other);
 
-    Hello.Difference difference = expected.from(came).orElseThrow();
+    Hello.Difference difference = expected.firstDifference(came).orElseThrow();
 
     assertThat(difference.here()).isNotEqualTo(difference.there());
-    assertThat(came.from(expected)).as("found by the other head, too").isPresent();
+    assertThat(came.firstDifference(expected)).as("found by the other head, too").isPresent();
   }
 
   @Test
@@ -94,13 +94,15 @@ class LinkTermsTest {
     assertThat(variantsOf(HEAD))
         .hasSize(3)
         .allSatisfy(other ->
-            assertThat(expected.from(Hello.of((LinkPeer) other, TestHead.TERMS))).isPresent());
-    assertThat(expected.from(Hello.of(HEAD, TestHead.TERMS))).isEqualTo(Optional.empty());
+            assertThat(expected.firstDifference(Hello.of((LinkPeer) other, TestHead.TERMS)))
+                .isPresent());
+    assertThat(expected.firstDifference(Hello.of(HEAD, TestHead.TERMS)))
+        .isEqualTo(Optional.empty());
   }
 
   /** If the expected text changes, the protocol version must change too. */
   @Test
-  void headsOfAllReleasesWithThisVersionSayTheSame() {
+  void theTermsAreTheSameInAllReleasesWithThisVersion() {
     assertThat(Hello.of(HEAD, TestHead.TERMS).encode())
         .asString(UTF_8)
         .isEqualTo(
@@ -135,7 +137,7 @@ class LinkTermsTest {
             ImmutableList.of(),
             TestHead.TERMS.ports());
 
-    assertThat(Hello.of(HEAD, TestHead.TERMS).from(Hello.of(HEAD, other)).orElseThrow())
+    assertThat(Hello.of(HEAD, TestHead.TERMS).firstDifference(Hello.of(HEAD, other)).orElseThrow())
         .hasToString(
             "lun 0 of iqn.2026-01.test:disks: here 0000000000003123, 1048576 bytes, blocks of 512"
                 + " on 4096, thin, there none");

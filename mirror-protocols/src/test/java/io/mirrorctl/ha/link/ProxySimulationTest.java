@@ -17,7 +17,7 @@ class ProxySimulationTest {
   private static final int LIVES = Integer.getInteger("proxy.lives", 5);
 
   @Test
-  void noOldWriteLandsBehindANewerOneWhateverBecomesOfTheInterlink() throws IOException {
+  void noOldWriteOverwritesANewerOneWhateverHappensToTheInterlink() throws IOException {
     Long one = Long.getLong("proxy.seed");
     for (long seed = 0; seed < LIVES; seed++) {
       new ProxyWorld(one == null ? seed : one).run();
@@ -26,7 +26,7 @@ class ProxySimulationTest {
 
   @Tag("nightly")
   @Test
-  void noOldWriteLandsBehindANewerOneInThousandsOfLives() throws IOException {
+  void noOldWriteOverwritesANewerOneInThousandsOfRuns() throws IOException {
     for (long seed = 1000; seed < 4000; seed++) {
       new ProxyWorld(seed).run();
     }
@@ -55,6 +55,7 @@ class ProxySimulationTest {
   @ParameterizedTest
   @MethodSource("bugs")
   void aMissingRuleIsNoticed(PlantedBug bug) throws Exception {
-    new SeedSearch(ProxyLife.class, "default", 10 * LIVES).assertFinds(bug, "lands behind");
+    new SeedSearch(ProxySimulationRun.class, "default", 10 * LIVES)
+        .assertFinds(bug, "lands behind");
   }
 }

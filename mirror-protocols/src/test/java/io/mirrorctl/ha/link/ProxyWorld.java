@@ -12,14 +12,14 @@ import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.ha.CommandProxy;
-import io.mirrorctl.net.Input;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.scsi.LogicalUnit;
 import io.mirrorctl.scsi.MasterPath.ForwardedCommand;
 import io.mirrorctl.scsi.Nexus;
 import io.mirrorctl.scsi.ScsiCommand;
 import io.mirrorctl.scsi.ScsiTarget;
 import io.mirrorctl.scsi.TwoHeads;
-import io.mirrorctl.scsi.UnitShape;
+import io.mirrorctl.scsi.UnitProperties;
 import io.mirrorctl.scsi.protocol.AccessState;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import io.mirrorctl.scsi.protocol.ScsiResult;
@@ -70,7 +70,7 @@ final class ProxyWorld {
   private static final Duration COMMAND_LIMIT = Duration.ofSeconds(30);
 
   /** The maximum time that a write may wait before it starts. */
-  private static final long LONGEST_WAIT = Duration.ofSeconds(25).toNanos();
+  private static final long MAX_WAIT = Duration.ofSeconds(25).toNanos();
 
   private final Simulation simulation;
   private final SplittableRandom random;
@@ -112,7 +112,7 @@ final class ProxyWorld {
   }
 
   void run() throws IOException {
-    var shape = new UnitShape(new UUID(1, 2), "data", BLOCK, BLOCK, false, false, false);
+    var shape = new UnitProperties(new UUID(1, 2), "data", BLOCK, BLOCK, false, false, false);
     var state = LunState.open(new ForgetfulStore(), 1, atMaster);
     target.map(
         0,
@@ -197,13 +197,15 @@ final class ProxyWorld {
 
   private void serve(Env env, SimulatedWire.End end, int other, CommandProxy proxy) {
     sleep(env, 500); // This makes the heads ping each other at different times.
-    var memory = ByteBuffer.allocate(2 * Frame.LONGEST).order(ByteOrder.LITTLE_ENDIAN);
+    var memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
     var now = Moment.now(env.ticker(), env.wallClock());
     var peer = TestHead.peer(other);
     // If this is false, the other head runs an earlier release.
     boolean isNew = env.random().nextBoolean();
-    var session = new LinkSession(env, end, new Input(end, memory), peer, proxy, now, isNew);
-    var looks = env.repeat("look", Duration.ofMillis(100), () -> session.look(env.ticker().read()));
+    var session =
+        new LinkSession(env, end, new ConnectionInput(end, memory), peer, proxy, now, isNew);
+    var looks =
+        env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));
     session.run();
     looks.cancel(false);
     simulation.after(
@@ -488,7 +490,7 @@ final class ProxyWorld {
 
     @Override
     public long mayWaitFor() {
-      return arrival + LONGEST_WAIT - atSlave.ticker().read();
+      return arrival + MAX_WAIT - atSlave.ticker().read();
     }
 
     @Override
@@ -497,7 +499,7 @@ final class ProxyWorld {
     }
 
     @Override
-    public void heard(long blocks) {}
+    public void onCapacityReported(long blocks) {}
 
     @Override
     public void ended(@Nullable ScsiResult result) {

@@ -5,8 +5,8 @@ import io.mirrorctl.core.env.Moment;
 import io.mirrorctl.dlm.simulation.SimulatedNode;
 import io.mirrorctl.dlm.simulation.Simulation;
 import io.mirrorctl.ha.CommandProxy;
+import io.mirrorctl.net.ConnectionInput;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Input;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.time.Duration;
@@ -65,13 +65,14 @@ public final class SimulatedLink {
       } catch (InterruptedException e) {
         throw new AssertionError(e);
       }
-      var memory = ByteBuffer.allocate(2 * Frame.LONGEST).order(ByteOrder.LITTLE_ENDIAN);
+      var memory = ByteBuffer.allocate(2 * Frame.MAX_BYTES).order(ByteOrder.LITTLE_ENDIAN);
       var peer = new LinkPeer(other.group, other.node.name(), other.incarnation, NOWHERE);
       var now = Moment.now(env.ticker(), env.wallClock());
       var session =
-          new LinkSession(env, wire, new Input(wire, memory), peer, head.proxy, now, true);
+          new LinkSession(
+              env, wire, new ConnectionInput(wire, memory), peer, head.proxy, now, true);
       var looks =
-          env.repeat("look", Duration.ofMillis(100), () -> session.look(env.ticker().read()));
+          env.repeat("look", Duration.ofMillis(100), () -> session.check(env.ticker().read()));
       session.run();
       looks.cancel(false);
       over = true;

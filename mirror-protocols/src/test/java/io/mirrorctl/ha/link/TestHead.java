@@ -6,7 +6,7 @@ import com.google.common.base.Ticker;
 import com.google.common.collect.ImmutableList;
 import com.google.common.collect.ImmutableSortedSet;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.ha.link.Interlink.LinkView;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.net.Endpoint;
@@ -47,7 +47,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   final Interlink link;
 
   /** The recorded events: {@code up}, {@code down}, and messages by number and first byte. */
-  final List<String> told = new CopyOnWriteArrayList<>();
+  final List<String> events = new CopyOnWriteArrayList<>();
 
   volatile LinkTerms terms = TERMS;
   volatile Optional<LinkPeer> other = Optional.empty();
@@ -91,7 +91,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
 
   private TestHead(int node, LinkConfig config, LinkListener also) throws IOException {
     this.also = also;
-    Env steady = SteadyTime.env();
+    Env steady = StallTolerantClock.env();
     Ticker ticker =
         new Ticker() {
           @Override
@@ -135,7 +135,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
 
   /** Stops the clock, so that the other head never times out, however slow the machine is. */
   void stopClock() {
-    stoppedAt = OptionalLong.of(SteadyTime.env().ticker().read());
+    stoppedAt = OptionalLong.of(StallTolerantClock.env().ticker().read());
   }
 
   public Endpoint.Tcp address() {
@@ -147,13 +147,13 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   }
 
   /** Returns whether a message that begins with this byte has arrived. */
-  public boolean hasHeard(int first) {
-    return heard(first) > 0;
+  public boolean hasReceived(int first) {
+    return receivedCount(first) > 0;
   }
 
   /** Returns how many messages that begin with this byte have arrived. */
-  public long heard(int first) {
-    return told.stream()
+  public long receivedCount(int first) {
+    return events.stream()
         .filter(one -> one.startsWith("message ") && one.endsWith(" " + first))
         .count();
   }
@@ -179,7 +179,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
 
   @Override
   public void up(LinkSession now) {
-    told.add("up");
+    events.add("up");
     also.up(now);
     session = now;
   }
@@ -187,7 +187,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   @Override
   public void received(LinkSession from, long id, ByteBuffer message) throws ProtocolViolation {
     readers.add(Thread.currentThread());
-    told.add("message %d %d".formatted(id, message.get(0)));
+    events.add("message %d %d".formatted(id, message.get(0)));
     also.received(from, id, message);
     Runnable now = work;
     from.begin(_ -> now.run());
@@ -196,7 +196,7 @@ public final class TestHead implements LinkView, LinkListener, Closeable {
   @Override
   public void down(LinkSession was, String why) {
     session = null;
-    told.add("down");
+    events.add("down");
     also.down(was, why);
   }
 

@@ -7,7 +7,7 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import io.mirrorctl.core.block.BlockSizes;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.fuzz.Mutation;
 import io.mirrorctl.nbd.DiskClient;
 import io.mirrorctl.nbd.Nbd;
@@ -54,7 +54,7 @@ class ClientHandshakeTest {
 
   private ServerExport negotiate(byte[] recording, NbdUri uri) throws IOException {
     server.says(recording);
-    Deadline deadline = Deadline.in(Duration.ofSeconds(20), SteadyTime.env().ticker());
+    Deadline deadline = Deadline.in(Duration.ofSeconds(20), StallTolerantClock.env().ticker());
     ClientSocket socket = ClientSocket.connect(uri.address(), deadline);
     try {
       return new ClientHandshake(socket, uri, NbdClientTls.DEFAULT, deadline)
@@ -123,7 +123,7 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void everythingAModernServerOffersIsTakenUp() throws Exception {
+  void allFeaturesOfAModernServerAreUsed() throws Exception {
     assertThat(negotiate(complete()))
         .isEqualTo(
             new ServerExport(
@@ -171,7 +171,7 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void aContextThatIsRefusedIsDoneWithout() throws Exception {
+  void theHandshakeContinuesWithoutARefusedContext() throws Exception {
     byte[] recording =
         fixed()
             .reply(Nbd.OPT_STRUCTURED_REPLY, Nbd.REP_ACK)
@@ -183,7 +183,7 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void refusalsSayWhatTheServerSays() throws Exception {
+  void refusalsIncludeTheServersMessage() throws Exception {
     byte[] text = "no \u0007such\nthing".getBytes(UTF_8);
     refused(
         IoFailure.GONE,
@@ -219,7 +219,7 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void tlsIsNotDoneWithoutAndNothingIsSlippedInBeforeIt() throws Exception {
+  void tlsIsNeverSkippedAndNoDataIsInjectedBeforeIt() throws Exception {
     NbdUri uri = NbdUri.parse(server.uri().toString().replace("nbd+unix", "nbds+unix"));
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(
@@ -268,7 +268,7 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void blockSizesThatCannotBeAreRefused() throws Exception {
+  void invalidBlockSizesAreRefused() throws Exception {
     int[][] impossible = {
       {0, 4096, 1 << 20},
       {3, 4096, 1 << 20},
@@ -293,7 +293,7 @@ class ClientHandshakeTest {
   }
 
   @Test
-  void blockSizesAreMadeOurs() throws Exception {
+  void blockSizesAreNormalized() throws Exception {
     assertThat(ServerExport.sizesFor(1, 4096, -1)).isEqualTo(new BlockSizes(512, 4096, 32 << 20));
     assertThat(ServerExport.sizesFor(4096, 4096, 1 << 20))
         .isEqualTo(new BlockSizes(4096, 4096, 1 << 20));
@@ -310,7 +310,7 @@ class ClientHandshakeTest {
       NbdClientConfig config =
           NbdClientConfig.DEFAULT.withTimeouts(Duration.ofMillis(50), Duration.ofSeconds(1));
       assertThatExceptionOfType(DeviceException.class)
-          .isThrownBy(() -> NbdDevice.connect(server.uri(), config, SteadyTime.env()))
+          .isThrownBy(() -> NbdDevice.connect(server.uri(), config, StallTolerantClock.env()))
           .withMessageContaining("no answer in time")
           .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.TIMEOUT));
     }

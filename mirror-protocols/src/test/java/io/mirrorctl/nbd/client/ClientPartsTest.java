@@ -142,7 +142,7 @@ class ClientPartsTest {
   }
 
   @Test
-  void pausesGrowAndEndWithAGoodConnection() {
+  void theBackoffGrowsAndIsResetByAGoodConnection() {
     var backoff = new ReconnectDelay(new Random(1));
     assertThat(backoff.pauseNanos()).isZero();
     long most = 0;
@@ -183,27 +183,27 @@ class ClientPartsTest {
   private final IOException silent = new DeviceException(IoFailure.TIMEOUT, "silent");
 
   @Test
-  void anOutageLastsOverSessionsOfNoUse() {
+  void anOutageContinuesAcrossUnusableSessions() {
     Outage outage = outage();
     outage.sessionEnded(true, List.of(), lost);
     pass(6);
-    assertThat(outage.givesUp()).isFalse();
+    assertThat(outage.expireIfDue()).isFalse();
     outage.connected();
     pass(3);
     outage.sessionEnded(false, List.of(), silent);
-    assertThat(outage.givesUp()).isFalse();
+    assertThat(outage.expireIfDue()).isFalse();
     pass(1);
-    assertThat(outage.givesUp()).isTrue();
-    assertThat(outage.givesUp()).as("twice").isFalse();
-    assertThat(outage.verdict().kind()).isEqualTo(IoFailure.TIMEOUT);
-    assertThat(outage.verdict().text()).isEqualTo("no working connection for 10.0 s: silent");
+    assertThat(outage.expireIfDue()).isTrue();
+    assertThat(outage.expireIfDue()).as("twice").isFalse();
+    assertThat(outage.failure().kind()).isEqualTo(IoFailure.TIMEOUT);
+    assertThat(outage.failure().text()).isEqualTo("no working connection for 10.0 s: silent");
     outage.connected();
-    assertThat(outage.verdict()).isNull();
+    assertThat(outage.failure()).isNull();
     outage.sessionEnded(true, List.of(), lost);
-    assertThat(outage.givesUp()).isFalse();
+    assertThat(outage.expireIfDue()).isFalse();
     pass(10);
-    assertThat(outage.givesUp()).isTrue();
-    assertThat(outage.verdict().kind()).isEqualTo(IoFailure.GONE);
+    assertThat(outage.expireIfDue()).isTrue();
+    assertThat(outage.failure().kind()).isEqualTo(IoFailure.GONE);
   }
 
   @Test
@@ -212,28 +212,28 @@ class ClientPartsTest {
     outage.sessionEnded(true, List.of(), silent);
     outage.extend(Duration.ofSeconds(28));
     pass(37);
-    assertThat(outage.givesUp()).isFalse();
+    assertThat(outage.expireIfDue()).isFalse();
     pass(1);
-    assertThat(outage.givesUp()).isTrue();
-    assertThat(outage.verdict().text()).isEqualTo("no working connection for 38.0 s: silent");
+    assertThat(outage.expireIfDue()).isTrue();
+    assertThat(outage.failure().text()).isEqualTo("no working connection for 38.0 s: silent");
     outage.connected();
     outage.sessionEnded(true, List.of(), lost);
     pass(10);
-    assertThat(outage.givesUp()).as("the next outage").isTrue();
+    assertThat(outage.expireIfDue()).as("the next outage").isTrue();
   }
 
   @Test
-  void aRequestThatEverySessionBreaksUnderWaitsNoLongerThanOthers() {
+  void aRequestThatBreaksEverySessionWaitsNoLongerThanOthers() {
     Outage outage = outage();
     NbdRequest poison = NbdRequest.flush();
     for (int i = 0; i < 5; i++) {
       outage.sessionEnded(true, List.of(poison, NbdRequest.flush()), lost);
-      assertThat(outage.givesUp()).isFalse();
+      assertThat(outage.expireIfDue()).isFalse();
       outage.connected();
       pass(2);
     }
     outage.sessionEnded(true, List.of(poison), lost);
-    assertThat(outage.givesUp()).isTrue();
+    assertThat(outage.expireIfDue()).isTrue();
   }
 
   @Test
@@ -244,9 +244,9 @@ class ClientPartsTest {
     assertThat(outage.attemptFailed(refused, true)).isTrue();
     assertThat(outage.attemptFailed(refused, true)).isFalse();
     outage.attemptFailed(silent, false);
-    assertThat(outage.words()).isEqualTo("refused");
+    assertThat(outage.describe()).isEqualTo("refused");
     outage.attemptFailed(silent, true);
-    assertThat(outage.words()).isEqualTo("silent");
+    assertThat(outage.describe()).isEqualTo("silent");
   }
 
   @Test

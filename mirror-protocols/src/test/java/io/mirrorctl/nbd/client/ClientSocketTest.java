@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.LocalNames;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.net.Endpoint;
 import java.io.IOException;
 import java.net.InetAddress;
@@ -30,12 +30,12 @@ class ClientSocketTest {
 
   /** Otherwise a server whose host has lost power would appear connected for hours. */
   @Test
-  void aSilentServerIsAskedAfterSecondsWhetherItIsThere() throws IOException {
+  void aSilentServerGetsAKeepaliveProbeWithinSeconds() throws IOException {
     try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
         var _ =
             ClientSocket.connect(
                 new Endpoint.Tcp("127.0.0.1", server.getLocalPort()),
-                Deadline.in(Duration.ofSeconds(10), SteadyTime.env().ticker()))) {
+                Deadline.in(Duration.ofSeconds(10), StallTolerantClock.env().ticker()))) {
       String[] timer = timerOfConnectionTo(server.getLocalPort()).split(":", 2);
       assertThat(Integer.parseInt(timer[0], 16)).isEqualTo(KEEPALIVE);
       assertThat(Long.parseLong(timer[1], 16)).isLessThanOrEqualTo(5 * TICKS_A_SECOND);
@@ -43,8 +43,8 @@ class ClientSocketTest {
   }
 
   @Test
-  void aNameServerThatDoesNotAnswerIsGivenUpAtTheDeadline() {
-    Deadline soon = Deadline.in(Duration.ofMillis(50), SteadyTime.env().ticker());
+  void anUnansweredNameLookupTimesOutAtTheDeadline() {
+    Deadline soon = Deadline.in(Duration.ofMillis(50), StallTolerantClock.env().ticker());
 
     assertThatThrownBy(() -> ClientSocket.connect(new Endpoint.Tcp(LocalNames.UNANSWERED, 1), soon))
         .hasMessageEndingWith("no name server answers")

@@ -11,7 +11,7 @@ import io.mirrorctl.core.block.LostSession;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.FencedServer;
@@ -77,7 +77,7 @@ class CutSessionsTest {
   private static NbdDevice connect(NbdUri uri, int node) throws IOException {
     NbdClientConfig config =
         NbdClientConfig.DEFAULT.sharedBy(node(node, 6)).withRetryLimit(Duration.ofDays(1));
-    return NbdDevice.connect(uri, config, SteadyTime.env());
+    return NbdDevice.connect(uri, config, StallTolerantClock.env());
   }
 
   private static RemoteSessions sessions(NbdDevice device) {
@@ -202,7 +202,7 @@ class CutSessionsTest {
   void nothingIsAbandonedWhileTheServerAnswers() throws Exception {
     server = new FencedServer(directory, disk).start();
     try (NbdDevice device = connect(server.uri(), 1)) {
-      device.admitBy(_ -> {
+      device.setAdmission(_ -> {
         throw new IOException("not yet");
       });
       server.close();
@@ -211,7 +211,7 @@ class CutSessionsTest {
 
       assertThat(sessions(device).abandon(lost)).isFalse();
 
-      device.admitBy(_ -> {});
+      device.setAdmission(_ -> {});
       write(device, 1).get();
     }
   }
@@ -254,14 +254,14 @@ class CutSessionsTest {
   void nothingIsAbandonedWhileTheNameOfTheServerIsUnknown() throws Exception {
     server = new FencedServer(directory, disk).start();
     NbdClientConfig config = NbdClientConfig.DEFAULT.sharedBy(node(1, 6));
-    var known = ClientSession.Setup.of(server.uri(), config, SteadyTime.env());
+    var known = ClientSession.Setup.of(server.uri(), config, StallTolerantClock.env());
     var link = ServerLink.open(known);
     try {
       server.close();
       LostSession lost = await().until(link::lostSession, Optional::isPresent).orElseThrow();
       var unknown = new Endpoint.Tcp("[unknown without a look-up", 1);
       var uri = new NbdUri(false, unknown, "disk", Optional.empty());
-      var setup = ClientSession.Setup.of(uri, config, SteadyTime.env());
+      var setup = ClientSession.Setup.of(uri, config, StallTolerantClock.env());
 
       assertThat(new DiskServerCalls(link, setup, node(1, 6)).abandon(lost)).isFalse();
 
@@ -273,7 +273,7 @@ class CutSessionsTest {
 
   /** The server never learns that the first node has abandoned its connection. */
   @Test
-  void anAbandonedWriteIsNotSentAgainWhenTheWayIsBack() throws Exception {
+  void anAbandonedWriteIsNotSentAgainWhenThePathIsRestored() throws Exception {
     try (OtherHost host = OtherHost.start()) {
       server = new FencedServer(directory, disk).alsoAt(host.far());
       NbdUri cable = host.call(server::start).remoteUri();

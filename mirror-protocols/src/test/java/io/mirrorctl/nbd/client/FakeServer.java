@@ -98,7 +98,7 @@ final class FakeServer implements Closeable {
   volatile Script script = (_, _) -> false;
 
   /** The maximum number of connections. Further connections are closed. */
-  volatile int mostConnections = Integer.MAX_VALUE;
+  volatile int maxConnections = Integer.MAX_VALUE;
 
   FakeServer(Path dir, BlockDevice disk) throws IOException {
     this.socket = dir.resolve("fake.sock");
@@ -209,7 +209,7 @@ final class FakeServer implements Closeable {
     try {
       while (true) {
         SocketChannel connection = listening.accept();
-        if (connections.size() >= mostConnections) {
+        if (connections.size() >= maxConnections) {
           connection.close();
           continue;
         }

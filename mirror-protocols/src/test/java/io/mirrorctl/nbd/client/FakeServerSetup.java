@@ -8,7 +8,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -66,7 +66,7 @@ abstract class FakeServerSetup {
   }
 
   void connect(NbdClientConfig config) throws IOException {
-    device = NbdDevice.connect(server.uri(), config, SteadyTime.env());
+    device = NbdDevice.connect(server.uri(), config, StallTolerantClock.env());
   }
 
   SimDisk disk() {

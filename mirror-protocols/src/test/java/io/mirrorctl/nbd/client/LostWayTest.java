@@ -175,7 +175,7 @@ class LostWayTest {
         host.pullOut();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
         Awaitility.await().until(() -> !device.isConnected());
-        device.hurry();
+        device.cancelRetryExtension();
         assertThatThrownBy(written::get).hasMessageContaining("no working connection");
       }
     }

@@ -3,7 +3,7 @@ package io.mirrorctl.nbd.client;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.BlockDeviceContract;
 import io.mirrorctl.core.block.StartingDevice;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
@@ -35,12 +35,12 @@ class NbdDeviceContractTest {
 
     BlockDevice connect(ForeignServer process, NbdClientConfig config) throws Exception {
       server = process;
-      return NbdDevice.connect(process.uri(), config, SteadyTime.env());
+      return NbdDevice.connect(process.uri(), config, StallTolerantClock.env());
     }
 
     BlockDevice connect(FakeServer fake) throws Exception {
       server = fake;
-      return NbdDevice.connect(fake.uri(), NbdClientConfig.DEFAULT, SteadyTime.env());
+      return NbdDevice.connect(fake.uri(), NbdClientConfig.DEFAULT, StallTolerantClock.env());
     }
 
     BlockDevice connect(TestServer own, int connections) throws Exception {
@@ -48,7 +48,7 @@ class NbdDeviceContractTest {
       return NbdDevice.connect(
           NbdUri.parse(own.uri("disk")),
           NbdClientConfig.DEFAULT.withConnections(connections),
-          SteadyTime.env());
+          StallTolerantClock.env());
     }
 
     Path file() throws Exception {

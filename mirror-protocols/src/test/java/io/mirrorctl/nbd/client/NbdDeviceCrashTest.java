@@ -7,7 +7,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.StartingDevice;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
@@ -107,7 +107,7 @@ class NbdDeviceCrashTest {
     int losses = 0;
     int kept = 0;
     NbdClientConfig config = NbdClientConfig.DEFAULT.withConnections(1 + random.nextInt(2));
-    try (NbdDevice device = NbdDevice.connect(uri, config, SteadyTime.env());
+    try (NbdDevice device = NbdDevice.connect(uri, config, StallTolerantClock.env());
         var threads = Executors.newFixedThreadPool(WORKERS)) {
       List<Worker> workers = new ArrayList<>();
       for (int i = 0; i < WORKERS; i++) {

@@ -6,14 +6,14 @@ import static org.assertj.core.api.Assertions.assertThatExceptionOfType;
 import static org.assertj.core.api.Assertions.assertThatIOException;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FencingDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.FencedServer;
 import java.io.IOException;
@@ -56,7 +56,7 @@ class NbdDeviceFencingTest {
   }
 
   private NbdDevice connect(NbdClientConfig config) throws IOException {
-    device = NbdDevice.connect(server.uri(), config, SteadyTime.env());
+    device = NbdDevice.connect(server.uri(), config, StallTolerantClock.env());
     return device;
   }
 
@@ -107,9 +107,9 @@ class NbdDeviceFencingTest {
   @Test
   void aServerThatDoesNotKnowItsClientsMayHaveLostWhatOthersWroteAtEveryBreak() throws Exception {
     try (var other = new FakeServer(directory, new SimDisk("other", 8 << 20));
-        NbdDevice shared = NbdDevice.connect(other.uri(), PATIENT, SteadyTime.env());
+        NbdDevice shared = NbdDevice.connect(other.uri(), PATIENT, StallTolerantClock.env());
         NbdDevice alone =
-            NbdDevice.connect(other.uri(), NbdClientConfig.DEFAULT, SteadyTime.env())) {
+            NbdDevice.connect(other.uri(), NbdClientConfig.DEFAULT, StallTolerantClock.env())) {
       for (int round = 0; round < 2; round++) {
         int before = other.accepted();
         other.dropConnections();
@@ -129,7 +129,7 @@ class NbdDeviceFencingTest {
         NbdDevice.connect(
             server.uri(),
             NbdClientConfig.DEFAULT.sharedBy(node(2, 7)).withRetryLimit(Duration.ofMillis(300)),
-            SteadyTime.env())) {
+            StallTolerantClock.env())) {
       connect(PATIENT);
       write(victim);
       assertThat(device.fence(Map.of(2, 7L))).isEqualTo(Fence.DONE);
@@ -142,7 +142,9 @@ class NbdDeviceFencingTest {
     assertThatIOException()
         .isThrownBy(() ->
             NbdDevice.connect(
-                server.uri(), NbdClientConfig.DEFAULT.sharedBy(node(2, 6)), SteadyTime.env()))
+                server.uri(),
+                NbdClientConfig.DEFAULT.sharedBy(node(2, 6)),
+                StallTolerantClock.env()))
         .withMessageContaining("node 2 (incarnation 6)")
         .withMessageContaining("fenced");
     write(device);
@@ -171,7 +173,7 @@ class NbdDeviceFencingTest {
   void theSessionBeforeADeathIsCutOffAndNotEndedInOrder() throws Exception {
     try (FakeServer fake = new FakeServer(directory, disk)) {
       fake.knowsNodes = true;
-      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, SteadyTime.env())) {
+      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, StallTolerantClock.env())) {
         write(shared);
         shared.fenceFirst(Map.of(2, 7L));
         write(shared);
@@ -194,8 +196,8 @@ class NbdDeviceFencingTest {
               end.complete(outcome);
             }
           };
-      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, SteadyTime.env())) {
-        Batch batch = Submissions.ofThread().orElseThrow();
+      try (NbdDevice shared = NbdDevice.connect(fake.uri(), PATIENT, StallTolerantClock.env())) {
+        Batch batch = AioEngine.ofThread().orElseThrow();
         shared.fenceFirst(Map.of(2, 7L));
         boolean begun = shared.start(batch, 0, ByteBuffer.allocate(BLOCK), transfer);
         assertThat(begun && shared.status().reconnects() == 0).isFalse();

@@ -33,7 +33,7 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
     }
 
     @Override
-    public void late(String name, SectorRange range) {}
+    public void reportLateWrite(String name, SectorRange range) {}
   }
 
   @Test
@@ -61,7 +61,7 @@ class NbdDeviceLeaseTest extends FakeServerSetup {
           leased.write(0, filled(7), WriteOption.NONE);
           return null;
         });
-    Awaitility.await().until(leased::isUnderWay);
+    Awaitility.await().until(leased::hasRequestsInFlight);
     lease.over = true;
     server.start();
     failure(write, IoFailure.CLOSED, "the lease is over");

@@ -10,7 +10,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FencingDevice.Fence;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.FencedServer;
@@ -76,8 +76,8 @@ class NbdDeviceOtherDiskTest {
   }
 
   private void connect(NbdUri uri, NbdClientConfig config) throws IOException {
-    device = NbdDevice.connect(uri, config, SteadyTime.env());
-    device.admitBy(disk -> {
+    device = NbdDevice.connect(uri, config, StallTolerantClock.env());
+    device.setAdmission(disk -> {
       int found = first(disk);
       if (found != 1) {
         throw new DeviceException(IoFailure.GONE, "it is disk " + found);
@@ -216,7 +216,7 @@ class NbdDeviceOtherDiskTest {
       assertThat(wrong.state).doesNotExist();
       try (NbdDevice owner =
           NbdDevice.connect(
-              wrong.uri(), NbdClientConfig.DEFAULT.as("its owner"), SteadyTime.env())) {
+              wrong.uri(), NbdClientConfig.DEFAULT.as("its owner"), StallTolerantClock.env())) {
         owner.write(0, block(2), WriteOption.NONE);
       }
       try (var _ = serve("right", own)) {
@@ -249,7 +249,7 @@ class NbdDeviceOtherDiskTest {
   @Test
   void aServerWithOtherStorageIsNotAskedToFence() throws Exception {
     try (FencedServer server = serve("right", own)) {
-      Deadline deadline = Deadline.in(GiveUp.AFTER, SteadyTime.env().ticker());
+      Deadline deadline = Deadline.in(GiveUp.AFTER, StallTolerantClock.env().ticker());
       ClientSocket socket = ClientSocket.connect(address().address(), deadline);
       try {
         assertThatExceptionOfType(DeviceException.class)

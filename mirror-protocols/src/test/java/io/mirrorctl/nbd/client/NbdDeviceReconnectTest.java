@@ -337,20 +337,20 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     };
     BlockSizes usual = new BlockSizes(512, 4096, 1 << 20);
     ServerExport before = export(flags, usual, true);
-    assertThat(before.whyNot(before)).isEmpty();
+    assertThat(before.incompatibilityWith(before)).isEmpty();
     for (int flag : without) {
       ServerExport now = export(flags & ~flag, usual, true);
-      assertThat(before.whyNot(now)).isPresent();
-      assertThat(now.whyNot(before)).isEmpty();
+      assertThat(before.incompatibilityWith(now)).isPresent();
+      assertThat(now.incompatibilityWith(before)).isEmpty();
     }
-    assertThat(before.whyNot(export(flags | Nbd.FLAG_READ_ONLY, usual, true)))
+    assertThat(before.incompatibilityWith(export(flags | Nbd.FLAG_READ_ONLY, usual, true)))
         .hasValueSatisfying(why -> assertThat(why).contains("read-only"));
     for (BlockSizes sizes :
         List.of(new BlockSizes(4096, 4096, 1 << 20), new BlockSizes(512, 4096, 1 << 19))) {
-      assertThat(before.whyNot(export(flags, sizes, true)))
+      assertThat(before.incompatibilityWith(export(flags, sizes, true)))
           .hasValueSatisfying(why -> assertThat(why).contains("requests of"));
     }
-    assertThat(before.whyNot(export(flags, usual, false)))
+    assertThat(before.incompatibilityWith(export(flags, usual, false)))
         .hasValueSatisfying(why -> assertThat(why).contains("base:allocation"));
   }
 
@@ -392,7 +392,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   @Test
   void aServerThatAllowsFewerConnectionsIsContentedWith() throws Exception {
     server.flags = FakeServer.ALL_FLAGS | Nbd.FLAG_CAN_MULTI_CONN;
-    server.mostConnections = 2;
+    server.maxConnections = 2;
     connect(DEFAULT.withConnections(4));
     write(1, 7);
     assertThat(read(1)).isEqualTo(7);

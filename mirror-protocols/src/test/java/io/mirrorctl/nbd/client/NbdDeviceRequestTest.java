@@ -9,7 +9,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.NbdUri;
@@ -295,7 +295,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
             NbdDevice.connect(
                 NbdUri.parse("nbd://no-such-host.invalid/disk"),
                 NbdClientConfig.DEFAULT,
-                SteadyTime.env()))
+                StallTolerantClock.env()))
         .withMessageContaining("the host no-such-host.invalid is not known");
   }
 
@@ -313,7 +313,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
               NbdDevice.connect(
                   NbdUri.parse("nbd+unix:///?socket=" + socket),
                   NbdClientConfig.DEFAULT,
-                  SteadyTime.env()))
+                  StallTolerantClock.env()))
           .withMessageContaining("cannot connect to " + socket)
           .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.GONE));
       for (SocketChannel channel : queued) {

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.FileDevice;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.AttachLock;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.TestServer;
@@ -48,12 +48,14 @@ class NbdDeviceSizeTest {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
         var device =
-            NbdPipeline.reattach(uri(server), NbdClientConfig.DEFAULT, host, SteadyTime.env())) {
+            NbdPipeline.reattach(
+                uri(server), NbdClientConfig.DEFAULT, host, StallTolerantClock.env())) {
       resize(2 * BEFORE);
       long _ = disk.remeasure();
 
       assertThat(device.sizeBytes()).isEqualTo(BEFORE);
-      assertThat(ExportProbe.sizeBytes(uri(server), NbdClientConfig.DEFAULT, SteadyTime.env()))
+      assertThat(
+              ExportProbe.sizeBytes(uri(server), NbdClientConfig.DEFAULT, StallTolerantClock.env()))
           .isEqualTo(2 * BEFORE);
       device.write(
           2 * BEFORE - 4096, ByteBuffer.allocate(4096), error -> assertThat(error).isNull());
@@ -66,7 +68,8 @@ class NbdDeviceSizeTest {
   void anyOtherExportKeepsItsSize() throws IOException {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());
         TestServer server = TestServer.start().with("vol", disk);
-        var device = NbdDevice.connect(uri(server), NbdClientConfig.DEFAULT, SteadyTime.env())) {
+        var device =
+            NbdDevice.connect(uri(server), NbdClientConfig.DEFAULT, StallTolerantClock.env())) {
       resize(2 * BEFORE);
       long _ = disk.remeasure();
 

@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatIllegalArgumentException
 
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
@@ -53,7 +53,7 @@ class NbdDeviceTlsTest {
   }
 
   private static NbdDevice connect(NbdUri uri, NbdClientTls tls) throws IOException {
-    return NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withTls(tls), SteadyTime.env());
+    return NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withTls(tls), StallTolerantClock.env());
   }
 
   private static NbdClientTls known() {

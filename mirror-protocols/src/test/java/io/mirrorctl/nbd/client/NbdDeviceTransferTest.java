@@ -3,16 +3,16 @@ package io.mirrorctl.nbd.client;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.block.IoFailure;
-import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.block.Transfer.Outcome;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.Nbd;
 import java.nio.ByteBuffer;
 import java.nio.file.Files;
@@ -34,12 +34,12 @@ import org.junit.jupiter.api.Timeout;
 /** What becomes of requests that nobody waits for. */
 @Timeout(GiveUp.SECONDS)
 class NbdDeviceTransferTest extends FakeServerSetup {
-  private Submissions submissions;
+  private AioEngine submissions;
   private Batch batch;
 
   @BeforeEach
   void start() throws DeviceException {
-    submissions = Submissions.start(SteadyTime.env());
+    submissions = AioEngine.start(StallTolerantClock.env());
     batch = submissions.batch();
   }
 

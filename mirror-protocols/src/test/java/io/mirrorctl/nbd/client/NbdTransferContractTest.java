@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.client;
 
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.TransferContract;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Certificates;
 import io.mirrorctl.nbd.Nbd;
@@ -18,7 +18,7 @@ class NbdTransferContractTest {
   private static final NbdClientConfig DEFAULT = NbdClientConfig.DEFAULT;
 
   private static BlockDevice connect(NbdUri uri, NbdClientConfig config) throws Exception {
-    return NbdDevice.connect(uri, config, SteadyTime.env());
+    return NbdDevice.connect(uri, config, StallTolerantClock.env());
   }
 
   @Nested

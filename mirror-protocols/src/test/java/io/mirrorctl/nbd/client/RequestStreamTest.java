@@ -10,7 +10,7 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.client.RequestStream.Outgoing;
 import io.mirrorctl.nbd.client.RequestStream.Result;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
 import io.mirrorctl.net.Transport;
@@ -50,7 +50,7 @@ class RequestStreamTest {
         var threads = Executors.newVirtualThreadPerTaskExecutor()) {
       listener.bind(UnixDomainSocketAddress.of(address));
       ClientSocket socket = ClientSocket.connect(new Endpoint.Unix(address), deadline);
-      var line = new Line(listener.accept(), Ticker.systemTicker());
+      var line = new PeerSocket(listener.accept(), Ticker.systemTicker());
       var accepting = threads.submit(() -> TlsStream.accept(line, context, engine));
       NbdUri uri = NbdUri.parse("nbds+unix:///vol?socket=" + address);
       socket.startTls(OptionChannel.engine(certificates.trusting(), uri), deadline);

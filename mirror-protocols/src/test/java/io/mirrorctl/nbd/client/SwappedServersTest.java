@@ -7,7 +7,7 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.FencedServer;
 import io.mirrorctl.nbd.NbdUri;
@@ -47,10 +47,11 @@ class SwappedServersTest {
       this.remote = disks.get(1);
       try (Closeable _ = serve("first" + fill, remote, fill, knowsClients)) {
         NbdUri address = NbdUri.parse("nbd+unix:///disk?socket=" + address(fill));
-        this.device = NbdDevice.connect(address, NbdClientConfig.DEFAULT.as("a"), SteadyTime.env());
+        this.device =
+            NbdDevice.connect(address, NbdClientConfig.DEFAULT.as("a"), StallTolerantClock.env());
         this.mirror =
             LocalMirror.assemble(
-                "test", List.of(local, device), ArrayOptions.DEFAULT, SteadyTime.env());
+                "test", List.of(local, device), ArrayOptions.DEFAULT, StallTolerantClock.env());
         this.events = ArrayRig.record(mirror);
         ArrayRig.write(mirror, 0, fill, BYTES);
         mirror.flush();

@@ -7,7 +7,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.AttachLock;
@@ -38,7 +38,11 @@ class AttachedClientTest {
 
   private static NbdDevice attach(TestServer server, boolean returns) throws IOException {
     return NbdDevice.attach(
-        NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, HOST, returns, SteadyTime.env());
+        NbdUri.parse(server.uri("vol")),
+        NbdClientConfig.DEFAULT,
+        HOST,
+        returns,
+        StallTolerantClock.env());
   }
 
   private static void write(NbdDevice device, int value) throws IOException {
@@ -87,13 +91,13 @@ class AttachedClientTest {
   @Test
   void whoIsConnectedIsKnownUntilItHasLeft() throws Exception {
     try (TestServer server = TestServer.start().with("vol", disk)) {
-      assertThat(server.exports.connectedHost("vol", SteadyTime.env())).isEmpty();
+      assertThat(server.exports.connectedHost("vol", StallTolerantClock.env())).isEmpty();
       try (NbdDevice _ = attach(server, false)) {
-        assertThat(server.exports.connectedHost("vol", SteadyTime.env())).hasValue("h1");
+        assertThat(server.exports.connectedHost("vol", StallTolerantClock.env())).hasValue("h1");
       }
       Awaitility.await()
           .atMost(GiveUp.AFTER)
-          .until(() -> server.exports.connectedHost("vol", SteadyTime.env()).isEmpty());
+          .until(() -> server.exports.connectedHost("vol", StallTolerantClock.env()).isEmpty());
     }
   }
 
@@ -111,10 +115,10 @@ class AttachedClientTest {
           throw new DeviceException(ofDisk, "planted");
         });
 
-        try (var device = NbdDevice.attach(uri, config, HOST, false, SteadyTime.env())) {
+        try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(attached);
         }
-        try (var device = NbdDevice.connect(uri, config, SteadyTime.env())) {
+        try (var device = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
           assertThat(failureOfWrite(device)).isEqualTo(other);
         }
       }
@@ -132,10 +136,10 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       NbdClientConfig config = NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO);
-      try (var device = NbdDevice.attach(uri, config, HOST, false, SteadyTime.env())) {
+      try (var device = NbdDevice.attach(uri, config, HOST, false, StallTolerantClock.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.GONE);
       }
-      try (var device = NbdDevice.connect(uri, config, SteadyTime.env())) {
+      try (var device = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
         assertThat(failureOfWrite(device)).isEqualTo(IoFailure.OTHER);
       }
     }
@@ -152,7 +156,7 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk)) {
       NbdUri uri = NbdUri.parse(server.uri("vol"));
       Hold first = holdFlushes();
-      try (var device = NbdPipeline.reattach(uri, config, HOST, SteadyTime.env())) {
+      try (var device = NbdPipeline.reattach(uri, config, HOST, StallTolerantClock.env())) {
         device.flush(_ -> {});
         assertThat(catchThrowableOfType(IOException.class, () -> device.drain(limit)))
             .hasFieldOrPropertyWithValue("failure", IoFailure.TIMEOUT);
@@ -160,7 +164,7 @@ class AttachedClientTest {
         first.release();
       }
       Hold second = holdFlushes();
-      try (var device = NbdPipeline.reattach(uri, config, HOST, SteadyTime.env())) {
+      try (var device = NbdPipeline.reattach(uri, config, HOST, StallTolerantClock.env())) {
         device.flush(error -> assertThat(error).isNull());
         CompletableFuture<Void> flush = run(() -> device.drain(GiveUp.AFTER));
         second.awaitHeld(1);
@@ -181,7 +185,9 @@ class AttachedClientTest {
     try (TestServer server = TestServer.start().with("vol", disk);
         NbdDevice stays =
             NbdDevice.connect(
-                NbdUri.parse(server.uri("vol")), NbdClientConfig.DEFAULT, SteadyTime.env())) {
+                NbdUri.parse(server.uri("vol")),
+                NbdClientConfig.DEFAULT,
+                StallTolerantClock.env())) {
       for (int i = 0; i < 20; i++) {
         NbdDevice device = attach(server, false);
         write(device, i);
@@ -203,7 +209,7 @@ class AttachedClientTest {
         server.exports.add("vol", disk, "", false, lock, WriterLock.OPEN);
         attach(server, false).detach();
         assertThat(server.exports.remove("vol")).isTrue();
-        assertThat(lock.last().stands()).isFalse();
+        assertThat(lock.last().isHeld()).isFalse();
       }
     }
   }

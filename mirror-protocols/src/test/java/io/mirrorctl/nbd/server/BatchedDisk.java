@@ -2,7 +2,7 @@ package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.block.Burst;
+import io.mirrorctl.core.block.CompletionBurst;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.Transfer;
@@ -33,7 +33,7 @@ final class BatchedDisk extends ForwardingDevice {
       submitting.run();
       requests.execute(() -> {
         Transfer.Outcome outcome = run(offset, buffer.duplicate(), transfer);
-        ends.execute(() -> Burst.of(() -> transfer.ended(outcome)));
+        ends.execute(() -> CompletionBurst.of(() -> transfer.ended(outcome)));
       });
     });
     return true;

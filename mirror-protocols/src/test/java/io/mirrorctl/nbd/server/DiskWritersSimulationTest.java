@@ -112,7 +112,7 @@ class DiskWritersSimulationTest {
 
     synchronized boolean admits(Connection connection, DiskClient.Single client) {
       boolean refused =
-          !users.inTheWayOf(client).isEmpty()
+          !users.conflictingWriters(client).isEmpty()
               || (rules != Rules.BACK_AS_IF_NOTHING_WAS && users.successorOf(client).isPresent());
       if (refused && rules != Rules.NO_RULE) {
         return false;

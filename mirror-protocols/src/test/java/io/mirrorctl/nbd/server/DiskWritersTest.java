@@ -9,7 +9,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import io.mirrorctl.nbd.FencedServer;
@@ -76,7 +76,7 @@ class DiskWritersTest {
   }
 
   private NbdDevice open(NbdClientConfig config) throws IOException {
-    return NbdDevice.connect(server.uri(), config, SteadyTime.env());
+    return NbdDevice.connect(server.uri(), config, StallTolerantClock.env());
   }
 
   private static void write(NbdDevice device, int block, int value) throws IOException {
@@ -292,7 +292,7 @@ class DiskWritersTest {
     NbdClientConfig config =
         NbdClientConfig.DEFAULT.as("one").withRetryLimit(Duration.ofMillis(300));
     NbdUri uri = NbdUri.parse("nbd+unix:///disk?socket=" + way);
-    try (NbdDevice one = NbdDevice.connect(uri, config, SteadyTime.env())) {
+    try (NbdDevice one = NbdDevice.connect(uri, config, StallTolerantClock.env())) {
       write(one, 0, 1);
       one.flush();
       Files.delete(way);

@@ -9,7 +9,7 @@ import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.core.read.ListAppender;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.nbd.Nbd;
 import io.mirrorctl.nbd.RawClient;
@@ -190,7 +190,7 @@ class NbdServerTest {
   @Test
   void whenEverythingIsClosedNoThreadIsLeftAtWork() throws Exception {
     exports.add("vol", new SimDisk("disk", 8 << 20), "");
-    Env system = SteadyTime.env();
+    Env system = StallTolerantClock.env();
     var threads = new ThreadPoolExecutor(0, 1000, 1, TimeUnit.SECONDS, new SynchronousQueue<>());
     var env =
         new Env(system.ticker(), system.wallClock(), system.random(), threads, system.timer());

@@ -132,7 +132,7 @@ class NbdTlsTest {
       assertThat(client.option(Nbd.OPT_STRUCTURED_REPLY)).isEqualTo(Nbd.REP_ACK);
       client.meta(Nbd.OPT_SET_META_CONTEXT, "vol", Nbd.CONTEXT_BASE_ALLOCATION);
       assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
-      client.shakeHands(context);
+      client.startTls(context);
       assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ERR_INVALID);
       assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
       assertThat(client.simpleRead(0, 512)).containsOnly(0);
@@ -180,7 +180,7 @@ class NbdTlsTest {
     context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     try (var server = server(tls(Mode.REQUIRE));
         RawClient client = beginning(server)) {
-      client.shakeHands(context);
+      client.startTls(context);
       assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
       assertThat(client.simpleRead(0, 4096)).containsOnly(0);
     }
@@ -209,7 +209,7 @@ class NbdTlsTest {
     SSLContext context = SSLContext.getInstance("TLSv1.3");
     context.init(null, TlsContexts.authorities(by.file("ca-cert.pem")), null);
     try (RawClient client = beginning(server)) {
-      client.shakeHands(context);
+      client.startTls(context);
       return client.go("vol").getLast().type() == Nbd.REP_ACK;
     } catch (SSLException e) {
       return false;

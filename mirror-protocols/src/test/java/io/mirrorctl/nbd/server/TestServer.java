@@ -1,7 +1,7 @@
 package io.mirrorctl.nbd.server;
 
 import io.mirrorctl.core.block.BlockDevice;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.nbd.RawClient;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.SharedReader;
@@ -26,7 +26,8 @@ public final class TestServer implements Closeable {
         NbdServerConfig.on(new Endpoint.Unix(directory.resolve("socket")))
             .withTimes(Duration.ofMinutes(1), Duration.ofMinutes(1), Duration.ofSeconds(20));
     server =
-        NbdServer.start(changes.apply(config), exports, Optional.empty(), SteadyTime.env(), many);
+        NbdServer.start(
+            changes.apply(config), exports, Optional.empty(), StallTolerantClock.env(), many);
   }
 
   public static TestServer start() {
@@ -34,7 +35,7 @@ public final class TestServer implements Closeable {
   }
 
   public static TestServer start(UnaryOperator<NbdServerConfig> changes) {
-    return start(changes, SharedReader.usuallyMany());
+    return start(changes, SharedReader.defaultThreshold());
   }
 
   /**

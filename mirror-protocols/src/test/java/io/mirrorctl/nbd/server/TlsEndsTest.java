@@ -63,7 +63,7 @@ class TlsEndsTest {
     context.init(null, TlsContexts.authorities(certificates.file("ca-cert.pem")), null);
     RawClient client = RawClient.greeted(server.address());
     assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
-    client.shakeHands(context);
+    client.startTls(context);
     assertThat(client.go("vol").getLast().type()).isEqualTo(Nbd.REP_ACK);
     return client;
   }
@@ -102,7 +102,7 @@ class TlsEndsTest {
   void aClientThatShakesHandsAgainIsLeft() throws Exception {
     try (RawClient client = client("TLSv1.2")) {
       holdReads(client);
-      client.shakeHandsAgain();
+      client.renegotiateTls();
       client.assertClosed();
       assertHoldsNobody();
     }

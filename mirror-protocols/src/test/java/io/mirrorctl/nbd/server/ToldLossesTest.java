@@ -6,7 +6,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.env.SteadyTime;
+import io.mirrorctl.core.env.StallTolerantClock;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.nbd.AttachLock;
@@ -97,6 +97,6 @@ class ToldLossesTest {
         NbdClientConfig.DEFAULT,
         new AttachLock.Client(new UUID(1, 1), "h1"),
         returns,
-        SteadyTime.env());
+        StallTolerantClock.env());
   }
 }

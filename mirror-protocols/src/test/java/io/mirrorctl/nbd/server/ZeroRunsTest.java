@@ -51,7 +51,7 @@ class ZeroRunsTest {
       data.put(random.nextInt(data.capacity()), (byte) 1);
     }
     List<Reply.Run> runs = ZeroRuns.of(data);
-    assertThat(runs.size()).isLessThanOrEqualTo(ZeroRuns.MOST_RUNS);
+    assertThat(runs.size()).isLessThanOrEqualTo(ZeroRuns.MAX_RUNS);
     int at = 0;
     for (Reply.Run run : runs) {
       assertThat(run.start()).isEqualTo(at);

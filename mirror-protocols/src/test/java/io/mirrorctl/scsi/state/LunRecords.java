@@ -37,7 +37,7 @@ public final class LunRecords {
           0x3123456789abcdefL,
           new ModeSettings(true, false),
           new ModeSettings(false, true),
-          Optional.of(new Sanitizing(1, true, false, 3, "00ff", 2048, 4096, false)),
+          Optional.of(new SanitizeState(1, true, false, 3, "00ff", 2048, 4096, false)),
           new Reservations(
               -2,
               ImmutableMap.of(ALICE.registrant(), 0xabcL, BOB.registrant(), -1L),

@@ -40,7 +40,7 @@ public final class ChecksumOracle {
   private static final int BITMAP_OFFSET = 96;
   private static final int DATA_OFFSET = 128;
   private static final int UTIME = 192;
-  private static final long SIGN = 1L << 61;
+  private static final long CHECKSUM_FLAG = 1L << 61;
 
   private static final int CHUNK_SIZE = 52;
   private static final int BITS = 256;
@@ -156,7 +156,8 @@ public final class ChecksumOracle {
 
   private Optional<Layout> layout(List<SimDisk> inSync) {
     if (inSync.isEmpty()
-        || inSync.stream().anyMatch(disk -> (superblock(disk).getLong(UTIME) & SIGN) == 0)) {
+        || inSync.stream()
+            .anyMatch(disk -> (superblock(disk).getLong(UTIME) & CHECKSUM_FLAG) == 0)) {
       return Optional.empty();
     }
     long bytes = superblock(inSync.getFirst()).getLong(SIZE) * SECTOR;

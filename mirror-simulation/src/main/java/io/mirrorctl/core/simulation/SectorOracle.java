@@ -18,7 +18,7 @@ import java.util.concurrent.atomic.AtomicIntegerArray;
  */
 public final class SectorOracle {
   private static final int SECTOR = 512;
-  private static final int MOST_VERSIONS = 1 << 12;
+  private static final int MAX_VERSIONS = 1 << 12;
   private static final long MAGIC = 0x5ec7_0bac_1e5fL;
 
   private final int sectors;
@@ -53,7 +53,7 @@ public final class SectorOracle {
     for (int sector = first; sector < first + count; sector++) {
       int version = issued.get(sector) + 1;
       if (zeroes[sector] == null) {
-        zeroes[sector] = new boolean[MOST_VERSIONS];
+        zeroes[sector] = new boolean[MAX_VERSIONS];
         zeroes[sector][0] = true;
       }
       zeroes[sector][version] = zero;
@@ -151,7 +151,7 @@ public final class SectorOracle {
    * Records that an in-sync member holds this data after a power failure. The member has lost newer
    * data although it acknowledged a flush, which the array cannot detect.
    */
-  public void lostAllTheSame(int sector, byte[] data) {
+  public void lostDespiteFlush(int sector, byte[] data) {
     int held = version(sector, data, 0);
     for (AtomicIntegerArray least : List.of(acknowledged, durable, seen)) {
       least.accumulateAndGet(sector, held, Math::min);
@@ -171,7 +171,7 @@ public final class SectorOracle {
    * Checks the data that a read returned, and records it so that later reads must not return older
    * versions.
    */
-  public void sawAll(int first, byte[] data, int[] least) {
+  public void checkRead(int first, byte[] data, int[] least) {
     for (int i = 0; i < least.length; i++) {
       int sector = first + i;
       if (torn.get(sector) == 0) {

@@ -44,7 +44,7 @@ import java.util.random.RandomGenerator;
  * #log}.
  */
 public final class SimDisk implements BlockDevice {
-  private static final int MOST_LOGGED = 100_000;
+  private static final int MAX_LOG_ENTRIES = 100_000;
 
   /** A callback that intercepts operations before they run. */
   @FunctionalInterface
@@ -183,7 +183,7 @@ public final class SimDisk implements BlockDevice {
    * handle becomes invalid, and any part of a write in flight may have been written. No other data
    * is lost.
    */
-  public void programDies(RandomGenerator random) {
+  public void crashProgram(RandomGenerator random) {
     synchronized (shared) {
       die(random);
     }
@@ -271,10 +271,10 @@ public final class SimDisk implements BlockDevice {
   }
 
   /** Restores the disk from a snapshot. No handle may be open. */
-  public void putBack(Snapshot snapshot) {
+  public void restore(Snapshot snapshot) {
     synchronized (shared) {
       checkState(state != State.OPEN, "%s is open", name);
-      shared.storage.putBack(snapshot.content);
+      shared.storage.restore(snapshot.content);
     }
   }
 
@@ -483,7 +483,7 @@ public final class SimDisk implements BlockDevice {
           throw new DeviceException(IoFailure.CLOSED, name + ": power was cut");
         }
         pending.remove(waiting);
-        take(operation, data, effect);
+        apply(operation, data, effect);
       }
     } finally {
       synchronized (shared) {
@@ -494,7 +494,7 @@ public final class SimDisk implements BlockDevice {
     }
   }
 
-  private void take(SimOperation operation, byte[] data, Runnable effect) throws DeviceException {
+  private void apply(SimOperation operation, byte[] data, Runnable effect) throws DeviceException {
     shared.counts.merge(operation.kind(), 1L, Long::sum);
     Optional<SimFault> fault = faultOf(operation, operation.kind());
     if (fault.isEmpty()) {
@@ -524,7 +524,7 @@ public final class SimDisk implements BlockDevice {
 
   private Optional<SimFault> faultOf(SimOperation operation, SimOperation.Kind kind) {
     for (SimFault fault : shared.faults) {
-      if (fault.concerns(kind)
+      if (fault.appliesTo(kind)
           && (kind == SimOperation.Kind.FLUSH || operation.touches(fault.range()))) {
         fault.used();
         return Optional.of(fault);
@@ -559,7 +559,7 @@ public final class SimDisk implements BlockDevice {
   }
 
   private void log(SimOperation operation, Optional<IoFailure> failure) {
-    if (shared.log.size() == MOST_LOGGED) {
+    if (shared.log.size() == MAX_LOG_ENTRIES) {
       shared.log.removeFirst();
     }
     shared.log.addLast(new SimOperation.Logged(operation, failure));

@@ -106,7 +106,7 @@ public final class SimFault {
     return this;
   }
 
-  boolean concerns(SimOperation.Kind kind) {
+  boolean appliesTo(SimOperation.Kind kind) {
     return remaining > 0 && kinds.contains(kind);
   }
 

@@ -23,7 +23,7 @@ final class SimStorage {
    * The maximum number of older versions retained for a sector that is rewritten repeatedly without
    * a flush.
    */
-  private static final int MOST_VERSIONS = 4;
+  private static final int MAX_VERSIONS = 4;
 
   private final int sector;
 
@@ -165,7 +165,7 @@ final class SimStorage {
   }
 
   /** Durably replaces the whole content with a copy taken earlier. */
-  void putBack(Map<Long, byte[]> copy) {
+  void restore(Map<Long, byte[]> copy) {
     pages.clear();
     copy.forEach((number, page) -> pages.put(number, page.clone()));
     olderVersions.clear();
@@ -185,7 +185,7 @@ final class SimStorage {
     byte[] before = new byte[sector];
     read(number * sector, before);
     List<byte[]> versions = olderVersions.computeIfAbsent(number, _ -> new ArrayList<>(1));
-    if (versions.size() == MOST_VERSIONS) {
+    if (versions.size() == MAX_VERSIONS) {
       versions.remove(1);
     }
     versions.add(before);

@@ -6,7 +6,7 @@ import io.mirrorctl.core.format.RedoArea;
 import io.mirrorctl.core.format.RedoCodec;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SectorOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.nio.ByteBuffer;
@@ -20,30 +20,34 @@ import java.nio.ByteBuffer;
 record AtomicBlock(SectorHistory history) {
   static final int SECTORS = 4;
 
-  private static final int MOST_BYTES = 4096;
+  private static final int MAX_BYTES = 4096;
 
   /** Returns the number of sectors that the redo area occupies at the end of the array. */
   static int redoSectors() {
-    long array = World.ARRAY_SECTORS * 512L;
-    return (int) (array - RedoArea.startIn(array, World.SLOTS, MOST_BYTES)) / 512;
+    long array = SimulatedCluster.ARRAY_SECTORS * 512L;
+    return (int) (array - RedoArea.startIn(array, SimulatedCluster.SLOTS, MAX_BYTES)) / 512;
   }
 
   /** Initializes the redo area on a member that is not yet in use. */
   static void prepare(SimDisk disk) {
-    ByteBuffer block = ByteBuffer.wrap(disk.peek(World.SUPERBLOCK, SuperblockCodec.BLOCK_BYTES));
-    SuperblockRead read =
-        SuperblockCodec.decode(block, World.SUPERBLOCK / 512, disk.sizeBytes() / 512);
-    Invariant.check(read instanceof SuperblockRead.Valid, "%s", read);
-    Superblock superblock = ((SuperblockRead.Valid) read).superblock();
-    long array = World.ARRAY_SECTORS * 512L;
+    ByteBuffer block =
+        ByteBuffer.wrap(disk.peek(SimulatedCluster.SUPERBLOCK, SuperblockCodec.BLOCK_BYTES));
+    SuperblockReadResult read =
+        SuperblockCodec.decode(block, SimulatedCluster.SUPERBLOCK / 512, disk.sizeBytes() / 512);
+    Invariant.check(read instanceof SuperblockReadResult.Valid, "%s", read);
+    Superblock superblock = ((SuperblockReadResult.Valid) read).superblock();
+    long array = SimulatedCluster.ARRAY_SECTORS * 512L;
     var area =
-        new RedoArea(RedoArea.startIn(array, World.SLOTS, MOST_BYTES), World.SLOTS, MOST_BYTES);
+        new RedoArea(
+            RedoArea.startIn(array, SimulatedCluster.SLOTS, MAX_BYTES),
+            SimulatedCluster.SLOTS,
+            MAX_BYTES);
     ByteBuffer label = AlignedBuffers.shared().acquire(RedoArea.BLOCK_BYTES);
     RedoCodec.encodeInto(label, area, superblock.setUuid());
-    disk.corrupt(World.DATA + area.label(), bytes(label));
+    disk.corrupt(SimulatedCluster.DATA + area.label(), bytes(label));
     AlignedBuffers.shared().release(label);
     disk.corrupt(
-        World.SUPERBLOCK,
+        SimulatedCluster.SUPERBLOCK,
         bytes(SuperblockCodec.encode(superblock.toBuilder().keepsRedo(true).build())));
   }
 

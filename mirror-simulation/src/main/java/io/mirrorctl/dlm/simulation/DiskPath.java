@@ -30,7 +30,7 @@ import org.jspecify.annotations.Nullable;
 /** The path from one incarnation of a simulated node to a disk that the node has open. */
 final class DiskPath implements VolatileDevice {
   private final SharedDisk disk;
-  private final Life life;
+  private final NodeIncarnation life;
   private final boolean isShortcut;
   private final Optional<PathSessions> sessions;
   private @Nullable Admission admission;
@@ -40,10 +40,10 @@ final class DiskPath implements VolatileDevice {
   /**
    * Whether an operator is adding the disk and the node has so far only checked that it is unused.
    */
-  private boolean isLookedAt;
+  private boolean isOnlyProbed;
 
   /** The node incarnation that has the disk open. */
-  interface Life {
+  interface NodeIncarnation {
     SimulatedNode process();
 
     /** Called before a request is submitted. Throws if the request is not allowed. */
@@ -107,17 +107,17 @@ final class DiskPath implements VolatileDevice {
    * Returns a path to a disk that an operator is adding. Until the node writes to it, reads do not
    * count as reads of a member.
    */
-  static DiskPath incoming(SharedDisk disk, Life life) {
+  static DiskPath incoming(SharedDisk disk, NodeIncarnation life) {
     var path = new DiskPath(disk, life, false);
-    path.isLookedAt = true;
+    path.isOnlyProbed = true;
     return path;
   }
 
-  DiskPath(SharedDisk disk, Life life) {
+  DiskPath(SharedDisk disk, NodeIncarnation life) {
     this(disk, life, false);
   }
 
-  private DiskPath(SharedDisk disk, Life life, boolean isShortcut) {
+  private DiskPath(SharedDisk disk, NodeIncarnation life, boolean isShortcut) {
     this.disk = disk;
     this.life = life;
     this.isShortcut = isShortcut;
@@ -125,7 +125,7 @@ final class DiskPath implements VolatileDevice {
     disk.opened(this);
   }
 
-  Life life() {
+  NodeIncarnation life() {
     return life;
   }
 
@@ -143,7 +143,7 @@ final class DiskPath implements VolatileDevice {
    */
   boolean admits(SharedDisk found) throws IOException {
     var visit = new DiskPath(found, life, true);
-    visit.isLookedAt = true;
+    visit.isOnlyProbed = true;
     try {
       requireNonNull(admission).check(visit);
       return true;
@@ -155,7 +155,7 @@ final class DiskPath implements VolatileDevice {
   }
 
   @Override
-  public void admitBy(Admission next) {
+  public void setAdmission(Admission next) {
     admission = next;
   }
 
@@ -233,21 +233,21 @@ final class DiskPath implements VolatileDevice {
       long offset,
       long length,
       SharedDisk.Effect effect,
-      SharedDisk.Answer answer) {
+      SharedDisk.ResultCallback answer) {
     life.submits(what, disk, offset, length);
     if (life.isCutFrom(disk) || sessions.filter(PathSessions::isAbandoned).isPresent()) {
-      disk.missedRequest();
+      disk.recordFailedRequest();
       answer.with(new DeviceException(IoFailure.GONE, name() + " is unreachable"));
       return;
     }
-    isLookedAt &= what.equals("read");
-    boolean isData = !isLookedAt && life.isData(what, disk, offset, length);
+    isOnlyProbed &= what.equals("read");
+    boolean isData = !isOnlyProbed && life.isData(what, disk, offset, length);
     SectorRange changes =
         length > 0 && !what.equals("read")
             ? SectorRange.coveringBytes(offset, length)
             : new SectorRange(0, 0);
     Runnable returned = life.inFlight(disk, since, changes, isData);
-    SharedDisk.Answer end =
+    SharedDisk.ResultCallback end =
         failure -> {
           returned.run();
           life.process().inProcess(() -> answer.with(failure));

@@ -17,8 +17,8 @@ import io.mirrorctl.dlm.cluster.PathPolicy;
 import io.mirrorctl.dlm.member.Heartbeat;
 import io.mirrorctl.dlm.member.Lease;
 import io.mirrorctl.dlm.member.MemberSettings;
-import io.mirrorctl.dlm.member.PastLives;
-import io.mirrorctl.dlm.simulation.Moments.Moment;
+import io.mirrorctl.dlm.member.PastIncarnations;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Duration;
@@ -47,24 +47,24 @@ final class Host {
    * The maximum clock drift in microseconds per second. Two clocks together differ by less than one
    * percent.
    */
-  private static final int MOST_DRIFT = 4000;
+  private static final int MAX_DRIFT = 4000;
 
   private static final Duration REST = Duration.ofMillis(200);
 
   /** The time that nodes wait for each other. */
-  private static final Duration PATIENCE = Duration.ofSeconds(35);
+  private static final Duration PEER_TIMEOUT = Duration.ofSeconds(35);
 
   /** Matches that timeout in the reason why a node has halted. */
   private static final Pattern TOO_LONG = Pattern.compile("\\b35(000 ms| s)\\b");
 
   private final int number;
-  private final World world;
-  private final Ways ways = new Ways();
+  private final SimulatedCluster world;
+  private final HostConnectivity ways = new HostConnectivity();
   private final SyncSpeed speed;
   private SimulatedNode process;
   private Env env;
   private LateWrites late = new LateWrites();
-  private PastLives past = new PastLives();
+  private PastIncarnations past = new PastIncarnations();
   private int processes;
 
   /** The incarnation that may be using the array. */
@@ -90,7 +90,7 @@ final class Host {
   private final InSyncWitness witness = new MemoryWitness();
   private boolean needsProof;
 
-  Host(int number, World world) {
+  Host(int number, SimulatedCluster world) {
     this.number = number;
     this.world = world;
     // Slow copying lasts long enough for many faults to occur meanwhile.
@@ -107,10 +107,10 @@ final class Host {
     onlyDisk = null;
     refusal = null;
     process = world.simulation().node("n" + number + "." + processes);
-    process.drift((int) world.simulation().between(-MOST_DRIFT, MOST_DRIFT));
+    process.drift((int) world.simulation().between(-MAX_DRIFT, MAX_DRIFT));
     env = process.threadedEnv();
     late = new LateWrites();
-    past = new PastLives();
+    past = new PastIncarnations();
     env.io().execute(this::live);
   }
 
@@ -133,7 +133,7 @@ final class Host {
 
   /** Kills the process. Its clients see their connections close. */
   void kill() {
-    world.trace().say("%s is killed", this);
+    world.trace().log("%s is killed", this);
     process.kill();
     life.ifPresent(Life::over);
     life.ifPresent(killed::add);
@@ -149,7 +149,7 @@ final class Host {
   /** Restarts the process after {@link #kill}. */
   void restart() {
     if (process.isKilled()) {
-      world.trace().say("%s starts again", this);
+      world.trace().log("%s starts again", this);
       start();
     }
   }
@@ -181,7 +181,7 @@ final class Host {
   }
 
   /** Returns the host's paths to the disks. */
-  Ways ways() {
+  HostConnectivity ways() {
     return ways;
   }
 
@@ -219,7 +219,7 @@ final class Host {
         life = Optional.of(next);
         next.run();
       } catch (IOException e) {
-        world.trace().say("%s is not in the cluster: %s", this, e.getMessage());
+        world.trace().log("%s is not in the cluster: %s", this, e.getMessage());
       }
       rest();
     }
@@ -238,10 +238,10 @@ final class Host {
    * hangs. That is allowed only if all disks hang, or several take seconds for a write at the same
    * time.
    */
-  private void checkPatience(String reason) {
+  private void checkNoPeerTimeout(String reason) {
     if (world.profile().faults().contains(Fault.SILENT_DISK)
         && TOO_LONG.matcher(reason).find()
-        && !world.disks().stream().allMatch(disk -> disk.hasHung(PATIENCE.toNanos()))) {
+        && !world.disks().stream().allMatch(disk -> disk.hasHung(PEER_TIMEOUT.toNanos()))) {
       world
           .simulation()
           .fail(
@@ -331,7 +331,7 @@ final class Host {
   }
 
   /** One incarnation of the host's node. */
-  final class Life implements DiskPath.Life {
+  final class Life implements DiskPath.NodeIncarnation {
     private final SimulatedNode own = process;
     private final CompletableFuture<String> ended = new CompletableFuture<>();
     private final List<CompletableFuture<?>> requests = new ArrayList<>();
@@ -341,7 +341,7 @@ final class Host {
     private long since;
     private int inFlight;
     private final Set<Data> data = new LinkedHashSet<>();
-    private final RequestLine line = new RequestLine(env, world.simulation(), this::isLeased);
+    private final RequestBatcher line = new RequestBatcher(env, world.simulation(), this::isLeased);
     private boolean crashed;
     private boolean leaves;
 
@@ -357,12 +357,12 @@ final class Host {
               new ClusterNode.Listener() {
                 @Override
                 public void halted(String reason) {
-                  checkPatience(reason);
+                  checkNoPeerTimeout(reason);
                   ended.complete(reason);
                 }
               });
       session = node.membership().store().sessionId();
-      world.trace().say("%s has joined, incarnation %d", Host.this, node.self().number());
+      world.trace().log("%s has joined, incarnation %d", Host.this, node.self().number());
     }
 
     private void run() throws IOException {
@@ -377,7 +377,7 @@ final class Host {
           node.leave();
         }
       } finally {
-        world.trace().say("%s is out: %s", Host.this, node.ended().orElse("it left"));
+        world.trace().log("%s is out: %s", Host.this, node.ended().orElse("it left"));
         node.close();
       }
     }
@@ -400,7 +400,7 @@ final class Host {
                 world.profile().coherence(),
                 this::find,
                 new ClusterNode.Start(witness, needsProof));
-        world.trace().say("%s has the array in use, slot %d", Host.this, taken.slot());
+        world.trace().log("%s has the array in use, slot %d", Host.this, taken.slot());
         world.checksums().ifPresent(check -> check.watch(Host.this, taken));
         if (world.profile().reAddsAutomatically() && !earlierRelease) {
           taken
@@ -420,9 +420,9 @@ final class Host {
           return; // Leaving the cluster stops the array.
         }
         taken.stop();
-        world.trace().say("%s has stopped the array", Host.this);
+        world.trace().log("%s has stopped the array", Host.this);
       } catch (IOException e) {
-        world.trace().say("%s cannot use the array: %s", Host.this, e.getMessage());
+        world.trace().log("%s cannot use the array: %s", Host.this, e.getMessage());
         if (e instanceof ArrayException) {
           refusal = e.getMessage();
         }
@@ -464,7 +464,7 @@ final class Host {
     }
 
     /** Runs a client request on this node. The request ends at the latest when the process does. */
-    <T> CompletableFuture<T> ask(World.Request<T> request) {
+    <T> CompletableFuture<T> ask(SimulatedCluster.Request<T> request) {
       var answer = new CompletableFuture<T>();
       requests.add(answer);
       env.io()
@@ -527,26 +527,26 @@ final class Host {
       if (slot.isPresent() && world.bitmaps().isInSync(disk)) {
         world.hosts().forEach(host -> host.checkLeft(slot.getAsInt(), this));
       }
-      if (offset >= World.DATA && length >= World.CHUNK) {
-        world.copies((int) ((offset - World.DATA) / 512));
+      if (offset >= SimulatedCluster.DATA && length >= SimulatedCluster.CHUNK) {
+        world.recordCopy((int) ((offset - SimulatedCluster.DATA) / 512));
       }
       world.moments().happens(Host.this, moment(what, disk, offset, length));
       world
           .trace()
-          .say("%s: %s of %d bytes at %d of %s", Host.this, what, length, offset, disk.name());
+          .log("%s: %s of %d bytes at %d of %s", Host.this, what, length, offset, disk.name());
     }
 
     private Moment moment(String what, SharedDisk disk, long offset, long length) {
       if (what.equals("read") || what.equals("flush")) {
         return Moment.REQUEST;
       }
-      if (offset >= World.DATA) {
-        if (length < World.CHUNK) {
+      if (offset >= SimulatedCluster.DATA) {
+        if (length < SimulatedCluster.CHUNK) {
           return Moment.WRITE;
         }
         return world.bitmaps().isInSync(disk) ? Moment.COPYING : Moment.FILLING;
       }
-      if (offset == World.SUPERBLOCK) {
+      if (offset == SimulatedCluster.SUPERBLOCK) {
         return Moment.CHANGE;
       }
       OptionalInt slot = slot(what, offset);
@@ -557,8 +557,8 @@ final class Host {
 
     /** Returns the bitmap slot that a request writes, if any. */
     private static OptionalInt slot(String what, long offset) {
-      long slot = Math.floorDiv(offset - World.SLOT_0, World.SLOT_BYTES);
-      return what.equals("write") && slot >= 0 && slot < World.SLOTS
+      long slot = Math.floorDiv(offset - SimulatedCluster.SLOT_0, SimulatedCluster.SLOT_BYTES);
+      return what.equals("write") && slot >= 0 && slot < SimulatedCluster.SLOTS
           ? OptionalInt.of((int) slot)
           : OptionalInt.empty();
     }
@@ -574,7 +574,7 @@ final class Host {
      */
     @Override
     public int takes(long offset, int bytes) {
-      boolean isCutOff = crashed && world.atomic().isPresent() && offset >= World.DATA;
+      boolean isCutOff = crashed && world.atomic().isPresent() && offset >= SimulatedCluster.DATA;
       return isCutOff ? 512 * world.simulation().random().nextInt(bytes / 512 + 1) : bytes;
     }
 
@@ -592,10 +592,10 @@ final class Host {
 
     @Override
     public boolean isData(String what, SharedDisk disk, long offset, long length) {
-      return offset >= World.DATA
-          && offset < World.DATA + 512L * World.ARRAY_SECTORS
+      return offset >= SimulatedCluster.DATA
+          && offset < SimulatedCluster.DATA + 512L * SimulatedCluster.ARRAY_SECTORS
           && length > 0
-          && !isLook(what, disk, offset, length)
+          && !isProbe(what, disk, offset, length)
           && world.bitmaps().isInUse(disk);
     }
 
@@ -605,10 +605,10 @@ final class Host {
      * nodes may change the members meanwhile, because the node does not rely on what it reads until
      * they no longer can.
      */
-    private boolean isLook(String what, SharedDisk disk, long offset, long length) {
+    private boolean isProbe(String what, SharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))
           && what.equals("read")
-          && offset >= World.LAST_SUPERBLOCK
+          && offset >= SimulatedCluster.LAST_SUPERBLOCK
           && length == SuperblockCodec.BLOCK_BYTES;
     }
 
@@ -652,7 +652,7 @@ final class Host {
 
     @Override
     public void sends(SharedDisk disk, Runnable request) {
-      ways.pass(disk, request);
+      ways.deliver(disk, request);
     }
 
     @Override
@@ -667,7 +667,7 @@ final class Host {
 
     @Override
     public void tell(Runnable end) {
-      line.tell(end);
+      line.reportCompletion(end);
     }
 
     @Override

@@ -4,11 +4,11 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreCounts;
 import io.mirrorctl.dlm.store.StoreException;
 import io.mirrorctl.dlm.store.StoreException.Kind;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -30,7 +30,7 @@ import java.util.function.Consumer;
  */
 public final class MemoryServers {
   /** A completed commit. */
-  public record Done(long order, long session, List<Op> ops) {}
+  public record Done(long order, long session, List<StoreOp> ops) {}
 
   private static final long FIRST_ORDER = 0x1_0000_0000L;
   private static final long ORDER_STEP = 3;
@@ -41,8 +41,8 @@ public final class MemoryServers {
   private final List<MemoryStore> stores = new ArrayList<>();
   private final List<Consumer<Done>> observers = new ArrayList<>();
   private long lastSession;
-  private long leastLatency = 50_000;
-  private long mostLatency = 2_000_000;
+  private long minLatency = 50_000;
+  private long maxLatency = 2_000_000;
   private boolean stopped;
   private boolean patient;
   private Optional<Kind> refusing = Optional.empty();
@@ -56,8 +56,8 @@ public final class MemoryServers {
    * Sets the range of message latencies. One message in a hundred takes up to twenty times as long.
    */
   public MemoryServers latency(Duration least, Duration most) {
-    leastLatency = least.toNanos();
-    mostLatency = most.toNanos();
+    minLatency = least.toNanos();
+    maxLatency = most.toNanos();
     return this;
   }
 
@@ -70,7 +70,7 @@ public final class MemoryServers {
   /**
    * Returns the time, in nanoseconds, after which a session that has just fallen silent expires.
    */
-  long patience(long timeout) {
+  long expiryDelay(long timeout) {
     if (patient) {
       return simulation.between(timeout, timeout * 11 / 10);
     }
@@ -185,7 +185,7 @@ public final class MemoryServers {
     return tree;
   }
 
-  CommitResult commit(long session, List<Op> ops) {
+  CommitResult commit(long session, List<StoreOp> ops) {
     MemoryTree.Draft draft = tree.new Draft(session);
     for (int i = 0; i < ops.size(); i++) {
       Optional<Reason> reason = draft.add(ops.get(i));
@@ -202,15 +202,15 @@ public final class MemoryServers {
 
   void ended(long sessionId) {
     sessions.remove(sessionId);
-    List<Op> deletions = new ArrayList<>();
+    List<StoreOp> deletions = new ArrayList<>();
     for (String path : tree.ephemerals(sessionId)) {
-      deletions.add(new Op.Delete(path, peek(path).orElseThrow().version()));
+      deletions.add(new StoreOp.Delete(path, peek(path).orElseThrow().version()));
     }
     commit(sessionId, deletions);
   }
 
   long latency() {
-    long most = simulation.random().nextInt(100) == 0 ? 20 * mostLatency : mostLatency;
-    return simulation.between(leastLatency, most);
+    long most = simulation.random().nextInt(100) == 0 ? 20 * maxLatency : maxLatency;
+    return simulation.between(minLatency, most);
   }
 }

@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.WatchDepth;
 import java.time.Duration;
@@ -64,7 +64,7 @@ final class MemorySession {
     this.timeout = timeout;
     this.seen = servers.tree().head();
     this.store = new MemoryStore(this, simulation, node, loop);
-    node.onFate(this::fate);
+    node.onStateChange(this::fate);
     silence();
   }
 
@@ -102,7 +102,7 @@ final class MemorySession {
     arrives(() -> queue(0, () -> send(answerAsOf.apply(seen))));
   }
 
-  void commit(List<Op> ops, Consumer<CommitResult> answer) {
+  void commit(List<StoreOp> ops, Consumer<CommitResult> answer) {
     arrives(() -> {
       CommitResult result = servers.commit(id, ops);
       queue(servers.tree().head(), () -> send(() -> answer.accept(result)));
@@ -111,7 +111,7 @@ final class MemorySession {
   }
 
   /** Applies a commit and breaks the connection before the response. */
-  void commitWithoutAnswer(List<Op> ops) {
+  void commitWithoutAnswer(List<StoreOp> ops) {
     arrives(() -> {
       servers.commit(id, ops);
       cutConnection();
@@ -119,11 +119,11 @@ final class MemorySession {
   }
 
   /** Breaks the connection, and applies the commit in flight before the client reconnects. */
-  void commitAfterCut(List<Op> ops) {
+  void commitAfterCut(List<StoreOp> ops) {
     int before = connection;
     cutConnection();
     simulation.afterNanos(
-        simulation.between(1, MemoryStore.LEAST_RECONNECT),
+        simulation.between(1, MemoryStore.MIN_RECONNECT_NANOS),
         () -> {
           if (alive && connection == before) {
             servers.commit(id, ops);
@@ -285,7 +285,7 @@ final class MemorySession {
       int current = ++silences;
       if (silent) {
         simulation.afterNanos(
-            servers.patience(timeout.toNanos()),
+            servers.expiryDelay(timeout.toNanos()),
             () -> {
               if (current == silences) {
                 end();

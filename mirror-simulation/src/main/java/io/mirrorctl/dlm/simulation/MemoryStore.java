@@ -4,13 +4,13 @@ import io.mirrorctl.core.env.Loop;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.OutcomeUnknownException;
 import io.mirrorctl.dlm.store.SessionEvent;
 import io.mirrorctl.dlm.store.SessionLostException;
 import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreCounts;
 import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.Watch;
 import io.mirrorctl.dlm.store.WatchDepth;
@@ -46,17 +46,17 @@ public final class MemoryStore implements Store {
     OVER
   }
 
-  static final long LEAST_RECONNECT = 100_000_000;
-  private static final long MOST_RECONNECT = 1_000_000_000;
-  private static final long FALSE_BELIEF = 250_000_000;
+  static final long MIN_RECONNECT_NANOS = 100_000_000;
+  private static final long MAX_RECONNECT_NANOS = 1_000_000_000;
+  private static final long MAX_DETECTION_DELAY_NANOS = 250_000_000;
 
   private final MemorySession session;
   private final Simulation simulation;
   private final SimulatedNode node;
   private final Loop loop;
   private final List<Consumer<SessionEvent>> listeners = new ArrayList<>();
-  private final Set<Asked<?>> commits = new LinkedHashSet<>();
-  private final Map<Asked<?>, Runnable> repeatable = new LinkedHashMap<>();
+  private final Set<PendingRequest<?>> commits = new LinkedHashSet<>();
+  private final Map<PendingRequest<?>, Runnable> repeatable = new LinkedHashMap<>();
   private final Map<Long, Fate> fates = new HashMap<>();
   private State state = State.CONNECTED;
   private int connection = 1;
@@ -123,7 +123,7 @@ public final class MemoryStore implements Store {
   }
 
   private <T> CompletableFuture<T> ask(IntFunction<T> asOf) {
-    var asked = new Asked<T>();
+    var asked = new PendingRequest<T>();
     return repeat(
         asked,
         () ->
@@ -133,7 +133,7 @@ public final class MemoryStore implements Store {
             }));
   }
 
-  private <T> CompletableFuture<T> repeat(Asked<T> asked, Runnable request) {
+  private <T> CompletableFuture<T> repeat(PendingRequest<T> asked, Runnable request) {
     if (state == State.OVER) {
       asked.fail(lost());
     } else {
@@ -146,7 +146,7 @@ public final class MemoryStore implements Store {
   }
 
   /** A request that has not received its response yet. */
-  private final class Asked<T> {
+  private final class PendingRequest<T> {
     private final CompletableFuture<T> future = new CompletableFuture<>();
 
     void answer(T answer) {
@@ -161,11 +161,11 @@ public final class MemoryStore implements Store {
   }
 
   @Override
-  public CompletableFuture<CommitResult> commit(List<Op> ops) {
-    List<Op> parts = Op.checked(ops);
+  public CompletableFuture<CommitResult> commit(List<StoreOp> ops) {
+    List<StoreOp> parts = StoreOp.checked(ops);
     count(1, 0, 0);
     Fate fate = fates.remove(counts.commits());
-    var asked = new Asked<CommitResult>();
+    var asked = new PendingRequest<CommitResult>();
     if (state == State.OVER) {
       asked.fail(lost());
     } else if (state == State.SUSPENDED) {
@@ -196,7 +196,7 @@ public final class MemoryStore implements Store {
   public CompletableFuture<Watch> watch(String path, WatchDepth depth, Consumer<Change> onChange) {
     StorePath.any(path);
     var watch = new MemoryWatch(onChange);
-    var asked = new Asked<Watch>();
+    var asked = new PendingRequest<Watch>();
     return repeat(asked, () -> session.watch(path, depth, watch.told, () -> asked.answer(watch)));
   }
 
@@ -232,7 +232,7 @@ public final class MemoryStore implements Store {
     listeners.add(listener);
   }
 
-  private void tell(SessionEvent event) {
+  private void notifyListeners(SessionEvent event) {
     loop.execute(() -> {
       if (!silentForEver) {
         silentForEver = event == SessionEvent.LOST;
@@ -275,7 +275,7 @@ public final class MemoryStore implements Store {
           } else {
             node.inProcess(() ->
                 simulation.afterNanos(
-                    simulation.between(0, FALSE_BELIEF),
+                    simulation.between(0, MAX_DETECTION_DELAY_NANOS),
                     () -> node.inProcess(() -> suspend(which))));
           }
         });
@@ -290,11 +290,11 @@ public final class MemoryStore implements Store {
       lose();
       return;
     }
-    List<Asked<?>> unanswered = List.copyOf(commits);
+    List<PendingRequest<?>> unanswered = List.copyOf(commits);
     commits.clear();
     if (state == State.CONNECTED) {
       state = State.SUSPENDED;
-      tell(SessionEvent.SUSPENDED);
+      notifyListeners(SessionEvent.SUSPENDED);
       int current = ++suspension;
       simulation.afterNanos(
           node.trueNanos(session.timeout()),
@@ -310,9 +310,9 @@ public final class MemoryStore implements Store {
   }
 
   private void tryAgain() {
-    long aSixth = Math.max(2 * LEAST_RECONNECT, session.timeout().toNanos() / 6);
+    long aSixth = Math.max(2 * MIN_RECONNECT_NANOS, session.timeout().toNanos() / 6);
     simulation.afterNanos(
-        simulation.between(LEAST_RECONNECT, Math.min(MOST_RECONNECT, aSixth)),
+        simulation.between(MIN_RECONNECT_NANOS, Math.min(MAX_RECONNECT_NANOS, aSixth)),
         () -> node.inProcess(this::reconnect));
   }
 
@@ -333,12 +333,12 @@ public final class MemoryStore implements Store {
   private void reconnected() {
     state = State.CONNECTED;
     suspension++;
-    tell(SessionEvent.RECONNECTED);
+    notifyListeners(SessionEvent.RECONNECTED);
     List.copyOf(repeatable.values()).forEach(Runnable::run);
   }
 
   private void lose() {
-    tell(SessionEvent.LOST);
+    notifyListeners(SessionEvent.LOST);
     over();
     session.abandon();
   }

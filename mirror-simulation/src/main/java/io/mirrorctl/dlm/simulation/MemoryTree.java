@@ -4,7 +4,7 @@ import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.Change;
 import io.mirrorctl.dlm.store.CommitResult.Reason;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import io.mirrorctl.dlm.store.Versions;
 import java.util.ArrayList;
@@ -78,11 +78,11 @@ final class MemoryTree {
     }
 
     /** Adds an operation to the draft, or returns the reason why it is refused. */
-    Optional<Reason> add(Op op) {
+    Optional<Reason> add(StoreOp op) {
       return switch (op) {
-        case Op.Check(var path, var version) -> mismatch(path, version);
-        case Op.Create(var path, var data, var life) -> create(path, data, life);
-        case Op.Put(var path, var data, var version) -> {
+        case StoreOp.Check(var path, var version) -> mismatch(path, version);
+        case StoreOp.Create(var path, var data, var life) -> create(path, data, life);
+        case StoreOp.Put(var path, var data, var version) -> {
           Optional<Reason> mismatch = mismatch(path, version);
           if (mismatch.isEmpty()) {
             Entry old = now(path).orElseThrow();
@@ -91,7 +91,7 @@ final class MemoryTree {
           }
           yield mismatch;
         }
-        case Op.Delete(var path, var version) -> {
+        case StoreOp.Delete(var path, var version) -> {
           Optional<Reason> mismatch = mismatch(path, version);
           if (mismatch.isEmpty() && hasChildren(path)) {
             mismatch = Optional.of(Reason.NOT_EMPTY);
@@ -105,7 +105,7 @@ final class MemoryTree {
       };
     }
 
-    private Optional<Reason> create(String path, Bytes data, Op.Life life) {
+    private Optional<Reason> create(String path, Bytes data, StoreOp.Lifetime life) {
       if (now(path).isPresent()) {
         return Optional.of(Reason.EXISTS);
       }
@@ -119,7 +119,7 @@ final class MemoryTree {
           return Optional.of(Reason.PARENT_EPHEMERAL);
         }
       }
-      put(path, Optional.of(new Entry(data, 0, life == Op.Life.EPHEMERAL ? session : 0)));
+      put(path, Optional.of(new Entry(data, 0, life == StoreOp.Lifetime.EPHEMERAL ? session : 0)));
       changes.add(new Change(path, Change.Kind.CREATED));
       return Optional.empty();
     }

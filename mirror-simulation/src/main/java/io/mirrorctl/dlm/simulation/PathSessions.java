@@ -22,7 +22,7 @@ final class PathSessions implements RemoteSessions {
   private static final UUID STORAGE = new UUID(0, 0);
 
   private final SharedDisk disk;
-  private final Ways ways;
+  private final HostConnectivity ways;
   private final Env env;
   private final Simulation simulation;
   private final UUID device;
@@ -30,7 +30,7 @@ final class PathSessions implements RemoteSessions {
   private long cutUpTo = -1;
   private Optional<LostSession> abandoned = Optional.empty();
 
-  PathSessions(SharedDisk disk, Ways ways, Env env, Simulation simulation) {
+  PathSessions(SharedDisk disk, HostConnectivity ways, Env env, Simulation simulation) {
     this.disk = disk;
     this.ways = ways;
     this.env = env;
@@ -40,17 +40,17 @@ final class PathSessions implements RemoteSessions {
   }
 
   /** A request, which receives only the first of its responses. */
-  final class Request implements SharedDisk.Answer {
+  final class Request implements SharedDisk.ResultCallback {
     private final boolean wasSent = ways.isConnected(disk);
     private final SectorRange changes;
-    private final SharedDisk.Answer answer;
+    private final SharedDisk.ResultCallback answer;
 
     /**
      * Creates a request.
      *
      * @param changes the sectors that it may modify
      */
-    Request(SectorRange changes, SharedDisk.Answer answer) {
+    Request(SectorRange changes, SharedDisk.ResultCallback answer) {
       this.changes = changes;
       this.answer = answer;
       waiting.add(this);
@@ -110,7 +110,7 @@ final class PathSessions implements RemoteSessions {
       return false;
     }
     abandoned = Optional.of(cut);
-    disk.missedRequest();
+    disk.recordFailedRequest();
     var failure = new DeviceException(IoFailure.GONE, disk.name() + " is unreachable");
     simulation.afterNanos(0, () -> List.copyOf(waiting).forEach(request -> request.with(failure)));
     return true;

@@ -9,7 +9,7 @@ import static io.mirrorctl.dlm.simulation.Fault.SWITCH_CHECKSUMS;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.dlm.cluster.Coherence;
-import io.mirrorctl.dlm.simulation.Moments.Moment;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
 import java.util.List;
 import java.util.Optional;
 import java.util.stream.Stream;
@@ -43,7 +43,7 @@ public record Profile(
    * @param restMicros the maximum pause of a client between two requests
    * @param flushes the number of flushes per hundred requests
    */
-  record Load(Where where, int hotStripes, int stayMillis, int restMicros, int flushes) {}
+  record Load(AccessPattern where, int hotStripes, int stayMillis, int restMicros, int flushes) {}
 
   /**
    * The latencies, rates and timeouts of a run.
@@ -65,10 +65,10 @@ public record Profile(
       int diskTimeoutMillis) {}
 
   /** The name suffix of the profiles in which requests are started in batches. */
-  private static final String STARTS = "-together";
+  private static final String BATCHED_SUFFIX = "-together";
 
   /** The access pattern of the clients. */
-  enum Where {
+  enum AccessPattern {
     /** All clients use the same region. */
     TOGETHER,
     /**
@@ -99,19 +99,19 @@ public record Profile(
     }
   }
 
-  private static final List<Fault> OF_NODES =
+  private static final List<Fault> NODE_FAULTS =
       List.of(KILL, KILL, PAUSE, PAUSE, CUT, EXPIRE, NO_SERVERS, STOP_ARRAY, SLOW_DISK, POWER_CUT);
 
-  private static final List<Fault> OF_MEMBERS =
+  private static final List<Fault> MEMBER_FAULTS =
       List.of(HANGING_DISK, LOST_DISK, BAD_SECTORS, LOST_PATH, FAIL_MEMBER, FAIL_MEMBER, CHECK);
 
   /** Nodes are killed, paused or disconnected from ZooKeeper, and the power fails. */
   private static final Profile NODES =
       new Profile(
           "nodes",
-          ImmutableList.copyOf(OF_NODES),
+          ImmutableList.copyOf(NODE_FAULTS),
           ImmutableList.of(Moment.REQUEST),
-          new Load(Where.TOGETHER, 3, 60_000, 20_000, 10),
+          new Load(AccessPattern.TOGETHER, 3, 60_000, 20_000, 10),
           new Pace(2000, 2000, 16 << 10, 0, 20_000),
           false,
           false);
@@ -125,8 +125,8 @@ public record Profile(
           .named("members")
           .with(
               ImmutableList.<Fault>builder()
-                  .addAll(OF_NODES)
-                  .addAll(OF_MEMBERS)
+                  .addAll(NODE_FAULTS)
+                  .addAll(MEMBER_FAULTS)
                   .add(RE_ADD)
                   .build());
 
@@ -144,7 +144,7 @@ public record Profile(
                   FAIL_MEMBER,
                   FAIL_MEMBER))
           .at(Moment.REQUEST, Moment.COPYING)
-          .with(new Load(Where.TOGETHER, 10, 300, 8_000, 2));
+          .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2));
 
   /** The array has checksums, and nodes die or leave, disks are replaced, and the power fails. */
   private static final Profile CHECKSUMS =
@@ -165,12 +165,12 @@ public record Profile(
                   ADD,
                   REPLACE))
           .at(Moment.WRITE, Moment.COPYING, Moment.TAKEOVER)
-          .with(new Load(Where.APART, 10, 700, 40_000, 2))
+          .with(new Load(AccessPattern.APART, 10, 700, 40_000, 2))
           .copyingAtLeast(1 << 20)
-          .goingOn(2000);
+          .continuingFor(2000);
 
   /** The profiles in which each request has its own thread. */
-  private static final ImmutableList<Profile> BY_THREADS =
+  private static final ImmutableList<Profile> THREAD_PER_REQUEST =
       ImmutableList.of(
           NODES,
           MEMBERS,
@@ -179,39 +179,39 @@ public record Profile(
               .named("takeovers")
               .with(ImmutableList.of(KILL, KILL, KILL, PAUSE, CUT, EXPIRE, FAIL_MEMBER))
               .at(Moment.WRITE, Moment.WRITE, Moment.COPYING, Moment.CHANGE, Moment.TAKEOVER)
-              .with(new Load(Where.APART, 10, 700, 8_000, 2)),
+              .with(new Load(AccessPattern.APART, 10, 700, 8_000, 2)),
           // ZooKeeper sessions expire, sometimes during a lease renewal.
           NODES
               .named("sessions")
               .with(ImmutableList.of(EXPIRE, EXPIRE, CUT, PAUSE, PAUSE, NO_SERVERS))
               .at(Moment.REQUEST, Moment.RENEWAL)
-              .with(new Load(Where.TOGETHER, 5, 2000, 6_000, 2)),
+              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 6_000, 2)),
           // ZooKeeper responds slowly.
           NODES
               .named("slow-servers")
               .with(ImmutableList.of(EXPIRE, CUT, CUT, CUT, PAUSE, KILL, NO_SERVERS))
-              .with(new Load(Where.TOGETHER, 5, 2000, 6_000, 2))
+              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 6_000, 2))
               .latencies(2000, 40_000),
           // Clients write to the region that is being copied, and nodes die.
           MEMBERS
               .named("copying")
               .with(ImmutableList.of(KILL, KILL, STOP_ARRAY, FAIL_MEMBER, FAIL_MEMBER, FAIL_MEMBER))
               .at(Moment.WRITE, Moment.COPYING)
-              .with(new Load(Where.COPYING, 3, 30, 4_000, 2))
+              .with(new Load(AccessPattern.COPYING, 3, 30, 4_000, 2))
               .latencies(10_000, 500)
               .copyingAtLeast(128 << 10),
           // The power fails repeatedly.
           NODES
               .named("power")
               .with(ImmutableList.of(POWER_CUT, SLOW_DISK))
-              .with(new Load(Where.TOGETHER, 10, 300, 8_000, 0)),
+              .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 0)),
           STORAGE,
           // Nodes leave and rejoin a new array during its initial resync.
           MEMBERS
               .named("joining")
               .with(ImmutableList.of(STOP_ARRAY, STOP_ARRAY, FAIL_MEMBER, WEAK_DISK))
               .at(Moment.COPYING)
-              .with(new Load(Where.AT_HOME, 2, 300, 4_000, 2))
+              .with(new Load(AccessPattern.AT_HOME, 2, 300, 4_000, 2))
               .onNewArray(),
           // An operator adds, removes and replaces disks while nodes die.
           MEMBERS
@@ -220,52 +220,52 @@ public record Profile(
                   ImmutableList.of(
                       ADD, ADD, REMOVE, REPLACE, REPLACE, FAIL_MEMBER, RE_ADD, KILL, KILL, CHECK))
               .at(Moment.REQUEST, Moment.CHANGE, Moment.COPYING)
-              .with(new Load(Where.COPYING, 5, 300, 6_000, 2))
+              .with(new Load(AccessPattern.COPYING, 5, 300, 6_000, 2))
               .copyingAtLeast(128 << 10),
           // Some sectors cannot be read or written on any disk, and nodes die.
           STORAGE
               .named("failures")
               .with(ImmutableList.of(BAD_EVERYWHERE, BAD_EVERYWHERE, KILL))
               .at(Moment.WRITE)
-              .with(new Load(Where.TOGETHER, 16, 100, 8_000, 2)),
+              .with(new Load(AccessPattern.TOGETHER, 16, 100, 8_000, 2)),
           // Clients of several nodes write the same sectors, and nodes die or leave.
           MEMBERS
               .named("coherent")
               .with(ImmutableList.of(KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, LEAVE, FAIL_MEMBER))
               .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
-              .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 2)),
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 2)),
           // The array grows under load, and nodes die.
           MEMBERS
               .named("growing")
               .with(ImmutableList.of(GROW, GROW, GROW, KILL, KILL, PAUSE, STOP_ARRAY, FAIL_MEMBER))
               .at(Moment.WRITE, Moment.CHANGE, Moment.COPYING)
-              .with(new Load(Where.TOGETHER, 10, 60_000, 8_000, 2)),
+              .with(new Load(AccessPattern.TOGETHER, 10, 60_000, 8_000, 2)),
           // Disks have bad sectors during a takeover.
           STORAGE
               .named("sectors")
               .with(ImmutableList.of(BAD_SECTORS, BAD_SECTORS, KILL))
               .at(Moment.REQUEST, Moment.TAKEOVER, Moment.TAKEOVER)
-              .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
-              .goingOn(2500),
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .continuingFor(2500),
           // Nodes die while a member is being rebuilt.
           MEMBERS
               .named("filling")
               .with(ImmutableList.of(KILL))
               .at(Moment.FILLING)
-              .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
-              .goingOn(2500),
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
+              .continuingFor(2500),
           // Nodes start or run without a path to some disks.
           MEMBERS
               .named("paths")
               .with(ImmutableList.of(POWER_CUT, LOST_PATH, LOST_PATH, LOST_PATH, FAIL_MEMBER))
-              .with(new Load(Where.TOGETHER, 10, 300, 8_000, 2)),
+              .with(new Load(AccessPattern.TOGETHER, 10, 300, 8_000, 2)),
           // After an outage, a disk server temporarily exports the wrong disk: an empty disk, a
           // disk of another array, the other member, or an older snapshot.
           MEMBERS
               .named("exchanged")
               .with(ImmutableList.of(OTHER_DISK, OTHER_DISK, OTHER_DISK, KILL, STOP_ARRAY))
-              .with(new Load(Where.APART, 10, 2000, 8_000, 2))
-              .goingOn(8000),
+              .with(new Load(AccessPattern.APART, 10, 2000, 8_000, 2))
+              .continuingFor(8000),
           // Requests reach a disk seconds late, while members are failed and re-added.
           MEMBERS
               .named("clogged")
@@ -280,7 +280,7 @@ public record Profile(
                       KILL,
                       LEAVE))
               .at(Moment.REQUEST, Moment.COPYING, Moment.CHANGE)
-              .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
               .withDiskTimeout(100),
           // Slow disks are failed and re-added while old requests are still in flight.
           MEMBERS
@@ -297,7 +297,7 @@ public record Profile(
                       RE_ADD,
                       KILL))
               .at(Moment.REQUEST, Moment.WRITE)
-              .with(new Load(Where.TOGETHER, 3, 60_000, 8_000, 2))
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 8_000, 2))
               .withDiskTimeout(100),
           // Disks are unresponsive for up to two minutes, while nodes die, leave or lose their
           // sessions.
@@ -305,8 +305,8 @@ public record Profile(
               .named("hanging")
               .with(ImmutableList.of(SILENT_DISK, SILENT_DISK, KILL, KILL, EXPIRE, CUT, LEAVE))
               .at(Moment.RENEWAL)
-              .with(new Load(Where.TOGETHER, 5, 2000, 60_000, 2))
-              .goingOn(45_000),
+              .with(new Load(AccessPattern.TOGETHER, 5, 2000, 60_000, 2))
+              .continuingFor(45_000),
           // Clients of several nodes write the same sectors atomically, while nodes die or leave
           // and the power fails.
           MEMBERS
@@ -315,37 +315,37 @@ public record Profile(
                   ImmutableList.of(
                       KILL, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE, FAIL_MEMBER, POWER_CUT))
               .at(Moment.WRITE, Moment.WRITE, Moment.TAKEOVER, Moment.COPYING)
-              .with(new Load(Where.ATOMIC, 3, 2000, 6_000, 2)),
+              .with(new Load(AccessPattern.ATOMIC, 3, 2000, 6_000, 2)),
           // Some writes take seconds, and clients resend them in the meantime. Members fail, nodes
           // die, and the power fails.
           MEMBERS
               .named("slow-writes")
               .with(ImmutableList.of(SLOW_DATA, SLOW_DATA, SLOW_DATA, FAIL_MEMBER, KILL, POWER_CUT))
               .at(Moment.REQUEST)
-              .with(new Load(Where.TWICE, 10, 300, 8_000, 2))
-              .goingOn(4000),
+              .with(new Load(AccessPattern.TWICE, 10, 300, 8_000, 2))
+              .continuingFor(4000),
           MEMBERS
               .named("lost-way")
               .with(ImmutableList.of(LOST_WAY, LOST_WAY, LOST_WAY, LOST_WAY, KILL, FAIL_MEMBER))
               .at(Moment.REQUEST, Moment.WRITE)
-              .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 2))
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 2))
               .withDiskTimeout(100)
-              .goingOn(3000),
+              .continuingFor(3000),
           // Nodes lose their paths to disk servers for seconds, and other nodes have the servers
           // terminate the sessions on those paths.
           MEMBERS
               .named("cut-way")
               .with(ImmutableList.of(CUT_WAY, CUT_WAY, CUT_WAY, CUT_WAY, KILL, PAUSE, FAIL_MEMBER))
               .at(Moment.REQUEST, Moment.WRITE)
-              .with(new Load(Where.DISPUTED, 3, 2000, 20_000, 2))
-              .goingOn(6000),
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 20_000, 2))
+              .continuingFor(6000),
           // Members are rebuilt while some sectors are unreadable on all disks, and nodes die.
           MEMBERS
               .named("rescue")
               .with(ImmutableList.of(LOST_SECTORS, LOST_SECTORS, LOST_SECTORS, KILL, POWER_CUT))
               .at(Moment.WRITE, Moment.COPYING, Moment.CHANGE)
-              .with(new Load(Where.TOGETHER, 3, 60_000, 40_000, 2))
-              .goingOn(5000),
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 40_000, 2))
+              .continuingFor(5000),
           CHECKSUMS,
           // Data is corrupted while clients write, nodes die and members are replaced.
           CHECKSUMS
@@ -363,7 +363,7 @@ public record Profile(
                       ADD,
                       REPLACE,
                       REPLACE))
-              .with(new Load(Where.TOGETHER, 10, Integer.MAX_VALUE, 40_000, 2)),
+              .with(new Load(AccessPattern.TOGETHER, 10, Integer.MAX_VALUE, 40_000, 2)),
           // Checksums are turned on, turned off and moved while nodes die and join.
           CHECKSUMS
               .named("checksums-changes")
@@ -408,7 +408,7 @@ public record Profile(
                   ImmutableList.of(
                       POWER_CUT, POWER_CUT, POWER_CUT, KILL, KILL, PAUSE, CUT, EXPIRE, LEAVE))
               .at(Moment.REQUEST, Moment.WRITE, Moment.COPYING)
-              .with(new Load(Where.DISPUTED, 3, 2000, 6_000, 5)),
+              .with(new Load(AccessPattern.DISPUTED, 3, 2000, 6_000, 5)),
           // Disks fail and return, nodes die during the rebuilds, and no operator intervenes.
           MEMBERS
               .named("unattended")
@@ -421,15 +421,15 @@ public record Profile(
                       LOST_PATH,
                       STOP_ARRAY,
                       POWER_CUT))
-              .with(new Load(Where.TOGETHER, 3, 60_000, 100_000, 10))
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 100_000, 10))
               .copyingAtLeast(64 << 10)
-              .goingOn(8000),
+              .continuingFor(8000),
           // All hosts crash, one host returns with a single disk, and ZooKeeper may have been
           // restored from a backup.
           MEMBERS
               .named("stale")
               .with(ImmutableList.of(BLACKOUT))
-              .with(new Load(Where.TOGETHER, 3, 60_000, 60_000, 10))
+              .with(new Load(AccessPattern.TOGETHER, 3, 60_000, 60_000, 10))
               .copyingAtLeast(1 << 20));
 
   /**
@@ -438,8 +438,10 @@ public record Profile(
    */
   public static final ImmutableList<Profile> ALL =
       Stream.concat(
-              BY_THREADS.stream(),
-              BY_THREADS.stream().map(profile -> profile.named(profile.name + STARTS).starting()))
+              THREAD_PER_REQUEST.stream(),
+              THREAD_PER_REQUEST.stream()
+                  .map(profile ->
+                      profile.named(profile.name + BATCHED_SUFFIX).withBatchedRequests()))
           .collect(toImmutableList());
 
   /**
@@ -463,7 +465,7 @@ public record Profile(
 
   /** Returns the mode that determines which party orders the requests of different nodes. */
   Coherence coherence() {
-    return load.where() == Where.DISPUTED || load.where() == Where.ATOMIC
+    return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC
         ? Coherence.RANGE_LOCKS
         : Coherence.CLIENTS;
   }
@@ -503,7 +505,7 @@ public record Profile(
     return new Profile(name, faults, moments, load, pace, true, startsRequests);
   }
 
-  private Profile starting() {
+  private Profile withBatchedRequests() {
     return new Profile(name, faults, moments, load, pace, isNew, true);
   }
 
@@ -522,7 +524,7 @@ public record Profile(
             pace.diskTimeoutMillis));
   }
 
-  private Profile goingOn(int millis) {
+  private Profile continuingFor(int millis) {
     return with(
         new Pace(
             pace.diskMicros,

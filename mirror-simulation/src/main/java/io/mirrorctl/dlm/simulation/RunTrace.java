@@ -20,7 +20,7 @@ final class RunTrace {
     this.isRead = isRead;
   }
 
-  static RunTrace unread(Simulation simulation) {
+  static RunTrace hashOnly(Simulation simulation) {
     return new RunTrace(simulation, _ -> {}, false);
   }
 
@@ -34,7 +34,7 @@ final class RunTrace {
    * @param args the format arguments, whose string form must be the same in every run of a seed
    */
   @FormatMethod
-  void say(@FormatString String what, Object... args) {
+  void log(@FormatString String what, Object... args) {
     mix(simulation.nanos());
     for (Object arg : args) {
       mix(arg.toString().hashCode());

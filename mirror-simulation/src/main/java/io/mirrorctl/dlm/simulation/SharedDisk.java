@@ -21,28 +21,28 @@ import java.util.function.Consumer;
  * does.
  */
 final class SharedDisk {
-  private static final long LEAST = 50_000;
+  private static final long MIN_LATENCY_NANOS = 50_000;
 
   /** One in this many delays is multiplied by this factor, so that requests overtake each other. */
-  private static final int ODD = 12;
+  private static final int OUTLIER_FACTOR = 12;
 
   /** The factor by which a response is slower when the disk reports a bad sector. */
-  private static final int TRIES = 10;
+  private static final int BAD_SECTOR_FACTOR = 10;
 
   /** The maximum delay in nanoseconds, however slow or weak the disk is. */
-  private static final long LONGEST = 6_000_000_000L;
+  private static final long MAX_DELAY_NANOS = 6_000_000_000L;
 
   /**
    * The time after which a node that is asked to fail a disk abandons that disk if it is
    * unresponsive.
    */
-  private static final Duration LEAST_PATIENCE = Duration.ofMillis(500);
+  private static final Duration ABANDON_TIMEOUT = Duration.ofMillis(500);
 
   /** A request that has not received a response yet. */
-  private static final class Awaited {
+  private static final class PendingRequest {
     private final long since;
 
-    Awaited(long since) {
+    PendingRequest(long since) {
       this.since = since;
     }
   }
@@ -58,8 +58,8 @@ final class SharedDisk {
   private final Set<DiskPath> paths = new LinkedHashSet<>();
   private final List<PathSessions> sessions = new ArrayList<>();
   private final List<Runnable> hanging = new ArrayList<>();
-  private final Set<Awaited> awaited = new LinkedHashSet<>();
-  private final long patience;
+  private final Set<PendingRequest> awaited = new LinkedHashSet<>();
+  private final long timeoutNanos;
   private Consumer<SectorRange> listener = _ -> {};
   private SimDisk storage;
   private boolean hangs;
@@ -70,7 +70,7 @@ final class SharedDisk {
   /** The first sector of the region in which some writes are very slow. */
   private long weakFrom = Long.MAX_VALUE;
 
-  private long most = LEAST;
+  private long maxLatencyNanos = MIN_LATENCY_NANOS;
   private long slowness = 1;
   private int powerCuts;
 
@@ -81,8 +81,8 @@ final class SharedDisk {
    * @param onFailure called when a request fails
    */
   SharedDisk(String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
-    long least = Math.min(timeout.toNanos(), LEAST_PATIENCE.toNanos());
-    this.patience = least - least / 100; // Clock drift is smaller than this margin.
+    long least = Math.min(timeout.toNanos(), ABANDON_TIMEOUT.toNanos());
+    this.timeoutNanos = least - least / 100; // Clock drift is smaller than this margin.
     this.name = name;
     this.simulation = simulation;
     this.onFailure = onFailure;
@@ -119,7 +119,7 @@ final class SharedDisk {
    * Returns the paths through which the given node has opened this disk and declared which disk it
    * expects.
    */
-  List<DiskPath> pathsOf(DiskPath.Life life) {
+  List<DiskPath> pathsOf(DiskPath.NodeIncarnation life) {
     return paths.stream().filter(path -> path.life().equals(life) && path.isExpecting()).toList();
   }
 
@@ -142,16 +142,18 @@ final class SharedDisk {
       Effect effect,
       BooleanSupplier isFenced,
       Consumer<Runnable> way,
-      Answer answer) {
+      ResultCallback answer) {
     int power = powerCuts;
-    var request = new Awaited(since);
+    var request = new PendingRequest(since);
     awaited.add(request);
     boolean stuck =
-        changes.start() >= weakFrom && !changes.isEmpty() && simulation.random().nextInt(ODD) == 0;
+        changes.start() >= weakFrom
+            && !changes.isEmpty()
+            && simulation.random().nextInt(OUTLIER_FACTOR) == 0;
     after(
-        stuck ? simulation.between(1, LONGEST / most) : 1,
+        stuck ? simulation.between(1, MAX_DELAY_NANOS / maxLatencyNanos) : 1,
         () ->
-            comes(
+            deliver(
                 way,
                 () -> {
                   IOException failure = null;
@@ -166,7 +168,7 @@ final class SharedDisk {
                       effect.run(storage);
                     } catch (IOException e) {
                       failure = e;
-                      missedRequest();
+                      recordFailedRequest();
                     }
                     if (!changes.isEmpty()) {
                       listener.accept(changes);
@@ -174,7 +176,7 @@ final class SharedDisk {
                   }
                   IOException told = failure;
                   after(
-                      isBadSector(told) ? TRIES : 1,
+                      isBadSector(told) ? BAD_SECTOR_FACTOR : 1,
                       () -> {
                         failed |= isLate(request);
                         awaited.remove(request);
@@ -184,7 +186,7 @@ final class SharedDisk {
   }
 
   /** A callback that receives the result of a request. */
-  interface Answer {
+  interface ResultCallback {
     void with(IOException failure);
   }
 
@@ -193,12 +195,12 @@ final class SharedDisk {
   }
 
   private void after(long times, Runnable task) {
-    long odd = simulation.random().nextInt(ODD) == 0 ? ODD : 1;
-    long nanos = simulation.between(LEAST, most) * odd * slowness * times;
-    simulation.afterNanos(Math.min(nanos, LONGEST), task);
+    long odd = simulation.random().nextInt(OUTLIER_FACTOR) == 0 ? OUTLIER_FACTOR : 1;
+    long nanos = simulation.between(MIN_LATENCY_NANOS, maxLatencyNanos) * odd * slowness * times;
+    simulation.afterNanos(Math.min(nanos, MAX_DELAY_NANOS), task);
   }
 
-  private void comes(Consumer<Runnable> way, Runnable task) {
+  private void deliver(Consumer<Runnable> way, Runnable task) {
     way.accept(() -> {
       if (hangs) {
         hanging.add(task);
@@ -209,13 +211,13 @@ final class SharedDisk {
   }
 
   /** Records that a request to this disk has failed. */
-  void missedRequest() {
+  void recordFailedRequest() {
     failed = true;
     everFailed = true;
     onFailure.run();
   }
 
-  private boolean isLate(Awaited request) {
+  private boolean isLate(PendingRequest request) {
     return isLate(request.since);
   }
 
@@ -224,7 +226,7 @@ final class SharedDisk {
    * failed the disk because of a timeout.
    */
   boolean isLate(long since) {
-    return simulation.nanos() - since >= patience;
+    return simulation.nanos() - since >= timeoutNanos;
   }
 
   /**
@@ -264,7 +266,7 @@ final class SharedDisk {
 
   /** Sets the maximum latency, which applies once to the request and once to the response. */
   void latency(int mostMicros) {
-    most = 1000L * mostMicros;
+    maxLatencyNanos = 1000L * mostMicros;
   }
 
   void slow(int times) {

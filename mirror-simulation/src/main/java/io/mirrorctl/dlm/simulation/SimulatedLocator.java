@@ -13,7 +13,7 @@ record SimulatedLocator(List<SharedDisk> disks, Host.Life node, ClusterArray arr
     implements DiskLocator {
   @Override
   public Optional<DiskId> probe(DiskId wanted) {
-    Ways ways = node.host().ways();
+    HostConnectivity ways = node.host().ways();
     return disks.stream()
         .filter(disk -> !ways.isCut(disk) && !ways.isClogged(disk) && !disk.isHanging())
         .flatMap(disk -> identify(disk).stream())

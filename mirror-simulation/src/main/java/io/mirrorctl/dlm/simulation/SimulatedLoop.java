@@ -10,7 +10,7 @@ import java.util.Deque;
  * tasks of different nodes interleave.
  */
 final class SimulatedLoop implements Loop {
-  private static final long LONGEST_TASK = 20_000;
+  private static final long MAX_TASK_NANOS = 20_000;
 
   private final SimulatedNode node;
   private final Simulation simulation;
@@ -35,7 +35,7 @@ final class SimulatedLoop implements Loop {
   void wake() {
     if (!awake && node.loopMayRun() && !tasks.isEmpty()) {
       awake = true;
-      simulation.afterNanos(simulation.between(0, LONGEST_TASK), this::runOne);
+      simulation.afterNanos(simulation.between(0, MAX_TASK_NANOS), this::runOne);
     }
   }
 
@@ -47,7 +47,7 @@ final class SimulatedLoop implements Loop {
       try {
         task.run();
       } catch (RuntimeException | Error e) {
-        throw new Simulation.Broken("%s, node %s: %s".formatted(simulation, node, e), e);
+        throw new Simulation.RunFailure("%s, node %s: %s".formatted(simulation, node, e), e);
       } finally {
         current = false;
       }

@@ -20,7 +20,7 @@ public final class SimulatedNode {
   private static final Instant START = Instant.parse("2026-01-01T00:00:00Z");
   private static final long MILLION = 1_000_000;
 
-  private enum Life {
+  private enum ProcessState {
     RUNNING,
     PAUSED,
     KILLED
@@ -31,8 +31,8 @@ public final class SimulatedNode {
   private final SimulatedLoop loop;
   private final Env env;
   private final List<Runnable> onResume = new ArrayList<>();
-  private final List<Runnable> onFate = new ArrayList<>();
-  private Life life = Life.RUNNING;
+  private final List<Runnable> onStateChange = new ArrayList<>();
+  private ProcessState state = ProcessState.RUNNING;
   private boolean stalled;
   private boolean connected = true;
   private long clockAt;
@@ -55,7 +55,7 @@ public final class SimulatedNode {
           }
         };
     InstantSource wall = () -> START.plusNanos(ticks() - firstTick).plus(wallAhead);
-    this.env = new Env(ticker, wall, simulation.random().split(), loop, new NoTimer(name));
+    this.env = new Env(ticker, wall, simulation.random().split(), loop, new RejectingTimer(name));
   }
 
   public String name() {
@@ -105,20 +105,20 @@ public final class SimulatedNode {
    * #resume}.
    */
   public void pause() {
-    if (life == Life.RUNNING) {
-      life = Life.PAUSED;
-      tellFate();
+    if (state == ProcessState.RUNNING) {
+      state = ProcessState.PAUSED;
+      notifyStateListeners();
     }
   }
 
   /** Resumes a paused process. */
   public void resume() {
-    if (life == Life.PAUSED) {
-      life = Life.RUNNING;
+    if (state == ProcessState.PAUSED) {
+      state = ProcessState.RUNNING;
       List<Runnable> deferred = List.copyOf(onResume);
       onResume.clear();
       deferred.forEach(Runnable::run);
-      tellFate();
+      notifyStateListeners();
       loop.wake();
     }
   }
@@ -139,10 +139,10 @@ public final class SimulatedNode {
    * arrive.
    */
   public void kill() {
-    if (life != Life.KILLED) {
-      life = Life.KILLED;
+    if (state != ProcessState.KILLED) {
+      state = ProcessState.KILLED;
       loop.close();
-      tellFate();
+      notifyStateListeners();
     }
   }
 
@@ -150,7 +150,7 @@ public final class SimulatedNode {
   public void cut() {
     if (connected) {
       connected = false;
-      tellFate();
+      notifyStateListeners();
     }
   }
 
@@ -158,7 +158,7 @@ public final class SimulatedNode {
   public void restore() {
     if (!connected) {
       connected = true;
-      tellFate();
+      notifyStateListeners();
     }
   }
 
@@ -178,12 +178,12 @@ public final class SimulatedNode {
   }
 
   public boolean isKilled() {
-    return life == Life.KILLED;
+    return state == ProcessState.KILLED;
   }
 
   /** Returns whether the process is neither paused nor killed. */
   public boolean isRunning() {
-    return life == Life.RUNNING;
+    return state == ProcessState.RUNNING;
   }
 
   public boolean isConnected() {
@@ -191,12 +191,12 @@ public final class SimulatedNode {
   }
 
   boolean loopMayRun() {
-    return life == Life.RUNNING && !stalled;
+    return state == ProcessState.RUNNING && !stalled;
   }
 
   /** Adds a listener that is called when the state of the process or its connection changes. */
-  void onFate(Runnable listener) {
-    onFate.add(listener);
+  void onStateChange(Runnable listener) {
+    onStateChange.add(listener);
   }
 
   /**
@@ -204,7 +204,7 @@ public final class SimulatedNode {
    * process is running, on resumption if it is paused, and never if it was killed.
    */
   void inProcess(Runnable task) {
-    switch (life) {
+    switch (state) {
       case RUNNING -> task.run();
       case PAUSED -> onResume.add(task);
       case KILLED -> {}
@@ -222,8 +222,8 @@ public final class SimulatedNode {
     return nanos - Math.floorDiv(nanos * partsPerMillion, MILLION + partsPerMillion);
   }
 
-  private void tellFate() {
-    List.copyOf(onFate).forEach(Runnable::run);
+  private void notifyStateListeners() {
+    List.copyOf(onStateChange).forEach(Runnable::run);
   }
 
   private long ticks() {

@@ -16,13 +16,13 @@ import java.util.concurrent.TimeUnit;
  */
 final class SimulatedThreads implements Executor {
   /** The maximum time that a thread waits for a processor, in nanoseconds. */
-  private static final long LONGEST_WAIT = 20_000;
+  private static final long MAX_SCHEDULING_DELAY_NANOS = 20_000;
 
   /**
    * The maximum time to wait for a monitor, in real seconds. No thread should hold a monitor this
    * long.
    */
-  private static final int LONGEST_MONITOR = 60;
+  private static final int MONITOR_TIMEOUT_SECONDS = 60;
 
   private final SimulatedNode node;
   private final Simulation simulation;
@@ -41,7 +41,7 @@ final class SimulatedThreads implements Executor {
   /** Runs the task on a thread of its own. */
   @Override
   public void execute(Runnable task) {
-    new Carried(() -> run(task)).thread.start();
+    new ThreadScheduler(() -> run(task)).thread.start();
   }
 
   private void run(Runnable task) {
@@ -52,10 +52,10 @@ final class SimulatedThreads implements Executor {
     }
   }
 
-  private final class Carried implements Executor {
+  private final class ThreadScheduler implements Executor {
     private final Thread thread;
 
-    Carried(Runnable task) {
+    ThreadScheduler(Runnable task) {
       thread = VirtualThreads.unstarted(this, task);
     }
 
@@ -65,9 +65,10 @@ final class SimulatedThreads implements Executor {
       if (VirtualThreads.isAtMonitor(thread)) {
         unblocked.add(continuation);
       } else {
-        simulation.checkOwn(VirtualThreads.carrier());
+        simulation.checkOwnerThread(VirtualThreads.carrier());
         simulation.afterNanos(
-            simulation.between(0, LONGEST_WAIT), () -> node.inProcess(() -> goOn(continuation)));
+            simulation.between(0, MAX_SCHEDULING_DELAY_NANOS),
+            () -> node.inProcess(() -> resume(continuation)));
       }
     }
 
@@ -77,7 +78,7 @@ final class SimulatedThreads implements Executor {
      * within this step, as if they had been free, so that a run does not depend on other activity
      * in the process.
      */
-    private void goOn(Runnable continuation) {
+    private void resume(Runnable continuation) {
       continuation.run();
       while (VirtualThreads.isAtMonitor(thread)) {
         Runnable next = afterMonitor();
@@ -94,7 +95,7 @@ final class SimulatedThreads implements Executor {
 
     private Runnable afterMonitor() {
       try {
-        return unblocked.poll(LONGEST_MONITOR, TimeUnit.SECONDS);
+        return unblocked.poll(MONITOR_TIMEOUT_SECONDS, TimeUnit.SECONDS);
       } catch (InterruptedException e) {
         throw new IllegalStateException("a simulation must not be interrupted", e);
       }

@@ -34,12 +34,12 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
 
   @Override
   public <V> ScheduledFuture<V> schedule(Callable<V> task, long delay, TimeUnit unit) {
-    var due = new Due<V>();
+    var due = new ScheduledResult<V>();
     start(unit.toNanos(delay), due, () -> due.run(task));
     return due;
   }
 
-  private void start(long nanos, Due<?> due, Runnable task) {
+  private void start(long nanos, ScheduledResult<?> due, Runnable task) {
     simulation.afterNanos(
         node.trueNanos(nanos),
         () ->
@@ -53,12 +53,12 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
   @Override
   public ScheduledFuture<?> scheduleWithFixedDelay(
       Runnable task, long initialDelay, long delay, TimeUnit unit) {
-    var due = new Due<Void>();
+    var due = new ScheduledResult<Void>();
     repeat(task, unit.toNanos(initialDelay), unit.toNanos(delay), due);
     return due;
   }
 
-  private void repeat(Runnable task, long first, long delay, Due<Void> due) {
+  private void repeat(Runnable task, long first, long delay, ScheduledResult<Void> due) {
     start(
         first,
         due,
@@ -75,7 +75,8 @@ final class SimulatedTimer extends ScheduledThreadPoolExecutor {
         "the simulation does not support fixed-rate scheduling");
   }
 
-  private static final class Due<V> extends CompletableFuture<V> implements ScheduledFuture<V> {
+  private static final class ScheduledResult<V> extends CompletableFuture<V>
+      implements ScheduledFuture<V> {
     private void run(Callable<V> task) {
       try {
         complete(task.call());

@@ -14,7 +14,7 @@ import java.util.function.BooleanSupplier;
  */
 public final class Simulation {
   /** The event limit, which no correct test run reaches. */
-  private static final long MANY = 20_000_000;
+  private static final long MAX_EVENTS = 20_000_000;
 
   private record Event(long time, long number, Runnable task) implements Comparable<Event> {
     @Override
@@ -97,7 +97,7 @@ public final class Simulation {
    * Fails the run unless the given carrier is the simulation's own thread, on which all events must
    * run.
    */
-  void checkOwn(Thread carrier) {
+  void checkOwnerThread(Thread carrier) {
     if (!carrier.equals(own)) {
       fail(
           new AssertionError(
@@ -120,16 +120,19 @@ public final class Simulation {
       return false;
     }
     now = next.time;
-    if (++done > MANY) {
-      throw new AssertionError("%s: the run did not finish within %d events".formatted(this, MANY));
+    if (++done > MAX_EVENTS) {
+      throw new AssertionError(
+          "%s: the run did not finish within %d events".formatted(this, MAX_EVENTS));
     }
     try {
       next.task.run();
       if (failure != null) {
-        throw new Broken("%s: %s".formatted(this, failure.getMessage()), failure);
+        throw new RunFailure("%s: %s".formatted(this, failure.getMessage()), failure);
       }
     } catch (RuntimeException | Error e) {
-      throw e instanceof Broken broken ? broken : new Broken("%s: %s".formatted(this, e), e);
+      throw e instanceof RunFailure broken
+          ? broken
+          : new RunFailure("%s: %s".formatted(this, e), e);
     }
     return true;
   }
@@ -176,10 +179,10 @@ public final class Simulation {
   }
 
   /** An error that reports a bug found by a simulation run. */
-  public static final class Broken extends AssertionError {
+  public static final class RunFailure extends AssertionError {
     private static final long serialVersionUID = 1;
 
-    Broken(String message, Throwable cause) {
+    RunFailure(String message, Throwable cause) {
       super(message, cause);
     }
   }

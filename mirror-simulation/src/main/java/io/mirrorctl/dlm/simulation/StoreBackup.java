@@ -3,7 +3,7 @@ package io.mirrorctl.dlm.simulation;
 import io.mirrorctl.core.env.Invariant;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.StorePath;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -37,14 +37,14 @@ final class StoreBackup {
 
   /** Replaces all entries and their versions with the saved ones. No node may be running. */
   void restore() {
-    List<Op> ops = new ArrayList<>();
+    List<StoreOp> ops = new ArrayList<>();
     entriesBelow(StorePath.ROOT)
         .reversed()
-        .forEach((path, entry) -> ops.add(new Op.Delete(path, entry.version())));
+        .forEach((path, entry) -> ops.add(new StoreOp.Delete(path, entry.version())));
     saved.forEach((path, entry) -> {
-      ops.add(new Op.Create(path, entry.data(), Op.Life.PERSISTENT));
+      ops.add(new StoreOp.Create(path, entry.data(), StoreOp.Lifetime.PERSISTENT));
       for (int version = 0; version < entry.version(); version++) {
-        ops.add(new Op.Put(path, entry.data(), version));
+        ops.add(new StoreOp.Put(path, entry.data(), version));
       }
     });
     CommitResult result = servers.commit(NO_SESSION, ops);

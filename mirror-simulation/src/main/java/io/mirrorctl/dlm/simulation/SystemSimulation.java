@@ -28,7 +28,7 @@ public final class SystemSimulation {
    * @param hash a hash of the trace, which is equal for identical runs
    * @param finding the violation that the run found, if any
    */
-  public record Life(
+  public record RunResult(
       Profile profile,
       long seed,
       long steps,
@@ -38,28 +38,28 @@ public final class SystemSimulation {
       Optional<Throwable> finding) {}
 
   /** Runs one simulation. */
-  public static Life run(Profile profile, long seed) {
+  public static RunResult run(Profile profile, long seed) {
     var simulation = new Simulation(seed);
-    return run(profile, simulation, RunTrace.unread(simulation));
+    return run(profile, simulation, RunTrace.hashOnly(simulation));
   }
 
   /** Runs one simulation and passes a line of text for each traced event to the reader. */
-  public static Life run(Profile profile, long seed, Consumer<String> reader) {
+  public static RunResult run(Profile profile, long seed, Consumer<String> reader) {
     var simulation = new Simulation(seed);
     return run(profile, simulation, RunTrace.readBy(simulation, reader));
   }
 
-  private static Life run(Profile profile, Simulation simulation, RunTrace trace) {
+  private static RunResult run(Profile profile, Simulation simulation, RunTrace trace) {
     Optional<Throwable> finding = Optional.empty();
-    var world = new World(profile, simulation, trace);
+    var world = new SimulatedCluster(profile, simulation, trace);
     try {
       world.begin();
-      world.live();
+      world.injectFaults();
       world.end();
     } catch (Error | RuntimeException | IOException e) {
       finding = Optional.of(e);
     }
-    return new Life(
+    return new RunResult(
         profile,
         simulation.seed(),
         simulation.events(),

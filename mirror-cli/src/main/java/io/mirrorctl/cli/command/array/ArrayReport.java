@@ -189,15 +189,15 @@ final class ArrayReport {
    */
   static ExitCode outcome(
       Console console, ArrayDetail array, @Nullable Function<ArrayDetail, String> deed) {
-    if (deed != null && console.isForPeople()) {
+    if (deed != null && console.isHumanReadable()) {
       console.print(Report.builder().line(deed.apply(array)).build());
     }
     console.print(
-        console.isForPeople() ? sentence(array) : detail(array, Report.builder().build()));
+        console.isHumanReadable() ? summary(array) : detail(array, Report.builder().build()));
     return ExitCode.DONE;
   }
 
-  private static Report sentence(ArrayDetail array) {
+  private static Report summary(ArrayDetail array) {
     long inSync = array.members().stream().filter(m -> m.state().equals("in-sync")).count();
     Report.Builder report =
         Report.builder()

@@ -33,16 +33,16 @@ abstract class ArraySubcommand extends NodeSubcommand {
    * directories use other paths for the same disk. A disk that is not in the array keeps the name
    * that was typed.
    */
-  final List<String> asInArray(Console console, String... typed)
+  final List<String> resolveMemberNames(Console console, String... typed)
       throws IOException, InterruptedException {
     var detail = new NodeRequest.Detail(array());
     List<String> names = disks(List.of(typed));
     List<String> own =
         ask(console, detail).members().stream().map(ArrayDetail.Member::path).toList();
-    return names.stream().map(name -> asIn(own, name)).toList();
+    return names.stream().map(name -> resolveMemberName(own, name)).toList();
   }
 
-  private static String asIn(List<String> own, String name) {
+  private static String resolveMemberName(List<String> own, String name) {
     return own.contains(name)
         ? name
         : own.stream().filter(disk -> isSameDisk(disk, name)).findFirst().orElse(name);
@@ -85,7 +85,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
     ArrayDetail _ = ask(console, request);
     ArrayDetail after = await(console, NodeRequest.Wait.Until.IDLE);
     ExitCode done = ArrayReport.outcome(console, after, deed);
-    checkWhole(before, after);
+    checkNoBadBlocks(before, after);
     if (after.checksums().isPresent() && !rebuilt(before, after).isEmpty()) {
       checkUndamaged();
     }
@@ -118,7 +118,8 @@ abstract class ArraySubcommand extends NodeSubcommand {
   /**
    * Throws an exception if a rebuilt disk lacks sectors that could not be read from any other disk.
    */
-  private static void checkWhole(ArrayDetail before, ArrayDetail after) throws CommandException {
+  private static void checkNoBadBlocks(ArrayDetail before, ArrayDetail after)
+      throws CommandException {
     for (ArrayDetail.Member member : rebuilt(before, after)) {
       if (member.badBytes() > 0) {
         throw new CommandException(

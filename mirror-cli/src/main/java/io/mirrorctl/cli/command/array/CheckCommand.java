@@ -112,14 +112,17 @@ public final class CheckCommand extends NodeSubcommand {
           console.note("%s is skipped because %s", array.name(), reason.get());
         } else {
           outcomes.add(
-              check(console, array.name(), console.isForPeople() ? console::print : reports::add));
+              check(
+                  console,
+                  array.name(),
+                  console.isHumanReadable() ? console::print : reports::add));
         }
       } catch (CommandException e) {
         console.note("cannot check %s: %s", array.name(), e.getMessage());
         outcomes.add(e.code() == ExitCode.FAILED ? incomplete() : e.code());
       }
     }
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       console.print(reports);
     }
     return outcomes.contains(ExitCode.FAILED) ? ExitCode.FAILED : Collections.max(outcomes);
@@ -144,7 +147,7 @@ public final class CheckCommand extends NodeSubcommand {
 
   private ExitCode check(Console console, String array, Consumer<Report> output)
       throws IOException, InterruptedException {
-    try (var breakOff = new BreakOff(node(), array)) {
+    try (var breakOff = new ScrubInterruptHandler(node(), array)) {
       CheckResult result = request(console, array);
       output.accept(ScrubReports.of(console, array, result));
       return breakOff.ends(verdict(result));

@@ -27,7 +27,7 @@ import io.mirrorctl.node.answer.ByteSize;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
-import io.mirrorctl.node.daemon.disks.SharedView;
+import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -57,7 +57,7 @@ import picocli.CommandLine.Parameters;
       "         mirrorctl create vol0 /dev/sdb /dev/sdc --cluster lab --nodes 3"
     })
 public final class CreateCommand extends DiskSubcommand {
-  private static final int MOST_MEMBERS = 8;
+  private static final int MAX_MEMBERS = 8;
   private static final String MISSING = "missing";
   private static final long SMALLEST_CHUNK = 4 << 10;
   private static final long LARGEST_CHUNK = 2L << 30;
@@ -208,7 +208,7 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   /** Returns whether the size is a valid bitmap chunk size. */
-  static boolean isChunk(ByteSize size) {
+  static boolean isValidChunkSize(ByteSize size) {
     return Long.bitCount(size.bytes()) == 1
         && size.bytes() >= SMALLEST_CHUNK
         && size.bytes() <= LARGEST_CHUNK;
@@ -241,7 +241,7 @@ public final class CreateCommand extends DiskSubcommand {
     try (OpenDisks open = OpenDisks.toOverwrite(disks(), all)) {
       List<BlockDevice> devices = open.devices();
       if (kind == BitmapKind.CLUSTERED && !force) {
-        SharedView.check(devices);
+        SharedDiskCheck.check(devices);
       }
       var request =
           new ArrayCreation.Request(
@@ -329,13 +329,13 @@ public final class CreateCommand extends DiskSubcommand {
    * Returns whether a disk, which has already been opened successfully, is a local block device.
    */
   private static boolean isBlockDevice(String disk) {
-    return !NbdUri.looksLike(disk) && !Files.isRegularFile(Path.of(disk));
+    return !NbdUri.hasNbdScheme(disk) && !Files.isRegularFile(Path.of(disk));
   }
 
   private BitmapKind bitmapKind() {
     Optional<String> objection =
-        SetName.objection(name)
-            .or(() -> Optional.ofNullable(cluster).flatMap(SetName::objectionToCluster));
+        SetName.validationError(name)
+            .or(() -> Optional.ofNullable(cluster).flatMap(SetName::clusterValidationError));
     if (objection.isPresent()) {
       throw usage("%s", objection.get());
     }
@@ -356,16 +356,15 @@ public final class CreateCommand extends DiskSubcommand {
     if (!size.isMax() && (size.bytes() == 0 || size.bytes() % 1024 != 0)) {
       throw usage("--size %s: a multiple of 1K is expected, or max", size);
     }
-    if (bitmapChunk != null && !isChunk(bitmapChunk)) {
+    if (bitmapChunk != null && !isValidChunkSize(bitmapChunk)) {
       throw usage("--bitmap-chunk %s: a power of two from 4K to 2G is expected", bitmapChunk);
     }
     int _ = parsed(() -> checkLogicalBlock(logicalBlock));
     if (nodes != null && (nodes < 2 || nodes > 256)) {
       throw usage("--nodes %d: 2 to 256 are expected", nodes);
     }
-    if (disks.size() > MOST_MEMBERS) {
-      throw usage(
-          "%d members were specified, but an array has 1 to %d", disks.size(), MOST_MEMBERS);
+    if (disks.size() > MAX_MEMBERS) {
+      throw usage("%d members were specified, but an array has 1 to %d", disks.size(), MAX_MEMBERS);
     }
     if (bitmapChunk != null && kind == BitmapKind.NONE) {
       throw usage("--bitmap-chunk and --bitmap none cannot be combined");
@@ -397,7 +396,7 @@ public final class CreateCommand extends DiskSubcommand {
   private String setName(BitmapKind kind) {
     return kind == BitmapKind.CLUSTERED
         ? SetName.inSuperblock(cluster, name)
-        : SetName.onHost(HostName.ours(), name);
+        : SetName.onHost(HostName.local(), name);
   }
 
   /** The values of {@code --verify-reads}, spelled as on the command line. */

@@ -21,7 +21,7 @@ final class DamageReports {
   /** Returns the output of {@code check --list}. */
   static Report list(Console console, String array, DamageReport recorded) {
     Report.Builder report = Report.builder();
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       return report
           .data("array", array)
           .addAll(totals(recorded))

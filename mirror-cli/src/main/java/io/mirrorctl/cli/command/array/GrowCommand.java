@@ -217,7 +217,7 @@ public final class GrowCommand extends ArraySubcommand {
 
   private ExitCode change(Console console, NodeRequest<ArrayDetail> request)
       throws IOException, InterruptedException {
-    return dryRun.isGiven() ? tryOnly(console, request) : change(console, request, wait, null);
+    return dryRun.isGiven() ? runDry(console, request) : change(console, request, wait, null);
   }
 
   private ExitCode changeChecksums(Console console) throws IOException, InterruptedException {
@@ -237,7 +237,7 @@ public final class GrowCommand extends ArraySubcommand {
             Optional.ofNullable(checksums).map(Switch.on::equals),
             Optional.ofNullable(verifyReads).map(typed -> typed.reads));
     if (dryRun.isGiven()) {
-      return tryOnly(console, change);
+      return runDry(console, change);
     }
     ArrayDetail array = ask(console, change);
     if (wait && checksums == Switch.on) {
@@ -274,7 +274,7 @@ public final class GrowCommand extends ArraySubcommand {
       throw usage("--bitmap cannot be combined with --members or --size; use a separate command");
     }
     if (bitmapChunk != null
-        && (bitmap == CreateCommand.Bitmap.none || !CreateCommand.isChunk(bitmapChunk))) {
+        && (bitmap == CreateCommand.Bitmap.none || !CreateCommand.isValidChunkSize(bitmapChunk))) {
       throw usage(
           "--bitmap-chunk %s: a power of two from 4K to 2G is expected, and --bitmap"
               + " must not be none",

@@ -31,7 +31,7 @@ public final class MemberCommands {
      * in the array.
      */
     final String disk(Console console) throws IOException, InterruptedException {
-      return asInArray(console, disk).getFirst();
+      return resolveMemberNames(console, disk).getFirst();
     }
 
     /**
@@ -80,7 +80,7 @@ public final class MemberCommands {
       String disk = disk(console);
       var add = new NodeRequest.Add(array(), disk, force);
       return dryRun.isGiven()
-          ? tryOnly(console, add)
+          ? runDry(console, add)
           : change(console, add, wait, array -> DiskChange.given(array, disk).sentence());
     }
   }
@@ -104,7 +104,7 @@ public final class MemberCommands {
       String disk = disk(console);
       var reAdd = new NodeRequest.ReAdd(array(), disk);
       return dryRun.isGiven()
-          ? tryOnly(console, reAdd)
+          ? runDry(console, reAdd)
           : change(console, reAdd, wait, array -> DiskChange.given(array, disk).sentence());
     }
   }
@@ -139,11 +139,11 @@ public final class MemberCommands {
 
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
-      List<String> disks = asInArray(console, old, with);
+      List<String> disks = resolveMemberNames(console, old, with);
       String added = disks.getLast();
       var replace = new NodeRequest.Replace(array(), disks.getFirst(), added, force);
       return dryRun.isGiven()
-          ? tryOnly(console, replace)
+          ? runDry(console, replace)
           : change(console, replace, wait, array -> DiskChange.given(array, added).sentence());
     }
   }
@@ -182,7 +182,7 @@ public final class MemberCommands {
         return change(console, new NodeRequest.Detail(array()), false, _ -> "no member is faulty");
       }
       if (dryRun.isGiven()) {
-        return tryOnly(console, requests.toArray(NodeRequest<?>[]::new));
+        return runDry(console, requests.toArray(NodeRequest<?>[]::new));
       }
       for (NodeRequest.Remove request : requests.subList(0, requests.size() - 1)) {
         ArrayDetail _ = ask(console, request);

@@ -45,9 +45,9 @@ public final class RepairCommand extends ArraySubcommand {
     }
     Optional<String> source =
         from.isPresent()
-            ? Optional.of(asInArray(console, from.get()).getFirst())
+            ? Optional.of(resolveMemberNames(console, from.get()).getFirst())
             : Optional.empty();
-    try (var breakOff = new BreakOff(node(), array())) {
+    try (var breakOff = new ScrubInterruptHandler(node(), array())) {
       if (source.isPresent() && !force && hasChecksums(console, source.get())) {
         ScrubResult before = follow(console, NodeRequest.Scrub.checking(array()));
         if (!before.complete()) {

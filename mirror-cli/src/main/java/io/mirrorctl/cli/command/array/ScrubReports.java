@@ -18,13 +18,13 @@ final class ScrubReports {
   private ScrubReports() {}
 
   static Report of(Console console, String array, ScrubResult result) {
-    return console.isForPeople() ? text(array, result) : data(array, result, List.of());
+    return console.isHumanReadable() ? text(array, result) : data(array, result, List.of());
   }
 
   static Report of(Console console, String array, CheckResult result) {
     List<DamageReport.Entry> recorded = DamageReports.notFoundBy(result);
     Report.Builder report = Report.builder();
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       return report
           .addAll(data(array, result.found(), recorded))
           .data("resumedAtBytes", result.resumedAtBytes())

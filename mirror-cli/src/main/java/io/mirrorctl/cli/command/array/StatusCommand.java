@@ -50,18 +50,18 @@ public final class StatusCommand extends NodeSubcommand {
   private ExitCode show(Console console) throws IOException, InterruptedException {
     while (watch) {
       try {
-        var _ = look(console);
+        var _ = printStatus(console);
       } catch (NodeClient.NodeEnded e) {
         // The next refresh shows the current state.
       }
       boolean _ = NEVER.await(1, TimeUnit.SECONDS);
     }
-    boolean healthy = look(console);
+    boolean healthy = printStatus(console);
     return test.isGiven() && !healthy ? ExitCode.FAILED : ExitCode.DONE;
   }
 
   /** Prints the status, and returns whether no array is degraded or worse. */
-  private boolean look(Console console) throws IOException, InterruptedException {
+  private boolean printStatus(Console console) throws IOException, InterruptedException {
     List<ArraySummary> arrays;
     NodeClient node = node();
     try (var _ = WaitingNotes.with(console, node)) {
@@ -119,7 +119,7 @@ public final class StatusCommand extends NodeSubcommand {
       List<TargetStatus> targets,
       @Nullable DiskIoReport diskIo) {
     Report.Builder report = Report.builder();
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       report.items("arrays", arrays.stream().map(array -> summary(array, risks, targets)).toList());
       return diskIo == null
           ? report.data("diskIo", null).build()

@@ -42,7 +42,7 @@ public final class ClusterCommands {
     @Override
     protected ExitCode run(Console console) throws IOException, InterruptedException {
       var eject = new NodeRequest.Eject(nodeName(victim), fenced);
-      return dryRun.isGiven() ? tryOnly(console, eject) : order(console, eject);
+      return dryRun.isGiven() ? runDry(console, eject) : order(console, eject);
     }
   }
 

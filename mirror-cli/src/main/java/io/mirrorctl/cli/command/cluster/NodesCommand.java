@@ -27,9 +27,9 @@ public class NodesCommand extends NodeSubcommand {
     console.print(
         report(
             members,
-            told(new NodeRequest.Fencing()),
-            told(new NodeRequest.Quorum()),
-            told(new NodeRequest.AwayNodes())));
+            askIfAvailable(new NodeRequest.Fencing()),
+            askIfAvailable(new NodeRequest.Quorum()),
+            askIfAvailable(new NodeRequest.AwayNodes())));
     return ExitCode.DONE;
   }
 
@@ -37,7 +37,8 @@ public class NodesCommand extends NodeSubcommand {
    * Sends the request and returns the response, or empty if the node is out of its cluster or runs
    * the first release.
    */
-  private <A> Optional<A> told(NodeRequest<A> request) throws IOException, InterruptedException {
+  private <A> Optional<A> askIfAvailable(NodeRequest<A> request)
+      throws IOException, InterruptedException {
     try {
       return Optional.of(node().ask(request));
     } catch (CommandException e) {

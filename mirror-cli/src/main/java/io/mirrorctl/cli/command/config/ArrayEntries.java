@@ -24,7 +24,7 @@ public final class ArrayEntries {
   private static final String ARRAYS = "arrays";
 
   /** The separator between disks that are listed on one line, as in {@code --assemble}. */
-  private static final Pattern BETWEEN = Pattern.compile(" *, *(?=/|nbds?[:+])");
+  private static final Pattern DISK_SEPARATOR = Pattern.compile(" *, *(?=/|nbds?[:+])");
 
   /** The keys of an array entry. */
   public enum Key {
@@ -68,8 +68,8 @@ public final class ArrayEntries {
   }
 
   private final List<WantedArray> arrays = new ArrayList<>();
-  private final Map<String, ConfigValue.Place> places = new HashMap<>();
-  private final Map<String, ConfigValue.Place> silent = new HashMap<>();
+  private final Map<String, ConfigValue.Location> places = new HashMap<>();
+  private final Map<String, ConfigValue.Location> withoutCoherentKey = new HashMap<>();
 
   /** Returns the arrays that have been read. */
   List<WantedArray> all() {
@@ -80,8 +80,8 @@ public final class ArrayEntries {
    * Returns the positions in the file of the arrays that have no {@code coherent} key, by array
    * name.
    */
-  Map<String, ConfigValue.Place> silentOnOrder() {
-    return silent;
+  Map<String, ConfigValue.Location> arraysWithoutCoherentKey() {
+    return withoutCoherentKey;
   }
 
   /** Reads the value of {@code arrays}. */
@@ -91,7 +91,7 @@ public final class ArrayEntries {
     }
     for (ConfigValue item : items.values()) {
       if (!(item instanceof ConfigValue.Table table)) {
-        throw item.wrong(
+        throw item.error(
             ARRAYS,
             "has %s as an item, but each item must have a name, and disks or uuid"
                 .formatted(item.kind()));
@@ -120,16 +120,16 @@ public final class ArrayEntries {
       }
     }
     if (name.isEmpty()) {
-      throw table.wrong(ARRAYS, "an array has no name; add name: NAME");
+      throw table.error(ARRAYS, "an array has no name; add name: NAME");
     }
     if (disks.isEmpty() == uuid.isEmpty()) {
-      throw table.wrong(
+      throw table.error(
           ARRAYS,
           "array %s needs either disks: [DISK, DISK] or uuid: UUID, which examine shows as set_uuid"
               .formatted(name.get()));
     }
     if (!table.values().containsKey(Key.COHERENT.toString())) {
-      silent.put(name.get(), places.get(name.get()));
+      withoutCoherentKey.put(name.get(), places.get(name.get()));
     }
     arrays.add(
         new WantedArray(
@@ -142,7 +142,7 @@ public final class ArrayEntries {
         return key;
       }
     }
-    throw value.wrong(
+    throw value.error(
         ARRAYS + "." + name,
         "is not known; the known keys are "
             + Arrays.stream(Key.values()).map(Key::toString).collect(joining(", ")));
@@ -156,9 +156,9 @@ public final class ArrayEntries {
               WantedArray.checkName(text);
               return text;
             });
-    ConfigValue.Place before = places.putIfAbsent(name, value.place());
+    ConfigValue.Location before = places.putIfAbsent(name, value.place());
     if (before != null) {
-      throw value.wrong(
+      throw value.error(
           key,
           "%s is already the name of another array, in line %d".formatted(name, before.line()));
     }
@@ -169,7 +169,7 @@ public final class ArrayEntries {
     UUID uuid = value.parse(key, MdUuid::parse);
     for (WantedArray other : arrays) {
       if (other.uuid().equals(Optional.of(uuid))) {
-        throw value.wrong(
+        throw value.error(
             key,
             "is already the UUID of %s, in line %d"
                 .formatted(other.name(), places.get(other.name()).line()));
@@ -180,7 +180,7 @@ public final class ArrayEntries {
 
   private static String disk(String text) {
     checkArgument(
-        NbdUri.looksLike(text) || text.startsWith("/"),
+        NbdUri.hasNbdScheme(text) || text.startsWith("/"),
         "\"%s\" is neither an absolute path nor an NBD URL",
         text);
     return Disks.name(text);
@@ -199,10 +199,10 @@ public final class ArrayEntries {
   private static List<ConfigValue> list(String key, ConfigValue value) throws CommandException {
     return switch (value) {
       case ConfigValue.Items items when !items.values().isEmpty() -> items.values();
-      case ConfigValue.Word word ->
-          BETWEEN
+      case ConfigValue.Scalar word ->
+          DISK_SEPARATOR
               .splitAsStream(word.text())
-              .map(disk -> (ConfigValue) new ConfigValue.Word(word.place(), disk))
+              .map(disk -> (ConfigValue) new ConfigValue.Scalar(word.place(), disk))
               .toList();
       default -> throw value.unexpected(key, "a list of disks");
     };

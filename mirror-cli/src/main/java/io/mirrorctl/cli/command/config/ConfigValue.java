@@ -16,7 +16,7 @@ public sealed interface ConfigValue {
    *
    * @param line the line number, starting at 1
    */
-  record Place(Path file, int line) {
+  record Location(Path file, int line) {
     /** Returns a usage error for this location. */
     CommandException wrong(String what) {
       return new CommandException(ExitCode.USAGE, this + ": " + what);
@@ -28,21 +28,21 @@ public sealed interface ConfigValue {
     }
   }
 
-  Place place();
+  Location place();
 
   /** Returns a usage error that describes a problem with this value of the given key. */
-  default CommandException wrong(String key, String what) {
+  default CommandException error(String key, String what) {
     return place().wrong(key + ": " + what);
   }
 
   /** Returns a usage error stating that this value does not have the type that the key requires. */
   default CommandException unexpected(String key, String expected) {
-    return wrong(key, "is %s, but must be %s".formatted(kind(), expected));
+    return error(key, "is %s, but must be %s".formatted(kind(), expected));
   }
 
   /** Returns this value as a scalar, and fails if it is not one. */
-  default Word word(String key) throws CommandException {
-    if (this instanceof Word word) {
+  default Scalar word(String key) throws CommandException {
+    if (this instanceof Scalar word) {
       return word;
     }
     throw unexpected(key, "a single value");
@@ -58,31 +58,31 @@ public sealed interface ConfigValue {
     try {
       return parser.apply(word(key).text());
     } catch (IllegalArgumentException e) {
-      throw wrong(key, e.getMessage());
+      throw error(key, e.getMessage());
     }
   }
 
   /** Returns this value as a boolean, and fails if it is not one. */
   default boolean flag(String key) throws CommandException {
-    Word word = word(key);
-    return word.truth()
-        .orElseThrow(() -> wrong(key, "is %s, but must be true or false".formatted(word.text())));
+    Scalar word = word(key);
+    return word.asBoolean()
+        .orElseThrow(() -> error(key, "is %s, but must be true or false".formatted(word.text())));
   }
 
   /** Returns a description of this value's type, for error messages. */
   default String kind() {
     return switch (this) {
-      case Word _ -> "a single value";
+      case Scalar _ -> "a single value";
       case Items _ -> "a list";
       case Table _ -> "a set of keys";
-      case Nothing _ -> "empty";
+      case Empty _ -> "empty";
     };
   }
 
   /** A scalar value (a string, a number, {@code true} or {@code false}) as it was written. */
-  record Word(Place place, String text) implements ConfigValue {
+  record Scalar(Location place, String text) implements ConfigValue {
     /** Returns the value as a boolean, if any version of YAML treats its spelling as one. */
-    Optional<Boolean> truth() {
+    Optional<Boolean> asBoolean() {
       return switch (text) {
         case "true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON" -> Optional.of(true);
         case "false", "False", "FALSE", "no", "No", "NO", "off", "Off", "OFF" -> Optional.of(false);
@@ -92,11 +92,11 @@ public sealed interface ConfigValue {
   }
 
   /** A list. */
-  record Items(Place place, ImmutableList<ConfigValue> values) implements ConfigValue {}
+  record Items(Location place, ImmutableList<ConfigValue> values) implements ConfigValue {}
 
   /** A mapping from keys to values, in file order. */
-  record Table(Place place, ImmutableMap<String, ConfigValue> values) implements ConfigValue {}
+  record Table(Location place, ImmutableMap<String, ConfigValue> values) implements ConfigValue {}
 
   /** A key without a value. */
-  record Nothing(Place place) implements ConfigValue {}
+  record Empty(Location place) implements ConfigValue {}
 }

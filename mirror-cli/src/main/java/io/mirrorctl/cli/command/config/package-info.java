@@ -1,5 +1,5 @@
 /**
- * The configuration file of a node: {@link NodeFile}.
+ * The configuration file of a node: {@link NodeConfigFile}.
  *
  * <p>Not API: may change in any release.
  */

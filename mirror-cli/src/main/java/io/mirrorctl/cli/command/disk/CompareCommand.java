@@ -13,7 +13,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.BadBlockLogRead;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.disks.Disks;
@@ -59,7 +59,7 @@ public final class CompareCommand extends DiskSubcommand {
         members.add(ComparedMember.read(closer.register(open(opener, name, console))));
       }
       ComparedMember.checkSameArray(members);
-      tellWhatIsOdd(members, console);
+      printWarnings(members, console);
       return compare(members, console);
     }
   }
@@ -82,7 +82,7 @@ public final class CompareCommand extends DiskSubcommand {
     }
   }
 
-  private static void tellWhatIsOdd(List<ComparedMember> members, Console console) {
+  private static void printWarnings(List<ComparedMember> members, Console console) {
     Superblock first = members.getFirst().superblock();
     for (ComparedMember member : members) {
       Superblock s = member.superblock();
@@ -96,7 +96,7 @@ public final class CompareCommand extends DiskSubcommand {
             "%s has event count %d, %s has %d: one of them is stale",
             member.device().name(), s.events(), members.getFirst().device().name(), first.events());
       }
-      if (member.metadata().badBlockLog() instanceof BadBlockLogRead.Corrupt corrupt) {
+      if (member.metadata().badBlockLog() instanceof BadBlockLogReadResult.Corrupt corrupt) {
         console.note("%s: %s; any of its data may be stale", member.device().name(), corrupt);
       }
       if (s.size() != first.size()) {
@@ -120,8 +120,8 @@ public final class CompareCommand extends DiskSubcommand {
     }
     Env env = Env.system();
     var comparison =
-        new Comparison(members.stream().map(ComparedMember::data).toList(), bytes, env.io());
-    Comparison.Result result;
+        new DiskComparison(members.stream().map(ComparedMember::data).toList(), bytes, env.io());
+    DiskComparison.Result result;
     try (ByteProgress progress = console.progress("compare", bytes, env)) {
       result = comparison.run(progress::at);
     }

@@ -7,14 +7,14 @@ import com.google.errorprone.annotations.FormatString;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.BadBlockLogRead;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import java.io.IOException;
@@ -29,12 +29,12 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
     String name = device.name();
     Superblock superblock =
         switch (metadata.superblock()) {
-          case SuperblockRead.Valid valid -> valid.superblock();
-          case SuperblockRead.Absent absent ->
+          case SuperblockReadResult.Valid valid -> valid.superblock();
+          case SuperblockReadResult.Absent absent ->
               throw failed("%s: not a member of an array: %s", name, absent.reason());
-          case SuperblockRead.Corrupt corrupt ->
+          case SuperblockReadResult.Corrupt corrupt ->
               throw failed("%s: %s; omit this disk", name, corrupt);
-          case SuperblockRead.Unsupported unsupported ->
+          case SuperblockReadResult.Unsupported unsupported ->
               throw failed("%s: cannot be compared: %s", name, unsupported.reason());
         };
     if (!superblock.isActive()) {
@@ -66,12 +66,12 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
     return new CommandException(ExitCode.FAILED, text.formatted(arguments));
   }
 
-  MemberData data() {
+  MemberDataReader data() {
     BadBlockLog log =
-        metadata.badBlockLog() instanceof BadBlockLogRead.Valid valid
+        metadata.badBlockLog() instanceof BadBlockLogReadResult.Valid valid
             ? valid.log()
             : BadBlockLog.EMPTY;
-    return new MemberData(device, superblock.dataOffset(), log);
+    return new MemberDataReader(device, superblock.dataOffset(), log);
   }
 
   boolean isRecovering() {
@@ -81,7 +81,7 @@ record ComparedMember(BlockDevice device, MemberMetadata metadata, Superblock su
   /** Adds the array sectors that are marked dirty in any slot of this member's bitmap. */
   void addDirtySectors(RangeSet<Long> dirty) throws IOException {
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
-      if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderRead.Valid) {
+      if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderReadResult.Valid) {
         SlotImage bits = metadata.readSlot(device, slot);
         for (SlotImage.ChunkRange run : bits.dirtyRanges()) {
           SectorRange from = bits.geometry().chunkRange(run.first());

@@ -17,7 +17,7 @@ import java.util.stream.Collectors;
  * @param dirty the array sectors that are marked dirty in some bitmap, and may therefore differ
  */
 record ComparisonReport(
-    List<ComparedMember> members, long bytes, Comparison.Result result, RangeSet<Long> dirty) {
+    List<ComparedMember> members, long bytes, DiskComparison.Result result, RangeSet<Long> dirty) {
 
   Report build() {
     long differing = result.differingSectors() * SectorRange.SECTOR_BYTES;
@@ -32,7 +32,7 @@ record ComparisonReport(
             .data("notReadableBytes", unread)
             .data("rangeCount", result.rangeCount())
             .items("ranges", result.ranges().stream().map(this::range).toList())
-            .items("members", hidden());
+            .items("members", memberRows());
     if (result.identical()) {
       report.line("identical: %s on %d members".formatted(ByteSize.text(bytes), members.size()));
     } else {
@@ -71,18 +71,18 @@ record ComparisonReport(
     boolean complete = result.ranges().size() == result.rangeCount();
     return complete
             && result.ranges().stream()
-                .filter(Difference::isDifferent)
+                .filter(DifferingRange::isDifferent)
                 .allMatch(d -> coverage(d).equals("all"))
         ? "; bitmap bits cover all of them, so they are resynced at assembly"
         : "; not all of them are covered by bitmap bits: a scrub (check, repair) will find those";
   }
 
-  private Report range(Difference difference) {
+  private Report range(DifferingRange difference) {
     SectorRange sectors = difference.sectors();
     String coverage = coverage(difference);
     List<List<String>> groups = difference.agreeing().stream().map(this::names).toList();
-    List<String> failed = names(difference.with(Difference.NOT_READABLE));
-    List<String> bad = names(difference.with(Difference.BAD_BLOCK));
+    List<String> failed = names(difference.with(DifferingRange.NOT_READABLE));
+    List<String> bad = names(difference.with(DifferingRange.BAD_BLOCK));
     List<String> says = new ArrayList<>();
     if (groups.size() > 1) {
       says.add(
@@ -124,12 +124,12 @@ record ComparisonReport(
     return group.stream().map(member -> members.get(member).device().name()).toList();
   }
 
-  private String coverage(Difference difference) {
+  private String coverage(DifferingRange difference) {
     var range = Range.closedOpen(difference.sectors().start(), difference.sectors().end());
     return dirty.encloses(range) ? "all" : dirty.intersects(range) ? "some" : "none";
   }
 
-  private List<Report> hidden() {
+  private List<Report> memberRows() {
     List<Report> rows = new ArrayList<>();
     for (ComparedMember member : members) {
       rows.add(

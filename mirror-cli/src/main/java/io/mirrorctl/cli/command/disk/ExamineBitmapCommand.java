@@ -4,12 +4,12 @@ import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.SlotImage;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.node.answer.ByteSize;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -41,14 +41,14 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
     return problem;
   }
 
-  private static Optional<String> problem(SuperblockRead read) {
+  private static Optional<String> problem(SuperblockReadResult read) {
     return switch (read) {
-      case SuperblockRead.Valid _ -> Optional.empty();
-      case SuperblockRead.Unsupported(var _, String reason) ->
+      case SuperblockReadResult.Valid _ -> Optional.empty();
+      case SuperblockReadResult.Unsupported(var _, String reason) ->
           Optional.of("cannot be assembled: " + reason);
-      case SuperblockRead.Corrupt corrupt ->
+      case SuperblockReadResult.Corrupt corrupt ->
           Optional.of(corrupt + "; the location of its bitmap is unknown");
-      case SuperblockRead.Absent(String reason) ->
+      case SuperblockReadResult.Absent(String reason) ->
           Optional.of("not a member of an array: " + reason);
     };
   }
@@ -61,7 +61,7 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
     Optional<String> problem = Optional.empty();
     List<Report> slots = new ArrayList<>();
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
-      BitmapHeaderRead read = metadata.bitmapHeaders().get(slot);
+      BitmapHeaderReadResult read = metadata.bitmapHeaders().get(slot);
       if (slot == 0) {
         SuperblockReport.header(read).ifPresent(header -> addArray(header, report));
       }
@@ -116,26 +116,26 @@ public final class ExamineBitmapCommand extends ExamineSubcommand {
       BlockDevice device,
       MemberMetadata metadata,
       int slot,
-      BitmapHeaderRead read,
+      BitmapHeaderReadResult read,
       Report.Builder report)
       throws IOException {
     return switch (read) {
-      case BitmapHeaderRead.Valid(BitmapHeader header) -> {
+      case BitmapHeaderReadResult.Valid(BitmapHeader header) -> {
         addHeader(header, report);
         addBits(metadata.readSlot(device, slot), report);
         yield header.isStale()
             ? Optional.of("the bitmap is flagged as out of date, so its bits are not valid")
             : Optional.empty();
       }
-      case BitmapHeaderRead.Unsupported(BitmapHeader header, String reason) -> {
+      case BitmapHeaderReadResult.Unsupported(BitmapHeader header, String reason) -> {
         addHeader(header, report);
         yield Optional.of("not supported: " + reason);
       }
-      case BitmapHeaderRead.Corrupt corrupt -> {
+      case BitmapHeaderReadResult.Corrupt corrupt -> {
         report.text("State", "corrupt");
         yield Optional.of(corrupt.toString());
       }
-      case BitmapHeaderRead.Absent _ -> {
+      case BitmapHeaderReadResult.Absent _ -> {
         report.text("State", "absent");
         yield Optional.of("there is no bitmap, only zeroes");
       }

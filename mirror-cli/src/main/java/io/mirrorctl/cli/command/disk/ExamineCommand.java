@@ -4,17 +4,17 @@ import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.BadBlockLogRead;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.ClaimBlock;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
-import io.mirrorctl.core.format.content.LaterOwner;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.time.Instant;
@@ -37,25 +37,25 @@ public final class ExamineCommand extends ExamineSubcommand {
       throws IOException {
     report.line(device.name() + ":").data("path", device.name());
     return switch (metadata.superblock()) {
-      case SuperblockRead.Valid(Superblock superblock) -> {
+      case SuperblockReadResult.Valid(Superblock superblock) -> {
         addFields(device, metadata, superblock, report);
-        Optional<String> owner = LaterOwner.find(device, metadata);
+        Optional<String> owner = DiskReuseDetector.find(device, metadata);
         yield owner.isPresent()
             ? Optional.of(
                 "it has %s, which may be newer than this superblock".formatted(owner.get()))
-            : problemBeside(metadata);
+            : metadataProblem(metadata);
       }
-      case SuperblockRead.Unsupported(Superblock superblock, String reason) -> {
+      case SuperblockReadResult.Unsupported(Superblock superblock, String reason) -> {
         addFields(device, metadata, superblock, report);
         yield Optional.of("cannot be assembled: " + reason);
       }
-      case SuperblockRead.Corrupt corrupt -> {
+      case SuperblockReadResult.Corrupt corrupt -> {
         var raw = RawSuperblock.read(device, Superblock.SUPER_OFFSET);
         raw.flatMap(RawSuperblock::salvaged)
             .ifPresent(s -> SuperblockReport.add(metadata, s, raw.get(), report));
         yield Optional.of(corrupt + "; the values shown are unreliable");
       }
-      case SuperblockRead.Absent(String reason) ->
+      case SuperblockReadResult.Absent(String reason) ->
           Optional.of("not a member of an array: " + reason);
     };
   }
@@ -74,13 +74,13 @@ public final class ExamineCommand extends ExamineSubcommand {
   /**
    * Returns any problem with the bitmap or the bad-block log of a member whose superblock is valid.
    */
-  private static Optional<String> problemBeside(MemberMetadata metadata) {
+  private static Optional<String> metadataProblem(MemberMetadata metadata) {
     for (int slot = 0; slot < metadata.bitmapHeaders().size(); slot++) {
-      if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderRead.Corrupt corrupt) {
+      if (metadata.bitmapHeaders().get(slot) instanceof BitmapHeaderReadResult.Corrupt corrupt) {
         return Optional.of("slot %d: %s".formatted(slot, corrupt));
       }
     }
-    return metadata.badBlockLog() instanceof BadBlockLogRead.Corrupt corrupt
+    return metadata.badBlockLog() instanceof BadBlockLogReadResult.Corrupt corrupt
         ? Optional.of(corrupt.toString())
         : Optional.empty();
   }
@@ -120,7 +120,7 @@ public final class ExamineCommand extends ExamineSubcommand {
       BlockDevice device, MemberMetadata metadata, Superblock superblock) {
     long sectors = metadata.deviceSectors();
     if (metadata.bitmapHeaders().isEmpty()
-        || !(metadata.bitmapHeaders().getFirst() instanceof BitmapHeaderRead.Valid bitmap)
+        || !(metadata.bitmapHeaders().getFirst() instanceof BitmapHeaderReadResult.Valid bitmap)
         || Long.compareUnsigned(superblock.size(), sectors) > 0
         || Long.compareUnsigned(superblock.dataOffset(), sectors) > 0) {
       return Optional.empty();
@@ -154,16 +154,17 @@ public final class ExamineCommand extends ExamineSubcommand {
       return;
     }
     List<Report> claims = new ArrayList<>();
-    List<ClaimRead> reads = area.get().read(device);
+    List<ClaimReadResult> reads = area.get().read(device);
     for (int slot = 0; slot < reads.size(); slot++) {
       switch (reads.get(slot)) {
-        case ClaimRead.Valid(ClaimBlock block) when block.array().equals(array) -> {
+        case ClaimReadResult.Valid(ClaimBlock block) when block.array().equals(array) -> {
           report.text("Claim of Slot " + slot, text(block));
           claims.add(data(block));
         }
-        case ClaimRead.Valid _, ClaimRead.Absent _ -> {}
-        case ClaimRead.Corrupt corrupt -> report.text("Claim of Slot " + slot, corrupt.toString());
-        case ClaimRead.Unsupported(int version, int _) ->
+        case ClaimReadResult.Valid _, ClaimReadResult.Absent _ -> {}
+        case ClaimReadResult.Corrupt corrupt ->
+            report.text("Claim of Slot " + slot, corrupt.toString());
+        case ClaimReadResult.Unsupported(int version, int _) ->
             report.text("Claim of Slot " + slot, "unsupported version %d".formatted(version));
       }
     }

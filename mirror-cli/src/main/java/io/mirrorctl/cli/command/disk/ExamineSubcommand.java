@@ -6,8 +6,8 @@ import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.daemon.disks.Disks;
 import java.io.IOException;
 import java.util.ArrayList;
@@ -36,20 +36,20 @@ abstract class ExamineSubcommand extends DiskSubcommand {
   protected final ExitCode run(Console console) throws IOException {
     Disks opener = disks();
     List<Report> reports = new ArrayList<>();
-    List<Failure> failures = new ArrayList<>();
+    List<CommandFailure> failures = new ArrayList<>();
     for (String disk : disks(disks)) {
       try (BlockDevice device = opener.open(disk, new DeviceAccess.ReadOnly())) {
         Report.Builder report = Report.builder();
         Optional<String> problem = examine(device, MemberMetadata.read(device), report);
         reports.add(report.data("problem", problem).build());
         problem.ifPresent(
-            why -> failures.add(new Failure(ExitCode.FAILED, device.name() + ": " + why)));
+            why -> failures.add(new CommandFailure(ExitCode.FAILED, device.name() + ": " + why)));
       } catch (IOException e) {
-        failures.add(Failure.of(e));
+        failures.add(CommandFailure.of(e));
         reports.add(
             Report.builder()
                 .field("path", "Disk", disk)
-                .field("problem", "Problem", Failure.of(e).text())
+                .field("problem", "Problem", CommandFailure.of(e).text())
                 .build());
       }
     }

@@ -4,9 +4,9 @@ import static java.util.stream.Collectors.joining;
 
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.BadBlockLogRead;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -29,9 +29,9 @@ import java.util.stream.IntStream;
 final class SuperblockReport {
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("EEE MMM ppd HH:mm:ss yyyy", Locale.ROOT);
-  private static final int BYTES_OF_BAD_BLOCK_ENTRY = 8;
+  private static final int BAD_BLOCK_ENTRY_BYTES = 8;
   private static final String MAX = "max";
-  private static final int MOST_ROLES_SHOWN = 64;
+  private static final int MAX_ROLES_SHOWN = 64;
 
   private final MemberMetadata metadata;
   private final Superblock s;
@@ -148,10 +148,10 @@ final class SuperblockReport {
     if (s.bblogSize() == 0) {
       return;
     }
-    int entries = s.bblogSize() * SectorRange.SECTOR_BYTES / BYTES_OF_BAD_BLOCK_ENTRY;
+    int entries = s.bblogSize() * SectorRange.SECTOR_BYTES / BAD_BLOCK_ENTRY_BYTES;
     String log = "%d entries available at offset %d sectors".formatted(entries, s.bblogOffset());
     report.text("Bad Block Log", log + (s.has(Feature.BAD_BLOCKS) ? " - bad blocks present." : ""));
-    if (metadata.badBlockLog() instanceof BadBlockLogRead.Valid(var bad)) {
+    if (metadata.badBlockLog() instanceof BadBlockLogReadResult.Valid(var bad)) {
       List<List<Long>> ranges = new ArrayList<>();
       for (SectorRange range : bad.ranges()) {
         ranges.add(List.of(range.start(), range.end() - 1));
@@ -220,11 +220,11 @@ final class SuperblockReport {
   }
 
   /** Returns the header of a bitmap, if it can be displayed. */
-  static Optional<BitmapHeader> header(BitmapHeaderRead read) {
+  static Optional<BitmapHeader> header(BitmapHeaderReadResult read) {
     return switch (read) {
-      case BitmapHeaderRead.Valid(BitmapHeader header) -> Optional.of(header);
-      case BitmapHeaderRead.Unsupported(BitmapHeader header, String _) -> Optional.of(header);
-      case BitmapHeaderRead.Absent _, BitmapHeaderRead.Corrupt _ -> Optional.empty();
+      case BitmapHeaderReadResult.Valid(BitmapHeader header) -> Optional.of(header);
+      case BitmapHeaderReadResult.Unsupported(BitmapHeader header, String _) -> Optional.of(header);
+      case BitmapHeaderReadResult.Absent _, BitmapHeaderReadResult.Corrupt _ -> Optional.empty();
     };
   }
 
@@ -267,7 +267,7 @@ final class SuperblockReport {
   }
 
   private String arrayState() {
-    int roles = Math.clamp(s.raidDisks(), 0, MOST_ROLES_SHOWN);
+    int roles = Math.clamp(s.raidDisks(), 0, MAX_ROLES_SHOWN);
     var state = new StringBuilder();
     for (int role = 0; role < roles; role++) {
       int wanted = role;

@@ -59,7 +59,7 @@ public final class ZeroSuperblockCommand extends DiskSubcommand {
 
   private List<SectorRange> places(BlockDevice device) throws IOException {
     List<SectorRange> places = new ArrayList<>(SuperblockErasure.find(device));
-    SectorRange usual = SuperblockErasure.usualPlace();
+    SectorRange usual = SuperblockErasure.defaultLocation();
     boolean roomForUsual = device.sizeBytes() >= usual.startBytes() + usual.lengthBytes();
     if (force && roomForUsual && !places.contains(usual)) {
       places.add(usual);

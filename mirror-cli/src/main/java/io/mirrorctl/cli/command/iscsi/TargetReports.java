@@ -14,7 +14,7 @@ public final class TargetReports {
 
   /** Returns the report for all targets. */
   static Report list(Console console, List<TargetStatus> targets) {
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       return Report.builder()
           .items("targets", targets.stream().map(TargetReports::data).toList())
           .build();
@@ -28,7 +28,7 @@ public final class TargetReports {
   }
 
   /** The target and LUN number at which initiators find an array. */
-  private record Place(TargetStatus target, int lun) {
+  private record LunLocation(TargetStatus target, int lun) {
     Report data() {
       return Report.builder()
           .data("target", target.iqn())
@@ -63,12 +63,12 @@ public final class TargetReports {
                 : "served by " + String.join(", ", target.heads()));
   }
 
-  private static Optional<Place> place(String array, List<TargetStatus> targets) {
+  private static Optional<LunLocation> place(String array, List<TargetStatus> targets) {
     return targets.stream()
         .flatMap(target ->
             target.luns().stream()
                 .filter(lun -> lun.array().equals(array))
-                .map(lun -> new Place(target, lun.lun())))
+                .map(lun -> new LunLocation(target, lun.lun())))
         .findFirst();
   }
 
@@ -77,15 +77,15 @@ public final class TargetReports {
    * is not a LUN.
    */
   public static String text(String array, List<TargetStatus> targets) {
-    return place(array, targets).map(Place::toString).orElse("");
+    return place(array, targets).map(LunLocation::toString).orElse("");
   }
 
   /** Returns the LUN as which an array is exported, as a section of the array's report. */
   public static Report lun(String array, List<TargetStatus> targets) {
-    Optional<Place> place = place(array, targets);
+    Optional<LunLocation> place = place(array, targets);
     Report.Builder report = Report.builder();
     place.ifPresent(found -> report.text("iSCSI", found.toString()));
-    return report.group("lun", place.map(Place::data)).build();
+    return report.group("lun", place.map(LunLocation::data)).build();
   }
 
   private static Report data(TargetStatus target) {

@@ -8,7 +8,7 @@ import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
 import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.cluster.ClusterConfig;
-import io.mirrorctl.node.cluster.ZooKeeperPlace;
+import io.mirrorctl.node.cluster.ZooKeeperLocation;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Optional;
@@ -23,9 +23,9 @@ final class ClusterOptions {
   private static final String BY_RESERVATIONS = "reservations";
 
   /** The number of ticks per session timeout. ZooKeeper allows 2 to 20. */
-  private static final int TICKS_IN_A_SESSION = 5;
+  private static final int TICKS_PER_SESSION = 5;
 
-  private static final Duration LONGEST_TICK = Duration.ofSeconds(2);
+  private static final Duration MAX_TICK = Duration.ofSeconds(2);
 
   @Option(
       names = "--cluster",
@@ -263,7 +263,7 @@ final class ClusterOptions {
     if (listen.isPresent()) {
       throw new IllegalArgumentException("--zookeeper-listen is for --embedded-zookeeper only");
     }
-    ZooKeeperOptions options = ZooKeeperPlace.of(connect, root).cluster(cluster.orElseThrow());
+    ZooKeeperOptions options = ZooKeeperLocation.of(connect, root).cluster(cluster.orElseThrow());
     if (user.isPresent()) {
       options = options.withUser(user.get());
     }
@@ -298,11 +298,10 @@ final class ClusterOptions {
       throw new IllegalArgumentException(
           "the embedded ZooKeeper serves only this cluster; omit --zookeeper-root");
     }
-    Duration tick = session().orElse(ClusterConfig.DEFAULT_SESSION).dividedBy(TICKS_IN_A_SESSION);
+    Duration tick = session().orElse(ClusterConfig.DEFAULT_SESSION).dividedBy(TICKS_PER_SESSION);
     Path data = directory.isEmpty() ? defaultDirectory() : Path.of(directory).toAbsolutePath();
     EmbeddedZooKeeper.Options options =
-        EmbeddedZooKeeper.Options.in(data)
-            .withTick(tick.compareTo(LONGEST_TICK) < 0 ? tick : LONGEST_TICK);
+        EmbeddedZooKeeper.Options.in(data).withTick(tick.compareTo(MAX_TICK) < 0 ? tick : MAX_TICK);
     if (listen.isEmpty()) {
       return options;
     }

@@ -50,7 +50,7 @@ public final class ConfigCommand extends NodeSubcommand {
     console
         .out()
         .print(
-            console.isForPeople()
+            console.isHumanReadable()
                 ? YAML.writeValueAsString(keys)
                 : JsonMapper.shared().writerWithDefaultPrettyPrinter().writeValueAsString(keys)
                     + "\n");

@@ -6,7 +6,7 @@ import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.nbd.NbdTls;
 import io.mirrorctl.net.AddressRange;
 import io.mirrorctl.net.Endpoint;
-import io.mirrorctl.net.HandedSocket;
+import io.mirrorctl.net.InheritedSocket;
 import java.io.IOException;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
@@ -102,7 +102,7 @@ final class NbdListenOptions {
    */
   static List<Endpoint> addresses(List<String> typed) throws IOException {
     return typed.isEmpty()
-        ? HandedSocket.address().stream().toList()
+        ? InheritedSocket.address().stream().toList()
         : typed.stream().map(NbdListenOptions::address).toList();
   }
 

@@ -5,9 +5,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 import com.google.common.net.HostAndPort;
 import io.mirrorctl.attach.AttachmentProblems;
 import io.mirrorctl.cli.command.base.DiskSubcommand;
-import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.TimeOption;
-import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.cli.output.Report;
 import io.mirrorctl.core.array.ArrayOptions;
@@ -178,7 +178,7 @@ public final class NodeCommand extends DiskSubcommand {
     if (check) {
       NodeIscsi.check(config);
       for (WantedTarget target : config.targets().wanted()) {
-        target.wrongSecrets().forEach(text -> console.note("%s", text));
+        target.secretFileProblems().forEach(text -> console.note("%s", text));
       }
       console.print(
           Report.builder()
@@ -191,11 +191,11 @@ public final class NodeCommand extends DiskSubcommand {
     NbdListenOptions.warnOfPortals(config.targets().portals(), config.allowed(), console);
     HttpOption.warn(config.http(), console);
     cluster.warn(console);
-    var life = new NodeLife(console);
-    Serving.onEnd(life::end);
+    var life = new NodeLifecycle(console);
+    ServerLifecycle.onEnd(life::end);
     Node node = life.start(config);
     AttachmentProblems.reportThrough(node);
-    Serving.serve(node.readyLine(), console);
+    ServerLifecycle.serve(node.readyLine(), console);
     return ExitCode.DONE;
   }
 
@@ -204,10 +204,10 @@ public final class NodeCommand extends DiskSubcommand {
    * command line omits.
    */
   private NodeConfig config(Path path, Console console) throws IOException {
-    NodeFile file = NodeFile.read(path, spec());
+    NodeConfigFile file = NodeConfigFile.read(path, spec());
     ParseResult typed = spec().commandLine().getParseResult();
     List<String> all = new ArrayList<>(typed.originalArgs());
-    all.addAll(file.argumentsBeside(typed::hasMatchedOption));
+    all.addAll(file.argumentsNotOverridden(typed::hasMatchedOption));
     try {
       var _ = spec().root().commandLine().parseArgs(all.toArray(String[]::new));
       NodeConfig config = config(file.scan(), file.targets());
@@ -217,7 +217,7 @@ public final class NodeCommand extends DiskSubcommand {
       }
       return config;
     } catch (ParameterException e) {
-      throw new ParameterException(e.getCommandLine(), file.withPlace(e.getMessage()), e);
+      throw new ParameterException(e.getCommandLine(), file.withLocations(e.getMessage()), e);
     }
   }
 
@@ -250,7 +250,7 @@ public final class NodeCommand extends DiskSubcommand {
               sessions(),
               targets),
           diskTimeout.map(NodeCommand::diskTimeout).orElse(ArrayOptions.DISK_TIMEOUT),
-          NodeFile.keysOf(spec().commandLine().getParseResult()),
+          NodeConfigFile.keysOf(spec().commandLine().getParseResult()),
           autoReAdd.map(NodeCommand::autoReAdd).orElse(true));
     } catch (IllegalArgumentException e) {
       throw usage("%s", e.getMessage());

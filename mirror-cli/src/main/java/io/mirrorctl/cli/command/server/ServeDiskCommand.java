@@ -1,6 +1,6 @@
 package io.mirrorctl.cli.command.server;
 
-import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.command.base.TimeOption;
 import io.mirrorctl.cli.output.Console;
@@ -10,8 +10,8 @@ import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.server.NbdServerConfig;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.daemon.process.DiskServer;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -99,7 +99,7 @@ public final class ServeDiskCommand extends Subcommand {
         config.nbd().addresses(), config.nbd().tls(), config.nbd().allowed(), console);
     HttpOption.warn(config.http(), console);
     DiskServer server = DiskServer.start(config, Env.system());
-    Serving.onEnd(
+    ServerLifecycle.onEnd(
         () -> ServerStop.stop(server, () -> server.announceShutdown(rebuildTimeout), console));
     if (!server.isDirect()) {
       console.note(
@@ -107,7 +107,7 @@ public final class ServeDiskCommand extends Subcommand {
               + " unflushed writes",
           config.disk());
     }
-    Serving.serve(server.readyLine(), console);
+    ServerLifecycle.serve(server.readyLine(), console);
     return ExitCode.DONE;
   }
 
@@ -120,7 +120,7 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   private DiskServer.Config config() throws IOException {
-    if (NbdUri.looksLike(disk)) {
+    if (NbdUri.hasNbdScheme(disk)) {
       throw usage("%s is an NBD export already; serve-disk takes a file or block device", disk);
     }
     try {
@@ -162,12 +162,12 @@ public final class ServeDiskCommand extends Subcommand {
    */
   static Path stateOf(Path typed, Path fences) throws CommandException {
     Path path = real(typed);
-    Path state = fences.resolve(oneName(typed.toAbsolutePath().normalize()));
-    keepFormer(fences.resolve(oneName(path)), state);
+    Path state = fences.resolve(flattenPath(typed.toAbsolutePath().normalize()));
+    migrateLegacyState(fences.resolve(flattenPath(path)), state);
     return state;
   }
 
-  private static String oneName(Path path) {
+  private static String flattenPath(Path path) {
     return path.toString().substring(1).replace('/', '-');
   }
 
@@ -175,7 +175,7 @@ public final class ServeDiskCommand extends Subcommand {
    * Copies the state file of the first releases, which named it after the kernel's name for the
    * device.
    */
-  private static void keepFormer(Path former, Path state) throws CommandException {
+  private static void migrateLegacyState(Path former, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(former)) {
       try {
         SmallFile.replace(state, SmallFile.read(former));
@@ -183,7 +183,7 @@ public final class ServeDiskCommand extends Subcommand {
         throw new CommandException(
             ExitCode.FAILED,
             "%s cannot be copied to %s: %s; copy it, or name it with --state"
-                .formatted(former, state, Failure.of(e).text()),
+                .formatted(former, state, CommandFailure.of(e).text()),
             e);
       }
     }

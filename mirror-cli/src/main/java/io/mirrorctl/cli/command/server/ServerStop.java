@@ -1,7 +1,7 @@
 package io.mirrorctl.cli.command.server;
 
 import io.mirrorctl.attach.LocalAttachments;
-import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import java.io.Closeable;
@@ -24,10 +24,10 @@ final class ServerStop {
    */
   static void stop(Closeable server, Runnable handover, Console console) {
     Env env = Env.system();
-    Serving.end(
+    ServerLifecycle.end(
         () -> {
           try (server) {
-            var extension = Serving.extendStopTimeout(() -> true);
+            var extension = ServerLifecycle.extendStopTimeout(() -> true);
             LocalAttachments.awaitWriteback(env);
             handover.run();
             var _ = env.after(CLOSE_TIMEOUT, () -> extension.cancel(false));

@@ -1,13 +1,13 @@
 package io.mirrorctl.cli.command.server;
 
-import io.mirrorctl.cli.command.base.Serving;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
 import io.mirrorctl.cli.command.base.Subcommand;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.dlm.zookeeper.EnsembleMember;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import java.io.IOException;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -47,19 +47,19 @@ public final class ZooKeeperCommand extends Subcommand {
         member.stopped(),
         (_, failure) -> {
           console.fail(
-              new Failure(
+              new CommandFailure(
                   ExitCode.FAILED,
                   (failure == null ? "ZooKeeper has stopped" : failure.getCause().getMessage())
                       + "; check the addresses and directories in "
                       + file));
-          Serving.halt(ExitCode.FAILED.code());
+          ServerLifecycle.halt(ExitCode.FAILED.code());
         });
     Env env = Env.system();
     long deadline = env.millis() + JOIN_TIMEOUT.toMillis();
     while (!member.isRunning() || (!member.isServing() && env.millis() < deadline)) {
       env.sleep(POLL_INTERVAL);
     }
-    Serving.serve("ready serving=" + member.isServing(), console);
+    ServerLifecycle.serve("ready serving=" + member.isServing(), console);
     return ExitCode.DONE;
   }
 }

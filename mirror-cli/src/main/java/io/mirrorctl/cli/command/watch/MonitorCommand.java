@@ -1,8 +1,8 @@
 package io.mirrorctl.cli.command.watch;
 
-import io.mirrorctl.cli.command.base.Guess;
 import io.mirrorctl.cli.command.base.HealthReport;
 import io.mirrorctl.cli.command.base.NodeSubcommand;
+import io.mirrorctl.cli.command.base.SpellingSuggester;
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
@@ -93,16 +93,16 @@ public final class MonitorCommand extends NodeSubcommand {
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
     checkNames();
-    Optional<EventCommands.Settings> settings =
-        exec.map(command -> new EventCommands.Settings(command, limit()));
+    Optional<EventHookRunner.Settings> settings =
+        exec.map(command -> new EventHookRunner.Settings(command, limit()));
     NodeClient node = node();
     Env env = Env.system();
-    try (EventCommands commands =
+    try (EventHookRunner commands =
             settings.isPresent()
-                ? new EventCommands(settings.get(), node.socket(), console, env)
+                ? new EventHookRunner(settings.get(), node.socket(), console, env)
                 : null;
         var watchdog = new NodeWatchdog(node, event -> deliver(event, console, commands), env)) {
-      var told = new ToldTroubles();
+      var told = new ReportedProblems();
       NodeClient.Progress<NodeEvent> listener =
           event -> {
             watchdog.onEvent(event);
@@ -130,12 +130,12 @@ public final class MonitorCommand extends NodeSubcommand {
     }
   }
 
-  private void deliver(NodeEvent event, Console console, @Nullable EventCommands commands) {
+  private void deliver(NodeEvent event, Console console, @Nullable EventHookRunner commands) {
     if (!isWanted(event)) {
       return;
     }
     if (isShown(event, console)) {
-      tell(console, event);
+      print(console, event);
     }
     if (commands != null) {
       commands.run(event);
@@ -148,7 +148,9 @@ public final class MonitorCommand extends NodeSubcommand {
         throw usage(
             "unknown event %s%s",
             name,
-            Guess.of(name, NodeEvent.names()).map("; did you mean %s?"::formatted).orElse(""));
+            SpellingSuggester.of(name, NodeEvent.names())
+                .map("; did you mean %s?"::formatted)
+                .orElse(""));
       }
     }
   }
@@ -160,7 +162,7 @@ public final class MonitorCommand extends NodeSubcommand {
 
   /** Returns whether an event is printed. Text output includes debug events only on request. */
   private boolean isShown(NodeEvent event, Console console) {
-    return !console.isForPeople()
+    return !console.isHumanReadable()
         || event.severity() != Severity.DEBUG
         || least.isPresent()
         || !names.isEmpty();
@@ -202,11 +204,11 @@ public final class MonitorCommand extends NodeSubcommand {
     return time;
   }
 
-  private static void tell(Console console, NodeEvent event) {
+  private static void print(Console console, NodeEvent event) {
     console
         .out()
         .println(
-            !console.isForPeople()
+            !console.isHumanReadable()
                 ? event.toJson()
                 : console.colours()
                     ? HealthReport.tone(event.severity()).paint(text(event))
@@ -227,14 +229,14 @@ public final class MonitorCommand extends NodeSubcommand {
    *
    * <p>Threading: not thread-safe.
    */
-  static final class ToldTroubles {
+  static final class ReportedProblems {
     /** The events after which an array may develop the same problem again. */
-    private static final Set<String> BETTER =
+    private static final Set<String> RESET_EVENTS =
         Set.of("member-in-sync", "member-removed", "array-stopped");
 
-    private final Set<Trouble> told = new HashSet<>();
+    private final Set<ProblemKey> reported = new HashSet<>();
 
-    private record Trouble(String event, String array, String disk, String node, String code) {}
+    private record ProblemKey(String event, String array, String disk, String node, String code) {}
 
     /** Returns the problem code that begins the message of a generic problem event. */
     private static String code(NodeEvent event) {
@@ -245,16 +247,16 @@ public final class MonitorCommand extends NodeSubcommand {
      * Returns whether an event has not been shown yet. Events that report a change are always new.
      */
     boolean isNew(NodeEvent event) {
-      if (BETTER.contains(event.event())) {
-        told.removeIf(trouble -> trouble.array().equals(event.array()));
+      if (RESET_EVENTS.contains(event.event())) {
+        reported.removeIf(trouble -> trouble.array().equals(event.array()));
       }
       if (EventKind.PROBLEM_RESOLVED.matches(event)) {
-        told.removeIf(
+        reported.removeIf(
             trouble -> trouble.array().equals(event.array()) && trouble.code().equals(code(event)));
       }
       boolean first =
-          told.add(
-              new Trouble(
+          reported.add(
+              new ProblemKey(
                   event.event(),
                   event.array(),
                   event.disk().orElse(""),

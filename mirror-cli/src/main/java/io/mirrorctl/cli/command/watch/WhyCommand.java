@@ -52,7 +52,7 @@ public final class WhyCommand extends NodeSubcommand {
 
   private static Report report(Console console, List<Waiter> waiters) {
     Report.Builder report = Report.builder();
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       return report.items("waits", waiters.stream().map(WhyCommand::waiter).toList()).build();
     }
     if (waiters.isEmpty()) {

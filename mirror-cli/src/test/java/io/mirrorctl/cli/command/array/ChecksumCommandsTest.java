@@ -85,7 +85,7 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void aCheckNamesTheWrongDiskAndMendsItOnlyIfAsked() throws Exception {
+  void aCheckNamesTheWrongDiskAndRepairsItOnlyOnRequest() throws Exception {
     covered();
     spoil(a, 3, "rot");
     spoil(b, 5, "rot");
@@ -114,7 +114,7 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void whatMatchesOnNoDiskFailsEachCheckUntilARepair() throws Exception {
+  void aBlockWithoutACorrectCopyFailsEachCheckUntilARepair() throws Exception {
     covered();
     spoil(a, 1, "same");
     spoil(b, 1, "same");
@@ -243,7 +243,7 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void withoutChecksumsMendingIsAPlainCheck() throws IOException {
+  void withoutChecksumsTheMendOptionRunsAPlainCheck() throws IOException {
     rig.mirror();
     spoil(b, 1, "rot");
 
@@ -278,7 +278,7 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void checksumsThatAreNotMadeYetHoldNothingUp() throws IOException {
+  void checksumsThatAreNotComputedYetBlockNothing() throws IOException {
     rig.mirror();
     done("grow", "m", "--size", "4M", "--force");
     done("sync", "m", "--pause");
@@ -327,7 +327,7 @@ class ChecksumCommandsTest {
   }
 
   @Test
-  void aProgramMakesAnArrayWithChecksums() throws IOException {
+  void aProgramCreatesAnArrayWithChecksums() throws IOException {
     LocalMirror.create(
             NewArray.of("m", a.toString(), b.toString())
                 .withChecksums(Checksums.Verify.ALL)
@@ -346,7 +346,7 @@ class ChecksumCommandsTest {
     "grow m --checksums off --verify-reads all, contradict",
     "grow m --checksums on --size max, cannot be combined with other changes"
   })
-  void whatCannotBeMeantIsRefused(String line, String why) {
+  void invalidOptionsAreRefused(String line, String why) {
     Object[] words = line.replace("A B", a + " " + b).split(" ");
 
     assertThat(ended(2, Cli.run(words)).err()).contains(why);

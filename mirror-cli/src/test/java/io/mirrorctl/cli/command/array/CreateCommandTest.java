@@ -49,7 +49,7 @@ class CreateCommandTest {
     assertThat(run.out()).startsWith("created array vol0\n").contains(first.toString());
     JsonNode member = Cli.run("examine", "--json", second).json();
     assertThat(member.get("set_name").asString())
-        .isEqualTo(SetName.inSuperblock(HostName.ours(), "vol0"));
+        .isEqualTo(SetName.inSuperblock(HostName.local(), "vol0"));
     assertThat(member.get("feature_map").asInt()).isEqualTo(1);
     assertThat(member.get("role").asString()).isEqualTo("Active device 1");
     assertThat(member.get("state").asString()).isEqualTo("active");
@@ -156,7 +156,7 @@ class CreateCommandTest {
   }
 
   @Test
-  void allMembersTellTheSameTimeOfCreation() {
+  void allMembersRecordTheSameCreationTime() {
     Cli.run("create", "vol0", first, second);
 
     JsonNode members = Cli.run("examine", "--json", first, second).json();
@@ -165,7 +165,7 @@ class CreateCommandTest {
   }
 
   @Test
-  void oneMemberIsEnoughAndSaysWhatItIsWorth() {
+  void oneMemberIsAcceptedWithAWarning() {
     var run = Cli.run("create", "vol0", first);
 
     assertThat(run.code()).isZero();
@@ -255,7 +255,7 @@ class CreateCommandTest {
   }
 
   @Test
-  void moreThanEightMembersAreAWrongCommandLine() throws IOException {
+  void moreThanEightMembersAreAUsageError() throws IOException {
     var words = new ArrayList<Object>(List.of("create", "vol0"));
     for (int i = 0; i < 9; i++) {
       words.add(MemberImages.sparse(directory.resolve("member" + i), BYTES));
@@ -291,7 +291,7 @@ class CreateCommandTest {
         "ü",
         "x123456789012345678901234567890x"
       })
-  void badNamesAreAWrongCommandLine(String name) {
+  void invalidNamesAreAUsageError(String name) {
     var run = Cli.run("create", "--", name, first, second);
 
     assertThat(run.code()).isEqualTo(2);
@@ -319,7 +319,7 @@ class CreateCommandTest {
     "--bitmap=maybe, expected one of",
     "--write-mostly=/dev/null, name one of the members",
   })
-  void contradictionsAreAWrongCommandLine(String options, String why) throws IOException {
+  void contradictoryOptionsAreAUsageError(String options, String why) throws IOException {
     var arguments = new ArrayList<Object>(List.of("create", "vol0", first, second));
     arguments.addAll(WORDS.splitToList(options));
 
@@ -331,7 +331,7 @@ class CreateCommandTest {
   }
 
   @Test
-  void whatCannotBeDoneFails() {
+  void anImpossibleRequestFails() {
     var run = Cli.run("create", "vol0", first, second, "--size=1T");
 
     assertThat(run.code()).isEqualTo(1);

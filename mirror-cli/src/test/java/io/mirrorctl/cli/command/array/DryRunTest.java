@@ -81,7 +81,7 @@ class DryRunTest {
   }
 
   @Test
-  void whatWouldBeRefusedIsRefused() throws IOException {
+  void aDryRunIsRefusedLikeTheRealCommand() throws IOException {
     Path small = rig.file("small", 1 << 20);
     Path used = rig.file("used", NodeRig.DISK_BYTES);
     assertThat(Cli.run("create", "other", used).code()).isZero();
@@ -114,7 +114,7 @@ class DryRunTest {
   }
 
   @Test
-  void removingReplacingAndGrowingAreSaid() throws IOException {
+  void removingReplacingAndGrowingAreDescribed() throws IOException {
     Path next = rig.file("next", NodeRig.DISK_BYTES);
 
     assertThat(would("replace", "m", disks.get(0), "--with", next))
@@ -149,7 +149,7 @@ class DryRunTest {
   }
 
   @Test
-  void aSuperblockThatWouldGoStays() throws IOException {
+  void aDryRunDoesNotEraseASuperblock() throws IOException {
     Path other = rig.file("other", NodeRig.DISK_BYTES);
     assertThat(Cli.run("create", "x", other).code()).isZero();
     Map<String, Object> before = everything();

@@ -18,7 +18,7 @@ class RepairCommandTest {
   }
 
   @Test
-  void aDiskIsNotTakenForRightWhereTheListOfDifferencesIsCutOff() {
+  void aDiskIsNotAssumedCorrectWhenTheMismatchListIsTruncated() {
     int most = ScrubReport.MOST_RANGES;
 
     assertThatCode(() -> RepairCommand.refuseIfWrong("m", "a", wrongOnB(most - 1)))

@@ -155,7 +155,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void readingAndWritingAsksNothingOfZooKeeper() throws IOException, InterruptedException {
+  void readsAndWritesSendNoRequestsToZooKeeper() throws IOException, InterruptedException {
     assembleOnBoth();
     write(one, 1);
     write(two, 2);
@@ -212,7 +212,7 @@ class ClusterCommandsTest {
 
   @Tag("slow")
   @Test
-  void anEjectedNodeTellsItsClientsAndComesBackAsANewIncarnation() throws Exception {
+  void anEjectedNodeNotifiesItsClientsAndRejoinsAsANewIncarnation() throws Exception {
     assembleOnBoth();
     write(two, 3);
     long before = members(one).get("nodes").get(1).get("incarnation").asLong();
@@ -307,7 +307,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void aStoppedArrayGivesItsSlotUpAndTheOtherNodeGoesOn() throws IOException {
+  void aStoppedArrayReleasesItsSlotAndTheOtherNodeContinues() throws IOException {
     assembleOnBoth();
     write(one, 4);
 
@@ -321,7 +321,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void whatNeedsAnArrayAloneFollowsTheStopOnTheOtherNodeAtOnce() {
+  void anExclusiveOperationSucceedsImmediatelyAfterTheStopOnTheOtherNode() {
     assembleOnBoth();
     assertThat(one.run("grow", "m", "--logical-block-size", "4096").err())
         .contains("no other node has it in use", "n2; stop it there first");
@@ -330,7 +330,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void whoLeavesKeepsOnlyTheArraysThatAreItsOwn() throws IOException {
+  void aNodeThatLeavesKeepsOnlyItsUnsharedArrays() throws IOException {
     assembleOnBoth();
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
     two.done("assemble", "own", own.get(0), own.get(1));
@@ -345,7 +345,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void whatAHostHasAttachedIsNotChangedSoThatItCannotGoOn() throws IOException {
+  void aChangeThatWouldBreakAnAttachmentIsRefused() throws IOException {
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
     one.done("assemble", "own", own.get(0), own.get(1));
     var host = new AttachLock.Client(new UUID(1, 1), "h1");
@@ -366,7 +366,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void whoLeavesStillWaitsForTheDisksOfAnArrayThatIsItsOwn() throws IOException {
+  void aNodeThatLeavesStillWaitsForTheDisksOfAnUnsharedArray() throws IOException {
     List<Path> own = members(BitmapKind.INTERNAL, "x", "y");
     two.done("assemble", "own", own.get(0), own.get(1));
     Path away = Files.move(own.get(1), own.get(1).resolveSibling("away"));
@@ -379,7 +379,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void whoseMachineGoesDownIsListedAsStoppingUntilItsProcessEnds() throws IOException {
+  void aNodeWhoseHostShutsDownIsListedAsStoppingUntilItExits() throws IOException {
     assembleOnBoth();
     write(two, 7);
 
@@ -395,7 +395,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void theQuorumHasTheOwnerThatIsChosenUntilThatOneGivesItUp() {
+  void theChosenQuorumOwnerRemainsUntilItResigns() {
     JsonNode before = members(one);
     assertThat(before.get("stage").asString()).isEqualTo("STABLE");
     assertThat(before.get("cause").asString()).isEqualTo("node n2 joins");
@@ -418,7 +418,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void aNameIsThatOfOneNodeAndHasItsNumberForEver() throws IOException, InterruptedException {
+  void aNodeNameIsUniqueAndKeepsItsNumberPermanently() throws IOException, InterruptedException {
     assertThatThrownBy(() -> CommandRig.start(zookeeper, directory, "n1", "elsewhere"))
         .isInstanceOf(IOException.class)
         .hasMessageContaining("n1")
@@ -434,7 +434,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void aNodeThatAsksAnotherZooKeeperIsRefusedWhileTheArrayIsInUse() throws Exception {
+  void aNodeThatUsesAnotherZooKeeperIsRefusedWhileTheArrayIsInUse() throws Exception {
     one.done("assemble", "m", disks.get(0), disks.get(1));
     assertThat(Cli.run("examine", disks.get(0)).out())
         .contains("Claim of Slot 0 : held by node n1 of cluster c");
@@ -452,7 +452,7 @@ class ClusterCommandsTest {
   }
 
   @Test
-  void whatMakesNoSenseForASharedArrayIsRefused() throws IOException {
+  void operationsThatDoNotApplyToASharedArrayAreRefused() throws IOException {
     assembleOnBoth();
 
     two.done("stop", "m");

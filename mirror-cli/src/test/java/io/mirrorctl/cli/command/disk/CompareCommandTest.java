@@ -91,7 +91,7 @@ class CompareCommandTest {
   }
 
   @Test
-  void peopleReadWhereAndWho() throws IOException {
+  void theTextOutputShowsTheRangesAndDisks() throws IOException {
     MemberImages.fill(third, DATA + 1024, 1024, 1);
 
     assertThat(Cli.run("compare", first, second, third).out())
@@ -137,7 +137,7 @@ class CompareCommandTest {
     JsonNode json = Cli.run("compare", "--json", first, second).json();
 
     assertThat(json.get("rangeCount").asInt()).isEqualTo(22 << 10);
-    assertThat(json.get("ranges").size()).isEqualTo(Comparison.MOST_RANGES);
+    assertThat(json.get("ranges").size()).isEqualTo(DiskComparison.MAX_RANGES);
   }
 
   @Test
@@ -175,7 +175,7 @@ class CompareCommandTest {
   }
 
   @Test
-  void aTestTellsDifferencesFromTrouble() throws IOException {
+  void aTestDistinguishesMismatchesFromFailures() throws IOException {
     Path nowhere = directory.resolve("nowhere");
     assertThat(Cli.run("compare", "--test", first, second).code()).isZero();
     MemberImages.fill(second, DATA, 1, 1);
@@ -265,7 +265,7 @@ class CompareCommandTest {
   }
 
   @Test
-  void aBadBlockLogThatIsDamagedIsTold() throws IOException {
+  void aDamagedBadBlockLogIsReported() throws IOException {
     MemberImages.badBlocks(third, 1L << 40, 8);
 
     var run = Cli.run("compare", first, third);
@@ -276,7 +276,7 @@ class CompareCommandTest {
   }
 
   @Test
-  void oneDiskIsAWrongCommandLine() {
+  void oneDiskIsAUsageError() {
     assertThat(Cli.run("compare", first).code()).isEqualTo(2);
   }
 }

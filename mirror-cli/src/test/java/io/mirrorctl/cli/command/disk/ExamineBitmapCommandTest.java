@@ -64,7 +64,7 @@ class ExamineBitmapCommandTest {
   }
 
   @Test
-  void peopleReadWhatMdadmTellsThem() throws IOException {
+  void theTextOutputMatchesMdadm() throws IOException {
     Path file = MemberImages.ofKernel(directory.resolve("a"), "F5-clustered-spare", 0);
 
     assertThat(Cli.run("examine-bitmap", file).out().lines().map(String::strip))

@@ -156,7 +156,7 @@ class ExamineCommandTest {
   }
 
   @Test
-  void theChecksumIsThatOfAllBytesAlsoOfUnknownOnes() throws IOException {
+  void theChecksumCoversAllBytesIncludingUnknownOnes() throws IOException {
     Path file = MemberImages.ofKernel(directory.resolve("a"), "F2-clustered-chunk64k", 0);
     MemberImages.changeSuperblock(file, 0x0C, 7); // pad0, which no known version uses
 
@@ -203,7 +203,7 @@ class ExamineCommandTest {
   }
 
   @Test
-  void noDiskIsAWrongCommandLine() {
+  void omittingTheDiskIsAUsageError() {
     var run = Cli.run("examine");
 
     assertThat(run.code()).isEqualTo(2);

@@ -25,7 +25,7 @@ class ZeroSuperblockCommandTest {
   }
 
   @Test
-  void theSuperblockGoesAndNothingElse() throws IOException {
+  void onlyTheSuperblockIsErased() throws IOException {
     MemberImages.fill(first, 0, 4096, 'x');
     byte[] behind = MemberImages.read(first, 8192, 1 << 20);
 
@@ -45,7 +45,7 @@ class ZeroSuperblockCommandTest {
   }
 
   @Test
-  void aDamagedSuperblockGoesToo() throws IOException {
+  void aDamagedSuperblockIsErasedToo() throws IOException {
     MemberImages.damageSuperblock(first, 0xC8, 99);
 
     assertThat(
@@ -66,7 +66,7 @@ class ZeroSuperblockCommandTest {
   }
 
   @Test
-  void ifOneDiskHasNoneNoneIsChanged() throws IOException {
+  void noDiskIsChangedIfOneHasNoSuperblock() throws IOException {
     Path empty = MemberImages.sparse(directory.resolve("c"), 8 << 20);
 
     var run = Cli.run("zero-superblock", first, empty);
@@ -78,7 +78,7 @@ class ZeroSuperblockCommandTest {
   }
 
   @Test
-  void forceOverwritesThePlaceWhateverIsThere() throws IOException {
+  void forceOverwritesTheSuperblockAreaWhateverItContains() throws IOException {
     Path other = MemberImages.sparse(directory.resolve("c"), 1 << 20);
     MemberImages.fill(other, 0, 16384, 'x');
 

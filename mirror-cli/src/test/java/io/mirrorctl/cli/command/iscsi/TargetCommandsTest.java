@@ -7,7 +7,7 @@ import static org.awaitility.Awaitility.await;
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.Mirrorctl;
 import io.mirrorctl.cli.command.NodeRig;
-import io.mirrorctl.cli.command.config.NodeFile;
+import io.mirrorctl.cli.command.config.NodeConfigFile;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.env.Env;
@@ -63,7 +63,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void nothingIsOfferedAndNobodyMayLogInUntilSomebodySaysSo() throws Exception {
+  void noLunIsExportedAndNoLoginIsAllowedByDefault() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
       assertThat(done(node.run("target", "list"))).contains("no targets");
@@ -125,7 +125,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void lunsGetTheLowestFreeNumberAndEachArrayIsOneOnce() throws Exception {
+  void lunsGetTheLowestFreeNumberAndAnArrayIsMappedOnlyOnce() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
       List<Path> more = node.members(BitmapKind.INTERNAL, "c", "d");
@@ -142,7 +142,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void atomicWritesTakeTheEndOfAnArrayFromWhatIsThereOnlyByForce() throws Exception {
+  void atomicWritesOverwriteDataAtTheEndOfAnArrayOnlyByForce() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
       done(node.run("target", "create", DISKS));
@@ -210,7 +210,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void nbdClientsOnlyReadWhatIsALun() throws Exception {
+  void aLunIsReadOnlyForNbdClients() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       node.mirror();
       done(node.run("target", "create", DISKS));
@@ -240,7 +240,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void whatCannotBeMeantIsRefusedWithWhatToType() throws Exception {
+  void anInvalidCommandIsRefusedWithACorrection() throws Exception {
     Path open = secret("open", "a long enough secret");
     Files.setPosixFilePermissions(open, PosixFilePermissions.fromString("rw-r--r--"));
     Path good = secret("good", "a long enough secret");
@@ -286,7 +286,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void whoIsLetInWithAllOthersCannotBeKeptOutAlone() throws Exception {
+  void anInitiatorAllowedByTheWildcardCannotBeDeniedIndividually() throws Exception {
     try (NodeRig node = NodeRig.start(directory)) {
       done(node.run("target", "create", DISKS));
       done(node.run("target", "allow", DISKS, "any"));
@@ -304,7 +304,7 @@ class TargetCommandsTest {
   }
 
   @Test
-  void aNodeOpensNoPortalThatNobodyCouldMean() {
+  void aNodeRefusesAnInvalidPortal() {
     for (String address : List.of("", " ", "unix:/tmp/x", "10.0.0.7:x", "10.0.0.7:99999")) {
       assertRefused(
           Cli.run("node", "--name", "n1", "--iscsi", address), ExitCode.USAGE, "--iscsi takes");
@@ -368,7 +368,7 @@ class TargetCommandsTest {
             Optional.of(new Proof("007", chap.toString())),
             Optional.of(new Proof("null", mutual.toString())));
     var command = Mirrorctl.commandLineFor("node").getSubcommands().get("node").getCommandSpec();
-    assertThat(NodeFile.read(file, command).targets())
+    assertThat(NodeConfigFile.read(file, command).targets())
         .containsExactly(
             new WantedTarget(DISKS, List.of(lun), List.of(host)),
             new WantedTarget(DISKS + "2", List.of(), List.of()));

@@ -36,7 +36,7 @@ class AssembleOptionTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"m", "m=", "=a", "m=a\\", "m=a\\b", "m=\\=b"})
-  void whatIsNoSuchListIsRefusedWithWhatWasTyped(String text) {
+  void anInvalidListIsRefusedAndQuoted(String text) {
     assertThatIllegalArgumentException()
         .isThrownBy(() -> parse(text))
         .withMessageStartingWith("--assemble takes ")

@@ -38,7 +38,7 @@ class ClusterOptionsTest {
           --cluster c --embedded-zookeeper d --zookeeper-user f        | neither users nor TLS
           --cluster c --embedded-zookeeper d --zookeeper-listen h      | takes HOST:PORT
           """)
-  void whatCannotBeMeantIsAUsageErrorThatSaysWhy(String options, String why) {
+  void invalidOptionsAreAUsageErrorWithAReason(String options, String why) {
     List<String> arguments = new ArrayList<>(List.of("node", "--name", "n"));
     arguments.addAll(Arrays.asList(options.strip().split(" +")));
 

@@ -13,7 +13,7 @@ class ServeDiskCommandTest {
 
   /** The kernel may give a disk another name at each boot. */
   @Test
-  void theStateOfADeviceGoesByThePathThatWasTyped() throws IOException {
+  void theStateOfADeviceIsKeyedByTheGivenPath() throws IOException {
     Path fences = Files.createDirectory(directory.resolve("fences"));
     Path typed = Files.createSymbolicLink(directory.resolve("wwn-1"), Path.of("/dev/null"));
     Path state = ServeDiskCommand.stateOf(typed, fences);
@@ -27,7 +27,7 @@ class ServeDiskCommandTest {
   }
 
   @Test
-  void theStateOfAFileLiesBesideIt() throws IOException {
+  void theStateOfAFileIsStoredNextToIt() throws IOException {
     Path disk = Files.createFile(directory.resolve("disk")).toRealPath();
     assertThat(ServeDiskCommand.stateOf(disk)).isEqualTo(disk.resolveSibling("disk.fences"));
   }

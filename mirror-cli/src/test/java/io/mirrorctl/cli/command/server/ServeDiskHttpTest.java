@@ -70,7 +70,7 @@ class ServeDiskHttpTest {
   }
 
   @Test
-  void anEmptyAddressIsNone() {
+  void anEmptyAddressDisablesHttp() {
     // This is how the variable of a container image is switched off.
     var run = Cli.run("serve-disk", directory.resolve("gone"), "--nbd=127.0.0.1:0", "--http=");
 

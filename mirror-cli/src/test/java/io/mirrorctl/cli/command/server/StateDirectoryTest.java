@@ -24,7 +24,7 @@ class StateDirectoryTest {
 
   @ParameterizedTest
   @ValueSource(strings = {"nodes", "targets", "fences"})
-  void aContainerGoesOnWithTheStateOfAnEarlierImage(String kept, @TempDir Path volume)
+  void aContainerContinuesWithTheStateOfAnEarlierImage(String kept, @TempDir Path volume)
       throws IOException {
     Files.createDirectory(volume.resolve("lost+found"));
     assertThat(StateDirectory.inUse(volume)).isEqualTo(volume);
@@ -36,7 +36,7 @@ class StateDirectoryTest {
   }
 
   @Test
-  void aUserWithoutAHomeGoesOnWithWhatAnEarlierReleaseKept(@TempDir Path directory)
+  void aUserWithoutAHomeContinuesWithTheStateOfAnEarlierRelease(@TempDir Path directory)
       throws Exception {
     Path home = Path.of("").toAbsolutePath().relativize(directory.resolve("?"));
     Files.createDirectories(home.resolve(".local/state/mirrorctl/fences"));

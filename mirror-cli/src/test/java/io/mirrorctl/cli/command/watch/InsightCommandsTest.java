@@ -59,7 +59,7 @@ class InsightCommandsTest {
   }
 
   @Test
-  void locksShowsWhoHasTheSlotsOfTheArray() throws IOException {
+  void locksShowsTheHoldersOfTheSlots() throws IOException {
     JsonNode array = one.done("locks", "m", "--json").json().get("arrays").get(0);
 
     assertThat(array.get("name").asString()).isEqualTo("m");
@@ -88,7 +88,7 @@ class InsightCommandsTest {
   }
 
   @Test
-  void whatAnotherNodeDoesWithTheDisksIsShownAndWaitedFor() throws Exception {
+  void diskActivityOfAnotherNodeIsShownAndWaitedFor() throws Exception {
     one.done("sync", "m", "--min", "1K", "--max", "1K");
     CompletableFuture<Cli.Run> check = CompletableFuture.supplyAsync(() -> one.run("check", "m"));
 
@@ -154,7 +154,7 @@ class InsightCommandsTest {
   }
 
   @Test
-  void metricsSayHowArraysAndClusterAreAndAreThoseOfTheDocumentation() throws Exception {
+  void metricsReportTheArraysAndTheClusterAndMatchTheDocumentation() throws Exception {
     List<Path> own = CommandRig.disks(directory, BitmapKind.INTERNAL, "x", "y");
     one.done("assemble", "own", own.get(0), own.get(1));
     one.done("fail", "own", own.get(1));
@@ -177,7 +177,7 @@ class InsightCommandsTest {
 
   @Tag("slow")
   @Test
-  void aNodeThatDiedCountsAsDownUntilItIsGivenUp() throws Exception {
+  void aNodeThatDiedCountsAsDownUntilItIsRemoved() throws Exception {
     String name = two.node().name();
     String up = "mirrorctl_cluster_node_up{cluster=\"c\",node=\"%s\"}".formatted(name);
     assertThat(Http.value(metrics(one), up)).isOne();

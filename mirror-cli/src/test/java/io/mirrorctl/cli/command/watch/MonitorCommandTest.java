@@ -76,7 +76,7 @@ class MonitorCommandTest {
    * Returns the reported events in the form {@code m array-degraded}, with an asterisk appended for
    * a state.
    */
-  private List<String> told() {
+  private List<String> reported() {
     return events().stream()
         .map(event ->
             "%s %s%s"
@@ -88,11 +88,11 @@ class MonitorCommandTest {
   }
 
   private void await(String event) {
-    Awaitility.await().until(() -> told().contains(event));
+    Awaitility.await().until(() -> reported().contains(event));
   }
 
   @Test
-  void itBeginsWithWhatIsWrongAlready() throws IOException {
+  void theMonitorFirstReportsExistingProblems() throws IOException {
     List<Path> disks = rig.mirror();
     done("fail", "m", disks.get(1));
     Path mail = Files.createFile(directory.resolve("mail"));
@@ -101,7 +101,7 @@ class MonitorCommandTest {
         "--exec", "echo $MIRRORCTL_EVENT $MIRRORCTL_STATE $MIRRORCTL_DISK >> %s;:".formatted(mail));
 
     await("m member-failed*");
-    assertThat(told()).containsExactly("m array-degraded*", "m member-failed*");
+    assertThat(reported()).containsExactly("m array-degraded*", "m member-failed*");
     assertThat(events().getFirst().get("message").asString())
         .contains("m has 1 of 2 copies", "mirrorctl re-add m " + disks.get(1));
     assertThat(events().getLast().get("disk").asString()).isEqualTo(disks.get(1).toString());
@@ -112,7 +112,7 @@ class MonitorCommandTest {
   }
 
   @Test
-  void anArrayThatIsStartedDegradedIsToldAsSuch() throws IOException {
+  void anArrayThatIsStartedDegradedIsReportedAsDegraded() throws IOException {
     List<Path> disks = rig.mirror();
     done("stop", "m");
     monitor();
@@ -120,7 +120,7 @@ class MonitorCommandTest {
         .until(() -> {
           done("assemble", "m", disks.get(0), "--run");
           done("stop", "m");
-          return told().contains("m array-assembled"); // The monitor is now listening.
+          return reported().contains("m array-assembled"); // The monitor is now listening.
         });
 
     done("assemble", "m", disks.get(0), "--run");
@@ -129,7 +129,7 @@ class MonitorCommandTest {
   }
 
   @Test
-  void aNodeThatIsBackDoesNotRepeatWhatWasTold() throws IOException, InterruptedException {
+  void aRestartedNodeDoesNotRepeatReportedProblems() throws IOException, InterruptedException {
     List<Path> disks = rig.mirror();
     Path spare = rig.members(BitmapKind.INTERNAL, "x", "y").getFirst();
     done("fail", "m", disks.get(1));
@@ -142,7 +142,7 @@ class MonitorCommandTest {
       done("assemble", "m", disks.get(0), "--run");
       done("assemble", "x", spare, "--run");
       await("x array-degraded*");
-      assertThat(told().stream().filter("m array-degraded*"::equals)).hasSize(1);
+      assertThat(reported().stream().filter("m array-degraded*"::equals)).hasSize(1);
       assertThat(code).hasValue(-1);
     } finally {
       again.close();
@@ -150,7 +150,7 @@ class MonitorCommandTest {
   }
 
   @Test
-  void onlyWhatMattersIsToldIfThatIsWanted() throws IOException {
+  void onlyImportantEventsAreReportedOnRequest() throws IOException {
     List<Path> disks = rig.mirror();
     Path mail = Files.createFile(directory.resolve("mail"));
     monitor(
@@ -159,7 +159,7 @@ class MonitorCommandTest {
         .until(() -> {
           rig.run("fail", "m", disks.get(1));
           rig.run("re-add", "m", disks.get(1), "--wait");
-          return told().contains("m member-failed"); // The monitor is now listening.
+          return reported().contains("m member-failed"); // The monitor is now listening.
         });
 
     assertThat(events())
@@ -170,7 +170,7 @@ class MonitorCommandTest {
   }
 
   @Test
-  void anEventThatDoesNotExistIsAMistake() {
+  void anUnknownEventIsAnError() {
     Cli.Run run = rig.run("monitor", "--event", "member-in-sync,member-faild");
 
     assertThat(run.code()).isEqualTo(2);
@@ -178,8 +178,8 @@ class MonitorCommandTest {
   }
 
   @Test
-  void anArrayThatWasWellMeanwhileIsToldAnew() {
-    var told = new MonitorCommand.ToldTroubles();
+  void anArrayThatWasHealthyInBetweenIsReportedAgain() {
+    var told = new MonitorCommand.ReportedProblems();
 
     assertThat(told.isNew(event("array-degraded", true))).isTrue();
     assertThat(told.isNew(event("array-degraded", true))).isFalse();

@@ -43,7 +43,7 @@ class WhyCommandTest {
   }
 
   @Test
-  void aCopyThatWasPausedSaysWhatLetsItGoOn() throws IOException {
+  void aPausedCopyExplainsHowToResumeIt() throws IOException {
     List<Path> disks = rig.mirror();
     rig.run("fail", "m", disks.get(1));
     rig.run("remove", "m", disks.get(1));

@@ -41,7 +41,7 @@ public abstract class GroupCommand implements Callable<Integer> {
   }
 
   /** Passes a group's socket option on to its subcommand. */
-  public static void handDown(ParseResult all) {
+  public static void propagateSocket(ParseResult all) {
     for (ParseResult group = all; group.hasSubcommand(); group = group.subcommand()) {
       ParseResult command = group.subcommand();
       if (group.hasMatchedOption(NAME)) {

@@ -24,7 +24,7 @@ public final class HealthReport {
   /** Returns the report, which has no human-readable lines if nothing is wrong. */
   public static Report of(Health health, Console console) {
     Report.Builder report = Report.builder();
-    if (!console.isForPeople()) {
+    if (!console.isHumanReadable()) {
       return report
           .data("health", health.status())
           .items("problems", health.problems().stream().map(HealthReport::data).toList())

@@ -28,7 +28,9 @@ public abstract class NodeSubcommand extends Subcommand {
   @Override
   protected final NodeClient node() {
     return new NodeClient(
-        socket.map(path -> path.toAbsolutePath().normalize()).orElseGet(ControlSocket::ofNode));
+        socket
+            .map(path -> path.toAbsolutePath().normalize())
+            .orElseGet(ControlSocket::defaultClientPath));
   }
 
   /** Sends a request to the node and, if the response is slow, shows the user why. */
@@ -75,7 +77,7 @@ public abstract class NodeSubcommand extends Subcommand {
   }
 
   /** Performs a dry run: prints what the changes would do, or fails as they would. */
-  protected final ExitCode tryOnly(Console console, NodeRequest<?>... requests)
+  protected final ExitCode runDry(Console console, NodeRequest<?>... requests)
       throws IOException, InterruptedException {
     List<String> effects = new ArrayList<>();
     for (NodeRequest<?> request : requests) {

@@ -57,7 +57,7 @@ public abstract class Subcommand implements Callable<Integer> {
 
   /** Returns the local node. Commands that have the option {@code --socket} override this. */
   protected NodeClient node() {
-    return new NodeClient(ControlSocket.ofNode());
+    return new NodeClient(ControlSocket.defaultClientPath());
   }
 
   final DiskAliases aliases() {

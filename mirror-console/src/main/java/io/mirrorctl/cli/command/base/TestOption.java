@@ -2,8 +2,8 @@ package io.mirrorctl.cli.command.base;
 
 import io.mirrorctl.cli.output.Console;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import java.io.IOException;
 import picocli.CommandLine.Option;
 
@@ -21,8 +21,8 @@ public final class TestOption {
 
   /** The check that a command performs. */
   @FunctionalInterface
-  public interface Look {
-    ExitCode look(Console console) throws IOException, InterruptedException;
+  public interface Check {
+    ExitCode check(Console console) throws IOException, InterruptedException;
   }
 
   /** Returns whether the exit status must distinguish a problem from a failure to check. */
@@ -31,11 +31,11 @@ public final class TestOption {
   }
 
   /** Runs the check. If the option is given, a failure to check gets its own exit status. */
-  public ExitCode run(Look look, Console console) throws IOException, InterruptedException {
+  public ExitCode run(Check look, Console console) throws IOException, InterruptedException {
     try {
-      return look.look(console);
+      return look.check(console);
     } catch (IOException e) {
-      Failure failure = Failure.of(e);
+      CommandFailure failure = CommandFailure.of(e);
       if (!given || failure.code() != ExitCode.FAILED) {
         throw e;
       }

@@ -38,13 +38,13 @@ public final class WaitingNotes implements AutoCloseable {
    */
   public static WaitingNotes with(Console console, NodeClient node) {
     var patience = new WaitingNotes(console, node);
-    if (console.terminal() && console.isForPeople()) {
-      Thread.ofPlatform().daemon().start(patience::tell);
+    if (console.terminal() && console.isHumanReadable()) {
+      Thread.ofPlatform().daemon().start(patience::printNotes);
     }
     return patience;
   }
 
-  private void tell() {
+  private void printNotes() {
     Set<String> told = new HashSet<>();
     try {
       while (!answered.await(SECONDS, TimeUnit.SECONDS)) {

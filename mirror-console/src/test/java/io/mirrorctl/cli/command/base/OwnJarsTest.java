@@ -48,14 +48,14 @@ class OwnJarsTest {
   void aClassIsFoundThoughItsFileWasRemoved() throws Exception {
     try (var classes =
         new URLClassLoader(new URL[] {program}, ClassLoader.getPlatformClassLoader())) {
-      Serving.openJars(classes);
+      ServerLifecycle.openJars(classes);
       Files.delete(library);
       assertThat(classes.loadClass(LATE).getClassLoader()).isEqualTo(classes);
     }
   }
 
   @Test
-  void whatWasNotOpenedIsLost() throws Exception {
+  void aClassInAJarThatWasNotOpenedIsLost() throws Exception {
     try (var classes =
         new URLClassLoader(new URL[] {program}, ClassLoader.getPlatformClassLoader())) {
       Files.delete(library);

@@ -88,7 +88,7 @@ class WaitingNotesTest {
   }
 
   @Test
-  void whoWaitsAtATerminalIsToldWhatForAndWhatToDo() throws IOException, InterruptedException {
+  void aTerminalShowsTheReasonForAWaitAndWhatToDo() throws IOException, InterruptedException {
     var console =
         new Console(
             new PrintWriter(new StringWriter()), new PrintWriter(err), Format.TEXT, true, false);

@@ -34,7 +34,7 @@ public record ContentExtent(String kind, long sectors) {
    * @param sectorBytes the sector size that hosts see, which is the unit of an MBR
    */
   public static Optional<ContentExtent> of(BlockDevice device, int sectorBytes) throws IOException {
-    var reader = AlignedReader.pastBadSectors(device);
+    var reader = AlignedReader.ignoringBadSectors(device);
 
     Stream.Builder<ContentExtent> found = Stream.builder();
     found.add(new ContentExtent("file system or LVM volume", VolumeSize.read(reader)));

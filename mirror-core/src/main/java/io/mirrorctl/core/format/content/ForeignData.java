@@ -4,13 +4,13 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.AlignedReader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.BlankDiskScanner;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberLayout;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.PlainLook;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.SuperblockSearch;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -36,7 +36,7 @@ public final class ForeignData {
     if (array.isEmpty()) {
       return findOther(device, reader);
     }
-    Optional<String> owner = LaterOwner.find(device, MemberMetadata.read(device));
+    Optional<String> owner = DiskReuseDetector.find(device, MemberMetadata.read(device));
     return owner.isPresent() ? owner.map(other -> other + ", and was " + array.get()) : array;
   }
 
@@ -48,7 +48,7 @@ public final class ForeignData {
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
     return findArray(reader).isPresent()
-        ? LaterOwner.find(device, MemberMetadata.read(device))
+        ? DiskReuseDetector.find(device, MemberMetadata.read(device))
         : findOther(device, reader);
   }
 
@@ -58,20 +58,21 @@ public final class ForeignData {
     if (!known.isEmpty()) {
       return Optional.of(known.getFirst().what());
     }
-    if (Pools.zfsWritten(reader, FreePlaces.ofDisk(reader.deviceSectors())).isPresent()) {
-      return Optional.of(Pools.ZFS);
+    if (VolumeManagerLabels.zfsWritten(reader, UnusedRanges.ofDisk(reader.deviceSectors()))
+        .isPresent()) {
+      return Optional.of(VolumeManagerLabels.ZFS);
     }
     Optional<String> partitions = PartitionTables.find(reader);
     if (partitions.isPresent()) {
       return partitions;
     }
-    Optional<String> named = HostLook.find(reader);
+    Optional<String> named = BlkidProbe.find(reader);
     return named.isPresent() || wasMember(reader) ? named : findUnknown(device, reader);
   }
 
   private static Optional<String> findUnknown(BlockDevice device, AlignedReader reader)
       throws IOException {
-    OptionalLong place = new PlainLook(device, reader).find(bootCode(reader));
+    OptionalLong place = new BlankDiskScanner(device, reader).find(bootCode(reader));
     return place.isPresent()
         ? Optional.of("data of an unknown type, at byte " + place.getAsLong())
         : Optional.empty();
@@ -94,7 +95,7 @@ public final class ForeignData {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
     int from = bootCode(reader);
     int length = Math.toIntExact(start + SuperblockCodec.BLOCK_BYTES - from);
-    if (!PlainLook.isZero(reader.read(from, length))) {
+    if (!BlankDiskScanner.isZero(reader.read(from, length))) {
       return false; // Other data has been written there since, or was never erased.
     }
     ByteBuffer bitmap = reader.read(start + SuperblockCodec.BLOCK_BYTES, SectorRange.SECTOR_BYTES);
@@ -104,8 +105,9 @@ public final class ForeignData {
     for (long sector : MemberLayout.logsWithoutBitmap()) {
       long log = sector * SectorRange.SECTOR_BYTES;
       ByteBuffer around = reader.read(log - SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
-      if (PlainLook.isZero(around)
-          && PlainLook.isFilledWith((byte) 0xFF, reader.read(log, SuperblockCodec.BLOCK_BYTES))) {
+      if (BlankDiskScanner.isZero(around)
+          && BlankDiskScanner.isFilledWith(
+              (byte) 0xFF, reader.read(log, SuperblockCodec.BLOCK_BYTES))) {
         return true;
       }
     }
@@ -113,13 +115,14 @@ public final class ForeignData {
   }
 
   private static Optional<String> findArray(AlignedReader reader) throws IOException {
-    for (SuperblockRead read : SuperblockSearch.everywhere(reader)) {
+    for (SuperblockReadResult read : SuperblockSearch.everywhere(reader)) {
       Optional<String> array =
           switch (read) {
-            case SuperblockRead.Valid(Superblock s) -> Optional.of(describe(s));
-            case SuperblockRead.Unsupported(Superblock s, String _) -> Optional.of(describe(s));
-            case SuperblockRead.Corrupt _ -> Optional.of("a damaged md superblock");
-            case SuperblockRead.Absent _ -> Optional.empty();
+            case SuperblockReadResult.Valid(Superblock s) -> Optional.of(describe(s));
+            case SuperblockReadResult.Unsupported(Superblock s, String _) ->
+                Optional.of(describe(s));
+            case SuperblockReadResult.Corrupt _ -> Optional.of("a damaged md superblock");
+            case SuperblockReadResult.Absent _ -> Optional.empty();
           };
       if (array.isPresent()) {
         return array;

@@ -13,7 +13,7 @@ final class MbrPartitions {
   private static final ImmutableSet<Integer> EXTENDED = ImmutableSet.of(0x05, 0x0F, 0x85);
   private static final int START = 8;
   private static final int LENGTH = 12;
-  private static final int MOST_LOGICAL = 64;
+  private static final int MAX_LOGICAL_PARTITIONS = 64;
 
   private final AlignedReader reader;
   private final int blockSectors;
@@ -56,7 +56,7 @@ final class MbrPartitions {
    */
   private void addLogical(long extended) throws IOException {
     long at = extended;
-    for (int i = 0; i < MOST_LOGICAL && at > 0 && at < reader.deviceSectors(); i++) {
+    for (int i = 0; i < MAX_LOGICAL_PARTITIONS && at > 0 && at < reader.deviceSectors(); i++) {
       ByteBuffer table = PartitionTables.sector(reader, at);
       if (!PartitionTables.isMbr(table)) {
         return;

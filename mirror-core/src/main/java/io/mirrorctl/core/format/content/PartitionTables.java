@@ -28,8 +28,8 @@ final class PartitionTables {
   private static final long GPT = 0x5452415020494645L; // "EFI PART"
   static final ImmutableList<Integer> LOGICAL_BLOCKS = ImmutableList.of(512, 4096);
   private static final int GPT_HEADER_CRC = 16;
-  private static final int GPT_LEAST_HEADER = 92;
-  private static final int MOST_ENTRIES_BYTES = 1 << 16;
+  private static final int GPT_MIN_HEADER_BYTES = 92;
+  private static final int MAX_ENTRIES_BYTES = 1 << 16;
 
   private PartitionTables() {}
 
@@ -51,11 +51,11 @@ final class PartitionTables {
    */
   static Optional<String> findBesideSuperblock(AlignedReader reader, Superblock member)
       throws IOException {
-    if (isWholeGpt(reader)) {
+    if (isIntactGpt(reader)) {
       return Optional.of(GPT_NAME);
     }
     return hasPartition(mbr(reader), type -> type != PROTECTIVE)
-            && !new TableAge(member, Env.system().wallClock().instant()).isHistory(reader)
+            && !new MbrAgeCheck(member, Env.system().wallClock().instant()).predatesArray(reader)
         ? Optional.of(MBR_NAME)
         : Optional.empty();
   }
@@ -72,7 +72,7 @@ final class PartitionTables {
       throws IOException {
     return partitions(reader).isEmpty()
         ? ImmutableList.of()
-        : new TableAge(member, Env.system().wallClock().instant()).unnamed(reader);
+        : new MbrAgeCheck(member, Env.system().wallClock().instant()).unnamed(reader);
   }
 
   static boolean isGpt(AlignedReader reader, long offset) throws IOException {
@@ -126,7 +126,7 @@ final class PartitionTables {
   }
 
   /** Returns whether the header and entries of the primary GPT match their checksums. */
-  private static boolean isWholeGpt(AlignedReader reader) throws IOException {
+  private static boolean isIntactGpt(AlignedReader reader) throws IOException {
     if (!isGpt(reader, SectorRange.SECTOR_BYTES)) {
       return false;
     }
@@ -136,12 +136,12 @@ final class PartitionTables {
     long size =
         Integer.toUnsignedLong(header.getInt(80)) * Integer.toUnsignedLong(header.getInt(84));
     int entriesCrc = header.getInt(88);
-    if (length < GPT_LEAST_HEADER
+    if (length < GPT_MIN_HEADER_BYTES
         || length > SectorRange.SECTOR_BYTES
         || entries < 2
         || entries > reader.deviceSectors()
         || size <= 0
-        || size > MOST_ENTRIES_BYTES) {
+        || size > MAX_ENTRIES_BYTES) {
       return false;
     }
     byte[] checked = new byte[length];

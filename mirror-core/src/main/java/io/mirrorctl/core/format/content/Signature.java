@@ -105,7 +105,7 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
     var found = ImmutableList.<Signature>builder();
     var window = new Window(reader);
     for (Signature signature : ALL) {
-      long place = signature.place(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
+      long place = signature.offsetOn(reader.deviceSectors() * SectorRange.SECTOR_BYTES);
       int length = signature.bytes().length();
       if (place >= 0
           && counts.test(SectorRange.coveringBytes(place, length))
@@ -120,7 +120,7 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
    * Returns the signature's offset on a device of the given size. The result is negative if the
    * device is too small.
    */
-  private long place(long deviceBytes) {
+  private long offsetOn(long deviceBytes) {
     return offset < 0 ? deviceBytes + offset : offset;
   }
 

@@ -2,9 +2,9 @@
  * Detects other content on a disk, so that no command overwrites that content by accident.
  *
  * <p>{@link ForeignData} searches for file systems, partition tables, storage pools and other
- * arrays. {@link LaterOwner} determines whether such content is newer than the disk's md
+ * arrays. {@link DiskReuseDetector} determines whether such content is newer than the disk's md
  * superblock. {@link ContentExtent} reads how much of a device its content uses, and {@link
- * UnnamedData} examines partitions whose data has no known signature.
+ * UnrecognizedPartitionData} examines partitions whose data has no known signature.
  *
  * <p>Not API: may change in any release.
  */

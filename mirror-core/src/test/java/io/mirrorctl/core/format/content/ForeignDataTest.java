@@ -73,7 +73,7 @@ class ForeignDataTest {
     "1048064, EFI PART, a GPT partition table",
     "1044480, EFI PART, a GPT partition table"
   })
-  void whatIsOnTheDiskIsNamed(long offset, String bytes, String what) throws IOException {
+  void theContentOfADiskIsIdentified(long offset, String bytes, String what) throws IOException {
     assertThat(ForeignData.find(device(head(offset, bytes)))).contains(what);
   }
 
@@ -98,7 +98,7 @@ class ForeignDataTest {
   /** The data is one byte near either end, or 2 MiB anywhere. */
   @ParameterizedTest
   @CsvSource({"0, 1", "700000, 1", "104857599, 1", "20000000, 2097152", "70000000, 2097152"})
-  void whatNobodyKnowsIsNoEmptiness(int offset, int length) throws IOException {
+  void unrecognizedDataDoesNotCountAsEmpty(int offset, int length) throws IOException {
     byte[] disk = new byte[100 << 20];
     Arrays.fill(disk, offset, offset + length, (byte) 'x');
     assertThat(ForeignData.find(new MemoryImage(disk)).orElseThrow())
@@ -155,7 +155,7 @@ class ForeignDataTest {
   }
 
   @Test
-  void aMemberIsNothingBesideArraysUnlessSomebodyHasTakenItSince() throws IOException {
+  void aMemberHasNoOtherContentUnlessItWasReusedSince() throws IOException {
     Head head =
         new Head(Math.toIntExact(Samples.DEVICE_SECTORS * 512))
             .put(Samples.internal(), Samples.internalHeader());

@@ -76,7 +76,7 @@ public final class AnnouncedDisks {
    *
    * @param name the disk's name on the node that adds it
    */
-  public record Searched(String name, String deviceUuid, long millis) {}
+  public record PendingDisk(String name, String deviceUuid, long millis) {}
 
   public AnnouncedDisks(Disks disks, DiskSearch search, EventFeed events, Env env) {
     this(disks, search, DeviceNames.HOST::all, events, env);
@@ -98,12 +98,12 @@ public final class AnnouncedDisks {
   /**
    * Returns the disks that other nodes are adding to an array and that this node has not found yet.
    */
-  public synchronized List<Searched> searched(String array) {
+  public synchronized List<PendingDisk> pendingDisks(String array) {
     dropStale();
     return waiting.stream()
         .filter(one -> one.array.equals(array))
         .map(one ->
-            new Searched(one.disk, MdUuid.format(one.device), env.millis() - one.sinceMillis))
+            new PendingDisk(one.disk, MdUuid.format(one.device), env.millis() - one.sinceMillis))
         .toList();
   }
 
@@ -151,7 +151,7 @@ public final class AnnouncedDisks {
   private Announced begin(DiskFinder.Announcement announcement) {
     var begun = new Announced(announcement, env.millis());
     waiting.add(begun);
-    events.tell(
+    events.publish(
         Events.diskAnnounced(
             events.now(), announcement.array(), announcement.disk(), announcement.device()));
     return begun;

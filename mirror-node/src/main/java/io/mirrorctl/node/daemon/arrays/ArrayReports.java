@@ -141,7 +141,7 @@ public final class ArrayReports {
   static SyncState syncElsewhere(ArrayStatus status, Copier.Work work, String node) {
     String action =
         switch (work) {
-          case COPY -> isFilling(status) ? "recovery" : "resync";
+          case COPY -> isRebuilding(status) ? "recovery" : "resync";
           case CHECK -> "check";
           case FILL -> CHECKSUMS;
         };
@@ -156,7 +156,7 @@ public final class ArrayReports {
     boolean settled = sync.isSettled();
     return sync.progress()
         .map(ArrayReports::progress)
-        .filter(state -> settled || !(makesChecksums(state) && state.paused()))
+        .filter(state -> settled || !(computesChecksums(state) && state.paused()))
         .or(() ->
             sync.isPaused() && !sync.isIdle()
                 ? Optional.of(
@@ -175,14 +175,14 @@ public final class ArrayReports {
   }
 
   private static String waiting(ArrayStatus status) {
-    return isFilling(status) ? "recovery" : status.neededChunks() > 0 ? "resync" : "check";
+    return isRebuilding(status) ? "recovery" : status.neededChunks() > 0 ? "resync" : "check";
   }
 
-  private static boolean isFilling(ArrayStatus status) {
+  private static boolean isRebuilding(ArrayStatus status) {
     return status.members().stream().anyMatch(m -> m.state() instanceof MemberState.Recovering);
   }
 
-  public static boolean makesChecksums(SyncState sync) {
+  public static boolean computesChecksums(SyncState sync) {
     return sync.work().equals(CHECKSUMS);
   }
 }

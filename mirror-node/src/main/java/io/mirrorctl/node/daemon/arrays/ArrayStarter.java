@@ -16,14 +16,14 @@ import io.mirrorctl.dlm.cluster.ClusterNode;
 import io.mirrorctl.dlm.cluster.Coherence;
 import io.mirrorctl.nbd.NodeIdentity;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.ArrayDecision;
+import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.Disks;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
-import io.mirrorctl.node.daemon.disks.SharedView;
+import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import io.mirrorctl.node.daemon.meter.MeteredDisk;
 import java.io.IOException;
 import java.time.Duration;
@@ -118,15 +118,15 @@ public final class ArrayStarter {
           options(request).claimedBy(node),
           env);
     } catch (ArrayException e) {
-      throw e.after(leftOut(notices)).about(request.array());
+      throw e.after(excludedDisks(notices)).about(request.array());
     }
   }
 
   /** Returns the disks that are excluded from the start of an array, each with the reason. */
-  private static List<String> leftOut(List<String> notices) {
+  private static List<String> excludedDisks(List<String> notices) {
     return notices.stream()
-        .filter(notice -> notice.startsWith(ArrayDecision.LEFT_OUT))
-        .map(notice -> notice.substring(ArrayDecision.LEFT_OUT.length()))
+        .filter(notice -> notice.startsWith(DiskSelection.LEFT_OUT))
+        .map(notice -> notice.substring(DiskSelection.LEFT_OUT.length()))
         .toList();
   }
 
@@ -161,7 +161,7 @@ public final class ArrayStarter {
     }
     try {
       for (Map.Entry<String, IOException> left : failed.entrySet()) {
-        if (Failure.of(left.getValue()).code() == ExitCode.PROTECTED) {
+        if (CommandFailure.of(left.getValue()).code() == ExitCode.PROTECTED) {
           throw left.getValue();
         }
         Optional<Superblock> own = disks.superblock(left.getKey());
@@ -169,8 +169,8 @@ public final class ArrayStarter {
         for (BlockDevice device : open.devices()) {
           Disks.superblock(device).ifPresent(opened::add);
         }
-        ArrayDecision.refuseNewer(left.getValue(), own, opened);
-        notices.add(ArrayDecision.LEFT_OUT + left.getValue().getMessage());
+        DiskSelection.refuseNewer(left.getValue(), own, opened);
+        notices.add(DiskSelection.LEFT_OUT + left.getValue().getMessage());
       }
       return open.devices();
     } catch (IOException e) {
@@ -213,11 +213,11 @@ public final class ArrayStarter {
     return name -> {
       BlockDevice disk = opener.open(name);
       try {
-        if (force && !SharedView.isPromised(disk)) {
+        if (force && !SharedDiskCheck.isConsistent(disk)) {
           forced.add(disk.name());
         }
         if (!forced.contains(disk.name())) {
-          SharedView.check(disk);
+          SharedDiskCheck.check(disk);
         }
         return disk;
       } catch (IOException | RuntimeException e) {
@@ -235,9 +235,9 @@ public final class ArrayStarter {
   void checkShareable(NodeArray array, boolean force) throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {
       Optional<MeteredDisk> disk = disk(member.disk());
-      if (disk.isPresent() && !SharedView.isPromised(disk.get())) {
+      if (disk.isPresent() && !SharedDiskCheck.isConsistent(disk.get())) {
         if (!force) {
-          SharedView.check(disk.get());
+          SharedDiskCheck.check(disk.get());
         }
         forced.add(member.disk());
       }
@@ -267,8 +267,8 @@ public final class ArrayStarter {
    * Returns the detector of conflicting array names in the node's cluster, if the node is in a
    * cluster.
    */
-  Optional<Namesakes> namesakes(Supplier<Collection<NodeArray>> arrays) {
-    return membership.map(in -> new Namesakes(in, arrays, env));
+  Optional<ArrayNameConflictDetector> namesakes(Supplier<Collection<NodeArray>> arrays) {
+    return membership.map(in -> new ArrayNameConflictDetector(in, arrays, env));
   }
 
   DegradedStarts degradedStarts() {

@@ -62,7 +62,7 @@ public final class MemberRisks {
   private void publish(String disk, EventFeed events) {
     String message = byDisk().get(disk);
     if (message != null) {
-      events.tell(Events.memberAtRisk(events.now(), name, disk, message), LOG, Level.WARNING);
+      events.publish(Events.memberAtRisk(events.now(), name, disk, message), LOG, Level.WARNING);
     } else {
       LOG.log(Level.INFO, "{0}: {1} is no longer at risk", name, disk);
     }

@@ -16,7 +16,7 @@ import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.ArrayDecision;
+import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.Reassembly;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
 import java.io.IOException;
@@ -123,7 +123,7 @@ public final class NodeArray {
    * Returns whether the name in the array's superblocks is the name that the array has on this
    * node.
    */
-  boolean isCalledSoOnDisk() {
+  boolean hasSameNameOnDisk() {
     String full = status().setName();
     return full.substring(full.indexOf(':') + 1).equals(name());
   }
@@ -137,7 +137,7 @@ public final class NodeArray {
   }
 
   /** Returns the device UUIDs of the disks that hold all data. */
-  ImmutableList<UUID> holders() {
+  ImmutableList<UUID> inSyncDevices() {
     return status().members().stream()
         .filter(member -> member.state() instanceof MemberState.InSync)
         .map(ArrayStatus.MemberStatus::deviceUuid)
@@ -162,7 +162,7 @@ public final class NodeArray {
     boolean isMended = wasDegraded && !status().degraded();
     return Stream.concat(
             notices.stream()
-                .filter(notice -> !isMended || !notice.startsWith(ArrayDecision.LEFT_OUT)),
+                .filter(notice -> !isMended || !notice.startsWith(DiskSelection.LEFT_OUT)),
             mirror.array().notices().stream())
         .toList();
   }

@@ -16,8 +16,8 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Severity;
-import io.mirrorctl.node.daemon.disks.ArrayDecision;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
+import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
 import io.mirrorctl.node.daemon.disks.Reassembly;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -49,16 +49,16 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   private static final System.Logger LOG = System.getLogger(NodeArrays.class.getName());
 
   private final ConcurrentSkipListMap<String, NodeArray> running = new ConcurrentSkipListMap<>();
-  private final ConcurrentSkipListMap<String, AwayArray> away = new ConcurrentSkipListMap<>();
+  private final ConcurrentSkipListMap<String, OfflineArray> away = new ConcurrentSkipListMap<>();
 
   private final List<FrontEnd> frontEnds = new CopyOnWriteArrayList<>();
   private final ArrayStarter starter;
   private final DiskCatalog catalog;
-  private final NextStart next;
+  private final RestartStateRecorder next;
   private final EventFeed events;
   private final Env env;
   private final ReassemblyBackoff backoff;
-  private final Optional<Namesakes> namesakes;
+  private final Optional<ArrayNameConflictDetector> namesakes;
 
   /** The listeners that are called for each array before it becomes visible. */
   private final List<Consumer<NodeArray>> before = new CopyOnWriteArrayList<>();
@@ -72,7 +72,11 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   private boolean ended;
 
   public NodeArrays(
-      ArrayStarter starter, DiskCatalog catalog, NextStart next, EventFeed events, Env env) {
+      ArrayStarter starter,
+      DiskCatalog catalog,
+      RestartStateRecorder next,
+      EventFeed events,
+      Env env) {
 
     this.starter = starter;
     this.catalog = catalog;
@@ -146,7 +150,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
    * Returns the arrays that will be reassembled when the node rejoins or their disks return, sorted
    * by name.
    */
-  public Collection<AwayArray> away() {
+  public Collection<OfflineArray> away() {
     return away.values();
   }
 
@@ -154,7 +158,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
    * Returns what is missing from the node's configuration for it to find the array in its current
    * form.
    */
-  public Optional<String> gap(NodeArray array) {
+  public Optional<String> configurationGap(NodeArray array) {
     return next.gap(array);
   }
 
@@ -168,14 +172,14 @@ public final class NodeArrays implements ClusterMembership.Tenant {
    * recognized.
    */
   public void turn() {
-    running.values().forEach(array -> array.clients().underWay().turn());
-    starter.openDisks().forEach(disk -> disk.underWay().turn());
+    running.values().forEach(array -> array.clients().inFlight().advanceGeneration());
+    starter.openDisks().forEach(disk -> disk.inFlight().advanceGeneration());
   }
 
   public NodeArray find(String name) throws ArrayException {
     NodeArray array = running.get(name);
     if (array == null) {
-      AwayArray gone = away.get(name);
+      OfflineArray gone = away.get(name);
       if (gone != null) {
         throw ArrayException.failed(gone.text());
       }
@@ -200,7 +204,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       if (ended) {
         throw ArrayException.failed("the node is stopping");
       }
-      AwayArray gone = away.get(request.array());
+      OfflineArray gone = away.get(request.array());
       if (gone == null || !gone.pathLost()) {
         checkFree(request.array());
       }
@@ -268,8 +272,11 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       NodeRequest.Assemble asked, NodeRequest.Assemble now, Optional<UUID> wanted, StartMode mode)
       throws IOException {
     Set<String> renamed =
-        all().stream().filter(one -> !one.isCalledSoOnDisk()).map(NodeArray::name).collect(toSet());
-    ArrayDecision chosen = catalog.decide(now, wanted, renamed);
+        all().stream()
+            .filter(one -> !one.hasSameNameOnDisk())
+            .map(NodeArray::name)
+            .collect(toSet());
+    DiskSelection chosen = catalog.decide(now, wanted, renamed);
     if (!now.readOnly()) {
       for (String disk : chosen.disks()) {
         checkNotRunning(disk);
@@ -285,12 +292,12 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
     NodeArray array = offer(asked, wanted.isPresent(), mirror, notices);
     away.remove(array.name());
-    events.tell(Events.assembled(events.now(), array.name()));
+    events.publish(Events.assembled(events.now(), array.name()));
     array
         .shared()
         .ifPresent(shared -> {
           Background.onSuccess(shared.lost(), why -> env.ioWhenPossible(() -> lost(array, why)));
-          namesakes.ifPresent(Namesakes::changed);
+          namesakes.ifPresent(ArrayNameConflictDetector::changed);
         });
     return array;
   }
@@ -348,7 +355,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
         return; // The array was stopped in the meantime.
       }
       LOG.log(Level.WARNING, "path-lost: {0}: {1}", array.name(), reason);
-      events.tell(Events.pathLost(events.now(), array.name(), why.disk(), node, reason));
+      events.publish(Events.pathLost(events.now(), array.name(), why.disk(), node, reason));
       Reassembly _ = withdraw(array, reason, true);
       tryLater(array.name());
     } finally {
@@ -357,14 +364,14 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   private void tryLater(String name) {
-    backoff.lost(name, () -> tryReturn(name));
+    backoff.lost(name, () -> tryReassemble(name));
   }
 
   /** Tries to reassemble an array. Returns true if no further attempt is needed. */
-  private boolean tryReturn(String name) {
-    AwayArray gone = away.get(name);
+  private boolean tryReassemble(String name) {
+    OfflineArray gone = away.get(name);
     try {
-      if (gone != null && gone.pathLost() && bringBack(gone, () -> false)) {
+      if (gone != null && gone.pathLost() && reassemble(gone, () -> false)) {
         LOG.log(Level.INFO, "{0}: its disks respond again, so the array is back in use", name);
       }
       return true;
@@ -380,13 +387,13 @@ public final class NodeArrays implements ClusterMembership.Tenant {
    *
    * @param unwanted checked when no other start or stop can intervene
    */
-  private boolean bringBack(AwayArray gone, BooleanSupplier unwanted) throws IOException {
+  private boolean reassemble(OfflineArray gone, BooleanSupplier unwanted) throws IOException {
     Reassembly back = gone.reassembly(env.millis());
     NodeRequest.Assemble now;
     try {
       now = back.now(catalog.search()); // The search may take a long time.
     } catch (IOException incomplete) {
-      bringBackDegraded(gone, unwanted, incomplete);
+      reassembleDegraded(gone, unwanted, incomplete);
       return true;
     }
     lock.lock();
@@ -401,8 +408,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  private void bringBackDegraded(AwayArray gone, BooleanSupplier unwanted, IOException incomplete)
-      throws IOException {
+  private void reassembleDegraded(
+      OfflineArray gone, BooleanSupplier unwanted, IOException incomplete) throws IOException {
     Reassembly back = gone.reassembly();
     BooleanSupplier obsolete = () -> unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()));
     try {
@@ -436,10 +443,10 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     array.notices().forEach(notice -> LOG.log(Level.WARNING, "{0}: {1}", name, notice));
     next.changed(array);
     mirror.listen(event -> {
-      next.happened(array, event);
+      next.onEvent(array, event);
       NodeEvent told = Events.of(events.now(), name, event);
       boolean isTrouble = told.severity().compareTo(Severity.WARNING) >= 0;
-      events.tell(told, LOG, isTrouble ? Level.WARNING : Level.INFO);
+      events.publish(told, LOG, isTrouble ? Level.WARNING : Level.INFO);
     });
   }
 
@@ -469,7 +476,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   public void stop(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      AwayArray gone = away.remove(name);
+      OfflineArray gone = away.remove(name);
       if (gone != null) {
         abandoned(gone.reassembly().array());
         return;
@@ -489,7 +496,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       } finally {
         starter.degradedStarts().stoppedByOperator(array.uuid(), last);
       }
-      namesakes.ifPresent(Namesakes::changed);
+      namesakes.ifPresent(ArrayNameConflictDetector::changed);
     } finally {
       lock.unlock();
     }
@@ -529,7 +536,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   public void stopShared() throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {
-      away.values().removeIf(AwayArray::shared);
+      away.values().removeIf(OfflineArray::shared);
       IOException first = null;
       for (NodeArray array : running.values()) {
         if (array.shared().isPresent()) {
@@ -578,7 +585,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
 
   /** Takes an array out of use, and returns the parameters for reassembling it. */
   private Reassembly withdraw(NodeArray array, String reason, boolean pathLost) {
-    AwayArray gone = AwayArray.of(array, reason, pathLost, env.millis());
+    OfflineArray gone = OfflineArray.of(array, reason, pathLost, env.millis());
     array.aboutToStop();
     removeExport(array.name());
     try {
@@ -591,7 +598,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     away.put(gone.name(), gone);
     running.remove(array.name());
     if (pathLost) { // Otherwise the node is out of its cluster.
-      namesakes.ifPresent(Namesakes::changed);
+      namesakes.ifPresent(ArrayNameConflictDetector::changed);
     }
     return gone.reassembly();
   }
@@ -600,16 +607,16 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   @Override
   public void rejoined(ClusterNode node) {
     BooleanSupplier over = () -> node.ended().isPresent();
-    for (AwayArray gone : away().stream().filter(one -> !one.pathLost()).toList()) {
+    for (OfflineArray gone : away().stream().filter(one -> !one.pathLost()).toList()) {
       if (over.getAsBoolean() || hasEnded()) {
         return;
       }
       try {
-        boolean _ = bringBack(gone, over);
+        boolean _ = reassemble(gone, over);
       } catch (IOException | RuntimeException e) {
         LOG.log(Level.WARNING, "{0} is not back in use yet: {1}", gone.name(), e.getMessage());
         if (!over.getAsBoolean()
-            && away.replace(gone.name(), gone, gone.forItsDisks(e.getMessage()))) {
+            && away.replace(gone.name(), gone, gone.waitingForDisks(e.getMessage()))) {
           tryLater(gone.name());
         }
       }

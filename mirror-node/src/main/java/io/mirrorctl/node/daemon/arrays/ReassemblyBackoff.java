@@ -20,13 +20,13 @@ final class ReassemblyBackoff {
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(30));
 
   /** The time after which a reassembled array starts again with the initial delay. */
-  private static final long STEADY_MILLIS = 60_000;
+  private static final long RESET_AFTER_MILLIS = 60_000;
 
   private final Env env;
-  private final Map<String, Last> last = new ConcurrentHashMap<>();
+  private final Map<String, LastAttempt> last = new ConcurrentHashMap<>();
 
   /** The last attempt to reassemble an array. */
-  private record Last(Duration pause, long atMillis) {}
+  private record LastAttempt(Duration pause, long atMillis) {}
 
   ReassemblyBackoff(Env env) {
     this.env = env;
@@ -38,8 +38,8 @@ final class ReassemblyBackoff {
    * @param attempt makes one attempt, and returns whether no further attempt is needed
    */
   void lost(String array, BooleanSupplier attempt) {
-    Last before = last.get(array);
-    boolean soon = before != null && env.millis() - before.atMillis() < STEADY_MILLIS;
+    LastAttempt before = last.get(array);
+    boolean soon = before != null && env.millis() - before.atMillis() < RESET_AFTER_MILLIS;
     tryAfter(array, attempt, soon ? BACKOFF.after(before.pause()) : BACKOFF.first());
   }
 
@@ -57,7 +57,7 @@ final class ReassemblyBackoff {
 
   private void tryNow(String array, BooleanSupplier attempt, Duration pause) {
     boolean over = attempt.getAsBoolean();
-    last.put(array, new Last(pause, env.millis()));
+    last.put(array, new LastAttempt(pause, env.millis()));
     if (!over) {
       tryAfter(array, attempt, BACKOFF.after(pause));
     }

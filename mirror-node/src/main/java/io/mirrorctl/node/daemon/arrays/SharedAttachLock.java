@@ -54,11 +54,11 @@ final class SharedAttachLock implements AttachLock {
       CompletableFuture.completedFuture(new LockOutcome.Released());
 
   SharedAttachLock(Lockspace array, Env env) {
-    this.lock = array.lock("attached", _ -> env.ioWhenPossible(this::othersWait));
+    this.lock = array.lock("attached", _ -> env.ioWhenPossible(this::onBlockingRequest));
   }
 
   @Override
-  public synchronized Optional<String> take(
+  public synchronized Optional<String> acquire(
       Client client,
       boolean returns,
       Duration patience,
@@ -67,7 +67,7 @@ final class SharedAttachLock implements AttachLock {
       throws InterruptedException {
     boolean taken = false;
     try {
-      Optional<String> obstacle = take(client, returns, patience, standing);
+      Optional<String> obstacle = acquire(client, returns, patience, standing);
       taken = obstacle.isEmpty();
       return obstacle;
     } catch (ExecutionException e) {
@@ -84,7 +84,7 @@ final class SharedAttachLock implements AttachLock {
   }
 
   @GuardedBy("this")
-  private Optional<String> take(
+  private Optional<String> acquire(
       Client client, boolean returns, Duration patience, Function<Claim, Optional<String>> standing)
       throws InterruptedException, ExecutionException, TimeoutException {
     var _ = last.get(patience.toNanos(), TimeUnit.NANOSECONDS);
@@ -97,7 +97,7 @@ final class SharedAttachLock implements AttachLock {
               : LEAVING);
     }
     Claim before = claim(grant.value().content());
-    Optional<String> obstacle = before.obstacle(client, returns, standing);
+    Optional<String> obstacle = before.refusalReason(client, returns, standing);
     if (obstacle.isEmpty()) {
       own = before.next(client);
       last = lock.convert(LockRequest.to(LockMode.PW).writing(block(own)));
@@ -127,7 +127,7 @@ final class SharedAttachLock implements AttachLock {
    * Notifies the holder that another node is waiting. An idle lock is notified of the first request
    * that it blocks, and of later requests only after another grant.
    */
-  private void othersWait() {
+  private void onBlockingRequest() {
     Optional<Runnable> holder;
     synchronized (this) {
       holder = wanted;

@@ -36,7 +36,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
   /**
    * The timeout for a query. A status without the activity of other nodes is better than no status.
    */
-  private static final Duration PATIENCE = Duration.ofSeconds(1);
+  private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(1);
 
   private static final long OVERVIEW_TIMEOUT_MILLIS = 400;
 
@@ -70,12 +70,12 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
       NodeArray array, Await.Task<Optional<SyncState>> elsewhere) {
     Optional<SyncState> own = ArrayReports.sync(array.status(), array.sync());
     try {
-      if (own.isPresent() && !ArrayReports.makesChecksums(own.get())) {
+      if (own.isPresent() && !ArrayReports.computesChecksums(own.get())) {
         return own;
       }
       return elsewhere
           .run()
-          .filter(other -> own.isEmpty() || !ArrayReports.makesChecksums(other))
+          .filter(other -> own.isEmpty() || !ArrayReports.computesChecksums(other))
           .or(() -> own);
     } catch (IOException e) {
       LOG.log(Level.DEBUG, "{0}", e.getMessage());
@@ -97,7 +97,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
 
   private Optional<SyncState> syncElsewhere(NodeArray array, Future<Optional<Copier>> query)
       throws IOException {
-    return Await.answer(query, PATIENCE, "determining which node is copying")
+    return Await.answer(query, QUERY_TIMEOUT, "determining which node is copying")
         .filter(copier -> copier.slot() != array.shared().orElseThrow().slot())
         .map(copier ->
             ArrayReports.syncElsewhere(
@@ -110,7 +110,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
    */
   public boolean areOthersIdle(NodeArray array) {
     try {
-      return syncElsewhere(array).filter(sync -> !ArrayReports.makesChecksums(sync)).isEmpty()
+      return syncElsewhere(array).filter(sync -> !ArrayReports.computesChecksums(sync)).isEmpty()
           && array.shared().stream()
               .flatMap(shared -> shared.lockspace().view().slots().stream())
               .noneMatch(SlotState.NeedsTakeover.class::isInstance);

@@ -2,7 +2,7 @@
  * The arrays that a node has in use.
  *
  * <p>{@link NodeArrays} starts them (through {@link ArrayStarter}), stops them and reassembles
- * them. {@link Scans} starts the configured arrays. Clients reach the arrays through the
+ * them. {@link ArrayScanner} starts the configured arrays. Clients reach the arrays through the
  * implementations of {@link FrontEnd}.
  *
  * <p>Not API: may change in any release.

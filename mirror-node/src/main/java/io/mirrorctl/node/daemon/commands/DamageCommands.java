@@ -30,7 +30,7 @@ import java.util.stream.Stream;
  *
  * <p>Threading: any thread.
  */
-record DamageCommands(NodeConfig config, NodeArrays arrays, Waits waits) {
+record DamageCommands(NodeConfig config, NodeArrays arrays, WaitCommands waits) {
   CheckResult check(NodeRequest.Check request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     NodeArray array = arrays.find(request.array());

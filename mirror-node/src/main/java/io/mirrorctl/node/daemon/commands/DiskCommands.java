@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.commands;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.DryRun;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SearchTime;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -32,7 +32,7 @@ final class DiskCommands {
   private final SlotNames slots;
   private final NodeArrays arrays;
   private final NodeIscsi iscsi;
-  private final ChangesAtStop atStop;
+  private final OfflineChanges atStop;
   private final ChecksumChanges checksums;
   private final AnnouncedDisks announcements;
   private final Env env;
@@ -42,7 +42,7 @@ final class DiskCommands {
     this.slots = slots;
     this.arrays = arrays;
     this.iscsi = iscsi;
-    this.atStop = new ChangesAtStop(slots, arrays, iscsi);
+    this.atStop = new OfflineChanges(slots, arrays, iscsi);
     this.checksums = new ChecksumChanges();
     this.announcements = announcements;
     this.env = env;
@@ -55,12 +55,12 @@ final class DiskCommands {
       DryRun.Entry _ = checkInPlace(array, request);
       NodeArray _ = change(array, () -> array.members().remove(request.disk()));
     }
-    return give(
+    return addDisk(
         array,
         request.disk(),
         request.force(),
         disk -> array.members().add(disk, request.force()),
-        (shared, disk) -> shared.add(disk, request.force(), patience(array, disk, listener)));
+        (shared, disk) -> shared.add(disk, request.force(), searchTimeout(array, disk, listener)));
   }
 
   /**
@@ -86,12 +86,12 @@ final class DiskCommands {
     if (array.has(request.disk())) {
       return change(array, () -> array.members().reAdd(request.disk()));
     }
-    return give(
+    return addDisk(
         array,
         request.disk(),
         false,
         disk -> array.members().reAdd(disk),
-        (shared, disk) -> shared.reAdd(disk, patience(array, disk, listener)));
+        (shared, disk) -> shared.reAdd(disk, searchTimeout(array, disk, listener)));
   }
 
   NodeArray replace(NodeRequest.Replace request, ControlServer.Listener listener)
@@ -100,13 +100,14 @@ final class DiskCommands {
     if (array.has(request.with())) {
       return change(array, () -> array.members().replaceWithSpare(request.disk(), request.with()));
     }
-    return give(
+    return addDisk(
         array,
         request.with(),
         request.force(),
         disk -> array.members().replace(request.disk(), disk, request.force()),
         (shared, disk) ->
-            shared.replace(request.disk(), disk, request.force(), patience(array, disk, listener)));
+            shared.replace(
+                request.disk(), disk, request.force(), searchTimeout(array, disk, listener)));
   }
 
   /**
@@ -188,17 +189,17 @@ final class DiskCommands {
 
   NodeArray changeBitmap(NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
-    return about(request.array(), array -> atStop.change(array, request));
+    return withArray(request.array(), array -> atStop.change(array, request));
   }
 
   NodeArray changeLogicalBlocks(NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
-    return about(request.array(), array -> atStop.change(array, request));
+    return withArray(request.array(), array -> atStop.change(array, request));
   }
 
   NodeArray changeSectorSize(NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {
-    return about(request.array(), array -> atStop.change(array, request));
+    return withArray(request.array(), array -> atStop.change(array, request));
   }
 
   NodeArray changeChecksums(NodeRequest.ChangeChecksums request)
@@ -223,23 +224,24 @@ final class DiskCommands {
     var run = new DryRuns(arrays);
     return switch (change) {
       case NodeRequest.Add r ->
-          about(
+          withArray(
               r.array(),
               array ->
                   array.has(r.disk())
                       ? DryRuns.entry(array, r.disk(), checkInPlace(array, r))
                       : run.add(array, r));
-      case NodeRequest.ReAdd r -> about(r.array(), array -> run.reAdd(array, r));
-      case NodeRequest.Remove r -> about(r.array(), array -> run.remove(array, r));
-      case NodeRequest.Replace r -> about(r.array(), array -> run.replace(array, r));
-      case NodeRequest.Grow r -> about(r.array(), array -> wouldGrow(array, r));
-      case NodeRequest.ChangeBitmap r -> about(r.array(), array -> atStop.wouldChange(array, r));
+      case NodeRequest.ReAdd r -> withArray(r.array(), array -> run.reAdd(array, r));
+      case NodeRequest.Remove r -> withArray(r.array(), array -> run.remove(array, r));
+      case NodeRequest.Replace r -> withArray(r.array(), array -> run.replace(array, r));
+      case NodeRequest.Grow r -> withArray(r.array(), array -> wouldGrow(array, r));
+      case NodeRequest.ChangeBitmap r ->
+          withArray(r.array(), array -> atStop.wouldChange(array, r));
       case NodeRequest.ChangeLogicalBlocks r ->
-          about(r.array(), array -> atStop.wouldChange(array, r));
+          withArray(r.array(), array -> atStop.wouldChange(array, r));
       case NodeRequest.ChangeSectorSize r ->
-          about(r.array(), array -> atStop.wouldChange(array, r));
+          withArray(r.array(), array -> atStop.wouldChange(array, r));
       case NodeRequest.ChangeChecksums r ->
-          about(r.array(), array -> checksums.wouldChange(array, r));
+          withArray(r.array(), array -> checksums.wouldChange(array, r));
       default -> throw new IllegalArgumentException("no dry run of " + change);
     };
   }
@@ -249,7 +251,7 @@ final class DiskCommands {
   }
 
   /** Runs an action on a writable array. Refusals are prefixed with the array's name. */
-  private <T> T about(String name, Work<T> work) throws IOException, InterruptedException {
+  private <T> T withArray(String name, Work<T> work) throws IOException, InterruptedException {
     NodeArray array = changeable(name);
     try {
       return work.on(array);
@@ -295,7 +297,7 @@ final class DiskCommands {
       throws IOException, InterruptedException {
     try {
       change.apply();
-    } catch (RefusedElsewhere e) {
+    } catch (RefusedByPeerException e) {
       throw ArrayException.failed(
           "%s: node %s refused: %s; the array is unchanged"
               .formatted(array.name(), slots.nameOf(array, e.slot()), e.reason()),
@@ -306,12 +308,12 @@ final class DiskCommands {
   }
 
   /** An action that takes ownership of a disk, or throws. */
-  private interface Taker {
+  private interface DiskConsumer {
     void take(BlockDevice disk) throws IOException;
   }
 
   /** An action that takes ownership of a disk for a clustered array, or throws. */
-  private interface SharedTaker {
+  private interface SharedDiskConsumer {
     void take(ClusterArray array, BlockDevice disk) throws IOException;
   }
 
@@ -319,16 +321,16 @@ final class DiskCommands {
    * Opens a disk and hands it to the array. For a clustered array this may take a long time, so
    * other commands continue in the meantime, and the array itself refuses conflicting changes.
    */
-  private NodeArray give(
-      NodeArray array, String disk, boolean force, Taker alone, SharedTaker together)
+  private NodeArray addDisk(
+      NodeArray array, String disk, boolean force, DiskConsumer alone, SharedDiskConsumer together)
       throws IOException, InterruptedException {
     Optional<ClusterArray> shared = array.shared();
     if (shared.isEmpty()) {
-      return change(array, () -> give(array, disk, force, alone));
+      return change(array, () -> addDisk(array, disk, force, alone));
     }
     try {
-      give(array, disk, force, device -> together.take(shared.get(), device));
-    } catch (RefusedElsewhere e) {
+      addDisk(array, disk, force, device -> together.take(shared.get(), device));
+    } catch (RefusedByPeerException e) {
       throw ArrayException.failed(
           "%s: node %s refused %s: %s; the array is unchanged"
               .formatted(array.name(), slots.nameOf(array, e.slot()), disk, e.reason()),
@@ -342,7 +344,8 @@ final class DiskCommands {
   /**
    * Opens a disk and hands it to the action. The disk is closed if the array does not accept it.
    */
-  private void give(NodeArray array, String disk, boolean force, Taker taker) throws IOException {
+  private void addDisk(NodeArray array, String disk, boolean force, DiskConsumer taker)
+      throws IOException {
     BlockDevice device = arrays.openFor(array, disk, force);
     try {
       taker.take(device);
@@ -356,13 +359,14 @@ final class DiskCommands {
    * Returns the policy for how long other nodes may search for a disk: as long as the client is
    * connected, up to a limit.
    */
-  private SearchTime patience(NodeArray array, BlockDevice disk, ControlServer.Listener listener) {
+  private SearchTime searchTimeout(
+      NodeArray array, BlockDevice disk, ControlServer.Listener listener) {
     SearchTime limited = SearchTime.limited(env);
     return unseen -> {
       listener.heartbeat();
       try {
         limited.await(unseen);
-      } catch (RefusedElsewhere e) {
+      } catch (RefusedByPeerException e) {
         String node = slots.nameOf(array, e.slot());
         throw ArrayException.failed(
             ("node %s did not find %s within %d s, so the array is unchanged; on that"

@@ -24,7 +24,7 @@ record HostLoss(Predicate<String> isLocal) {
 
   /** Returns whether a current copy remains. Disks without a server are on shared storage. */
   boolean leavesCopy(List<String> disks, List<String> current) {
-    return current.stream().anyMatch(disk -> !NbdUri.looksLike(disk))
+    return current.stream().anyMatch(disk -> !NbdUri.hasNbdScheme(disk))
         || remaining(diskHosts(disks), diskHosts(current)) > 0;
   }
 
@@ -50,7 +50,7 @@ record HostLoss(Predicate<String> isLocal) {
 
   private static List<String> diskHosts(List<String> disks) {
     return disks.stream()
-        .filter(NbdUri::looksLike)
+        .filter(NbdUri::hasNbdScheme)
         .map(disk ->
             NbdUri.parse(disk).address() instanceof Endpoint.Tcp tcp ? tcp.host() : "localhost")
         .toList();

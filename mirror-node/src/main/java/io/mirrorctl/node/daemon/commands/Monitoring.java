@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.commands;
 
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.env.Await;
-import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.EventKind;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
@@ -92,7 +92,7 @@ final class Monitoring {
   /** Notifies monitors of a planned stop, so that they do not mistake it for the node's death. */
   void announceStop(String node) {
     var all = CompletableFuture.allOf(monitors.values().toArray(CompletableFuture<?>[]::new));
-    events.tell(Events.nodeStopping(events.now(), node));
+    events.publish(Events.nodeStopping(events.now(), node));
     try {
       boolean _ = Await.ends(all, NOTICE_TIMEOUT);
     } catch (InterruptedException e) {
@@ -152,7 +152,7 @@ final class Monitoring {
         2
             * health
                 .cluster()
-                .flatMap(ClusterLook::lease)
+                .flatMap(ClusterSnapshot::lease)
                 .map(lease -> lease.leftMillis() + lease.sinceRenewalMillis())
                 .orElse(0L);
     for (Problem problem : blocked) {

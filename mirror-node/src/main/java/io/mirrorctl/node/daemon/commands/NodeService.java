@@ -9,7 +9,7 @@ import io.mirrorctl.node.answer.CommandException;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
-import io.mirrorctl.node.cluster.Operations;
+import io.mirrorctl.node.cluster.ClusterOperations;
 import io.mirrorctl.node.daemon.ArrayDetail;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.DiskIoReport;
@@ -20,12 +20,12 @@ import io.mirrorctl.node.daemon.NodeRequest.Outcome;
 import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
-import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.FrontEnd;
 import io.mirrorctl.node.daemon.arrays.MemberRisks;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.control.ControlServer;
 import io.mirrorctl.node.daemon.events.EventFeed;
@@ -33,7 +33,7 @@ import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.inventory.NodeDirectory;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
-import io.mirrorctl.node.daemon.why.Insight;
+import io.mirrorctl.node.daemon.why.WaitInspector;
 import java.io.IOException;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -51,17 +51,17 @@ import java.util.stream.Stream;
 public final class NodeService {
   private final SlotNames slots;
   private final NodeArrays arrays;
-  private final Scans scans;
+  private final ArrayScanner scans;
   private final NodeIscsi iscsi;
-  private final Insight insight;
+  private final WaitInspector insight;
   private final NodeHealth health;
   private final Supplier<List<Endpoint>> nbd;
   private final DiskCommands disks;
-  private final Waits waits;
+  private final WaitCommands waits;
   private final DamageCommands damage;
   private final StopCheck stopCheck;
   private final Monitoring monitoring;
-  private final PresentConfig config;
+  private final RunningConfig config;
   private final RememberedArrays remembered;
   private final NodeDirectory directory;
 
@@ -74,9 +74,9 @@ public final class NodeService {
       NodeConfig config,
       SlotNames slots,
       NodeArrays arrays,
-      Scans scans,
+      ArrayScanner scans,
       NodeIscsi iscsi,
-      Insight insight,
+      WaitInspector insight,
       NodeHealth health,
       AnnouncedDisks announcements,
       RememberedArrays remembered,
@@ -95,10 +95,10 @@ public final class NodeService {
     this.directory = directory;
     this.disks = new DiskCommands(slots, arrays, iscsi, announcements, env);
     this.stopCheck = new StopCheck(arrays, slots, env);
-    this.waits = new Waits(arrays, slots, events, env);
+    this.waits = new WaitCommands(arrays, slots, events, env);
     this.monitoring = new Monitoring(arrays, health, events);
     this.damage = new DamageCommands(config, arrays, waits);
-    this.config = new PresentConfig(config, arrays, scans, iscsi, nbd);
+    this.config = new RunningConfig(config, arrays, scans, iscsi, nbd);
   }
 
   /** Executes a request and returns the response. */
@@ -185,10 +185,12 @@ public final class NodeService {
       case NodeRequest.Leave r -> leave(r.shutdown());
       case NodeRequest.Targets _ -> iscsi.list();
       case NodeRequest.Heads _ -> iscsi.targets().known().heads(dying());
-      case NodeRequest.Failover _ -> new Outcome(iscsi.targets().operations().ofHeads().failOver());
-      case NodeRequest.Failback _ -> new Outcome(iscsi.targets().operations().ofHeads().failBack());
+      case NodeRequest.Failover _ ->
+          new Outcome(iscsi.targets().operations().headOperations().failOver());
+      case NodeRequest.Failback _ ->
+          new Outcome(iscsi.targets().operations().headOperations().failBack());
       case NodeRequest.Prefer r ->
-          new Outcome(iscsi.targets().operations().ofHeads().prefer(r.array(), r.node()));
+          new Outcome(iscsi.targets().operations().headOperations().prefer(r.array(), r.node()));
       case NodeRequest.RenewLun r -> new Outcome(iscsi.targets().operations().renew(r.array()));
       case NodeRequest.ForgetHead r ->
           new Outcome(new NodeRemoval(membership(), iscsi.targets()).forget(r.node()));
@@ -207,7 +209,7 @@ public final class NodeService {
   }
 
   private ArrayDetail detail(NodeArray array) {
-    return ArrayReports.detail(array, slots, arrays.gap(array));
+    return ArrayReports.detail(array, slots, arrays.configurationGap(array));
   }
 
   /** Returns the details of an array after a change that adds no disk. */
@@ -222,7 +224,7 @@ public final class NodeService {
 
   private ArraySummary summary(NodeArray array, Optional<SyncState> sync, Health now) {
     ArraySummary summary = ArrayReports.summary(array, slots.of(array), sync);
-    return health.outage(array, now).map(summary::gone).orElse(summary);
+    return health.outage(array, now).map(summary::unavailable).orElse(summary);
   }
 
   private List<ArraySummary> status() {
@@ -231,7 +233,7 @@ public final class NodeService {
             slots.syncs(arrays.all()).entrySet().stream()
                 .filter(array -> arrays.runs(array.getKey().name()))
                 .map(array -> summary(array.getKey(), array.getValue(), now)),
-            arrays.away().stream().map(AwayArray::summary),
+            arrays.away().stream().map(OfflineArray::summary),
             scans.missing().stream().map(missing -> ArraySummary.waiting(missing.array())))
         .flatMap(all -> all)
         .sorted(Comparator.comparing(ArraySummary::name))
@@ -276,7 +278,7 @@ public final class NodeService {
   }
 
   private String setQuorumOwner(Optional<String> node) throws IOException {
-    Operations operations = membership().operations();
+    ClusterOperations operations = membership().operations();
     return node.isPresent() ? operations.setQuorumOwner(node.get()) : operations.giveUpQuorum();
   }
 

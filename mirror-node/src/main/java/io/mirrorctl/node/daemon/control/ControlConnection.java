@@ -5,8 +5,8 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import com.google.common.base.Throwables;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.NodeRequest;
 import java.io.IOException;
@@ -80,7 +80,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
       if (!(e instanceof IOException)) {
         LOG.log(Level.ERROR, "a request failed because of a bug", e);
       }
-      Failure failure = Failure.of(e);
+      CommandFailure failure = CommandFailure.of(e);
       reply = new NodeReply.Failed(failure.text(), failure.code().code());
     }
     send(reply);
@@ -103,7 +103,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
 
   private String readLine() throws IOException {
     ByteBuffer line = ByteBuffer.allocate(ControlJson.MAX_REQUEST_BYTES);
-    ScheduledFuture<?> guard = guard();
+    ScheduledFuture<?> guard = startStallTimer();
     try {
       int end = -1;
       while (end < 0) {
@@ -147,7 +147,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   }
 
   private void write(ByteBuffer bytes) throws ClientGone {
-    ScheduledFuture<?> guard = guard();
+    ScheduledFuture<?> guard = startStallTimer();
     try {
       while (bytes.hasRemaining()) {
         client.write(bytes);
@@ -160,7 +160,7 @@ final class ControlConnection implements Runnable, ControlServer.Listener {
   }
 
   /** Starts a timer that closes the connection if the client takes too long. */
-  private ScheduledFuture<?> guard() {
+  private ScheduledFuture<?> startStallTimer() {
     return env.timer().schedule(this::close, STALL_SECONDS, TimeUnit.SECONDS);
   }
 

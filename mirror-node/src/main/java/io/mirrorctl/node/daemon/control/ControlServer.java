@@ -16,13 +16,13 @@ import java.util.concurrent.ConcurrentHashMap;
  */
 public final class ControlServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(ControlServer.class.getName());
-  private static final int MOST_CLIENTS = 128;
+  private static final int MAX_CLIENTS = 128;
 
   /**
    * The maximum number of excess clients that receive an error reply at one time. Further clients
    * are simply disconnected.
    */
-  private static final int MOST_TURNED_AWAY = 16;
+  private static final int MAX_REJECTED_CLIENTS = 16;
 
   private final ControlSocket socket;
   private final Service service;
@@ -41,7 +41,7 @@ public final class ControlServer implements Closeable {
    * disconnected, which ends the request.
    */
   public interface Listener {
-    Listener NOBODY =
+    Listener NO_OP =
         new Listener() {
           @Override
           public void progress(Object value) {}
@@ -69,18 +69,18 @@ public final class ControlServer implements Closeable {
   }
 
   private void admit(SocketChannel client) throws IOException {
-    if (!socket.isForUs(client)) {
+    if (!socket.isAuthorized(client)) {
       LOG.log(Level.WARNING, "control socket: refused a client of another user");
       client.close();
       return;
     }
-    boolean full = connections.size() >= MOST_CLIENTS;
+    boolean full = connections.size() >= MAX_CLIENTS;
     if (full) {
       LOG.log(
           Level.WARNING,
           "control socket: refused a client because {0} are already connected",
-          MOST_CLIENTS);
-      if (connections.size() >= MOST_CLIENTS + MOST_TURNED_AWAY) {
+          MAX_CLIENTS);
+      if (connections.size() >= MAX_CLIENTS + MAX_REJECTED_CLIENTS) {
         client.close();
         return;
       }
@@ -111,7 +111,7 @@ public final class ControlServer implements Closeable {
     throw ArrayException.failed(
         ("the node is already running its limit of %d commands at a time; try again when"
                 + " some have finished")
-            .formatted(MOST_CLIENTS));
+            .formatted(MAX_CLIENTS));
   }
 
   /** Stops accepting requests, and aborts the requests that only wait or monitor. */

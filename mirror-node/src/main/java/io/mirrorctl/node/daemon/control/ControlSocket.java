@@ -8,8 +8,8 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.Listener;
 import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.UncheckedIOException;
@@ -37,10 +37,10 @@ public final class ControlSocket implements Closeable {
   private static final int BACKLOG = 64;
 
   /** The socket of the node that systemd runs. */
-  public static final Path OF_SERVICE = Path.of("/run/mirrorctl/node.sock");
+  public static final Path SERVICE_PATH = Path.of("/run/mirrorctl/node.sock");
 
   /** The maximum length in bytes that the kernel accepts for the path of a Unix domain socket. */
-  private static final int LONGEST_PATH = 107;
+  private static final int MAX_PATH_BYTES = 107;
 
   private final Path path;
   private final LockFile lock;
@@ -70,7 +70,7 @@ public final class ControlSocket implements Closeable {
       return Path.of(runtime, "mirrorctl", "node.sock");
     }
     if (root) {
-      return OF_SERVICE;
+      return SERVICE_PATH;
     }
     if (!home.isAbsolute()) { // Java reports "?" if it finds no home directory.
       throw new UncheckedIOException(
@@ -88,17 +88,17 @@ public final class ControlSocket implements Closeable {
   }
 
   /** Returns the socket path at which commands look for their node by default. */
-  public static Path ofNode() {
-    return ofNode(defaultPath(), System.getenv(), isRoot());
+  public static Path defaultClientPath() {
+    return defaultClientPath(defaultPath(), System.getenv(), isRoot());
   }
 
   /**
    * Returns the default socket path for a command. Root falls back to the path of the systemd
    * service, because root's login session has its own runtime directory and the service does not.
    */
-  static Path ofNode(Path own, Map<String, String> environment, boolean root) {
+  static Path defaultClientPath(Path own, Map<String, String> environment, boolean root) {
     boolean named = !isNullOrEmpty(environment.get("MIRRORCTL_SOCKET"));
-    return !root || named || isAnswered(own) ? own : OF_SERVICE;
+    return !root || named || hasListener(own) ? own : SERVICE_PATH;
   }
 
   private static boolean isRoot() {
@@ -115,7 +115,7 @@ public final class ControlSocket implements Closeable {
       Files.createDirectories(
           path.getParent(),
           PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
-      if (isAnswered(path)) {
+      if (hasListener(path)) {
         throw inUse(path);
       }
       taken =
@@ -126,7 +126,7 @@ public final class ControlSocket implements Closeable {
       throw new CommandException(
           ExitCode.FAILED,
           "control socket %s: it cannot be created: %s; specify a path in a writable directory with --socket"
-              .formatted(path, Failure.of(e).text()),
+              .formatted(path, CommandFailure.of(e).text()),
           e);
     }
     LockFile lock = taken.orElseThrow(() -> inUse(path));
@@ -140,12 +140,12 @@ public final class ControlSocket implements Closeable {
   }
 
   static void checkLength(Path path) throws CommandException {
-    if (path.toString().getBytes(UTF_8).length > LONGEST_PATH) {
+    if (path.toString().getBytes(UTF_8).length > MAX_PATH_BYTES) {
       throw new CommandException(
           ExitCode.USAGE,
           ("control socket %s: its path is longer than the kernel limit of %d bytes;"
                   + " specify a shorter one with --socket")
-              .formatted(path, LONGEST_PATH));
+              .formatted(path, MAX_PATH_BYTES));
     }
   }
 
@@ -157,7 +157,7 @@ public final class ControlSocket implements Closeable {
   }
 
   /** Returns whether a process is listening on the socket. */
-  private static boolean isAnswered(Path path) {
+  private static boolean hasListener(Path path) {
     try (var _ = SocketChannel.open(UnixDomainSocketAddress.of(path))) {
       return true;
     } catch (IOException e) {
@@ -204,7 +204,7 @@ public final class ControlSocket implements Closeable {
    * Returns whether the client runs as the owner of the socket or as root. The file mode enforces
    * the same rule, except for a moment after the socket is created.
    */
-  boolean isForUs(SocketChannel client) throws IOException {
+  boolean isAuthorized(SocketChannel client) throws IOException {
     UserPrincipal user = client.getOption(ExtendedSocketOptions.SO_PEERCRED).user();
     return user.equals(Files.getOwner(path)) || user.getName().equals("root");
   }

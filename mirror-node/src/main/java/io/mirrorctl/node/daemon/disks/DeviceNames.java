@@ -29,12 +29,13 @@ public record DeviceNames(Path dev, Path sys) {
       new DeviceNames(Path.of("/dev"), Path.of("/sys/class/block"));
 
   /** Matches removable-media drives and RAM devices, which are not scanned. */
-  private static final Pattern UNFIT = Pattern.compile("(sr|fd|zram)\\d+");
+  private static final Pattern UNSUITABLE = Pattern.compile("(sr|fd|zram)\\d+");
 
   /**
    * Matches names that udev derives from the contents of a disk, which a copy of the disk has too.
    */
-  private static final Pattern OF_CONTENTS = Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
+  private static final Pattern CONTENT_DERIVED =
+      Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
 
   /** Matches names that identify the disk itself, rather than its path or model. */
   private static final Pattern WORLD_WIDE =
@@ -47,8 +48,8 @@ public record DeviceNames(Path dev, Path sys) {
    * Returns whether the kernel assigned this name, so that another disk may have it after the next
    * boot.
    */
-  public boolean isKernels(String disk) {
-    if (NbdUri.looksLike(disk)) {
+  public boolean isKernelAssigned(String disk) {
+    if (NbdUri.hasNbdScheme(disk)) {
       return false;
     }
     Path path = Path.of(disk);
@@ -57,40 +58,40 @@ public record DeviceNames(Path dev, Path sys) {
 
   /** Returns whether this name is a link that udev created for a disk. */
   boolean isLink(String disk) {
-    return !NbdUri.looksLike(disk) && Path.of(disk).startsWith(dev.resolve("disk"));
+    return !NbdUri.hasNbdScheme(disk) && Path.of(disk).startsWith(dev.resolve("disk"));
   }
 
   /**
    * Returns a name that survives a reboot. For a kernel-assigned name, that is a link in {@code
    * by-id}, if one exists.
    */
-  Optional<String> lasting(String disk) {
-    return isKernels(disk) ? link(Path.of(disk)) : Optional.of(disk);
+  Optional<String> persistent(String disk) {
+    return isKernelAssigned(disk) ? link(Path.of(disk)) : Optional.of(disk);
   }
 
   /**
    * Returns the names that the kernel did not assign, or all names if the kernel assigned all of
    * them.
    */
-  List<String> lasting(List<String> disks) {
-    List<String> lasting = disks.stream().filter(disk -> !isKernels(disk)).toList();
+  List<String> persistent(List<String> disks) {
+    List<String> lasting = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();
     return lasting.isEmpty() ? disks : lasting;
   }
 
   /** Returns the persistent name, or the given name if there is none. */
   public String best(String disk) {
-    return lasting(disk).orElse(disk);
+    return persistent(disk).orElse(disk);
   }
 
   /**
    * Returns whether another block device is stacked on this one, as a multipath device is on its
    * paths.
    */
-  boolean isPart(String disk) {
-    if (NbdUri.looksLike(disk) || !Path.of(disk).startsWith(dev)) {
+  boolean hasHolders(String disk) {
+    if (NbdUri.hasNbdScheme(disk) || !Path.of(disk).startsWith(dev)) {
       return false;
     }
-    return !list(sys.resolve(name(Path.of(present(disk)))).resolve("holders")).isEmpty();
+    return !list(sys.resolve(name(Path.of(currentName(disk)))).resolve("holders")).isEmpty();
   }
 
   /**
@@ -99,11 +100,11 @@ public record DeviceNames(Path dev, Path sys) {
    */
   public List<String> all() {
     return list(sys).stream()
-        .filter(device -> !UNFIT.matcher(name(device)).matches() && !isEmpty(device))
+        .filter(device -> !UNSUITABLE.matcher(name(device)).matches() && !isEmpty(device))
         .map(device -> dev.resolve(name(device)))
         .filter(Files::exists) // A container has only a few of the device files.
         .map(Path::toString)
-        .filter(disk -> !isPart(disk))
+        .filter(disk -> !hasHolders(disk))
         .toList();
   }
 
@@ -124,8 +125,8 @@ public record DeviceNames(Path dev, Path sys) {
   }
 
   /** Returns the current kernel name of a disk that is named by a link below {@code /dev}. */
-  public String present(String disk) {
-    return NbdUri.looksLike(disk) || !Path.of(disk).startsWith(dev)
+  public String currentName(String disk) {
+    return NbdUri.hasNbdScheme(disk) || !Path.of(disk).startsWith(dev)
         ? disk
         : target(Path.of(disk)).toString();
   }
@@ -135,7 +136,9 @@ public record DeviceNames(Path dev, Path sys) {
    * persistent name or, if there is none, all devices of the same type.
    */
   public String pattern(String disk) {
-    return lasting(disk).map(DiskPatterns::literal).orElseGet(() -> dev.resolve(kind(disk)) + "*");
+    return persistent(disk)
+        .map(DiskPatterns::literal)
+        .orElseGet(() -> dev.resolve(kind(disk)) + "*");
   }
 
   private static String kind(String disk) {
@@ -147,7 +150,7 @@ public record DeviceNames(Path dev, Path sys) {
 
   private Optional<String> link(Path device) {
     return list(dev.resolve("disk/by-id")).stream()
-        .filter(link -> !OF_CONTENTS.matcher(name(link)).matches())
+        .filter(link -> !CONTENT_DERIVED.matcher(name(link)).matches())
         .filter(link -> target(link).equals(device))
         .min(Comparator.comparing(link -> !WORLD_WIDE.matcher(name(link)).matches()))
         .map(Path::toString);

@@ -6,7 +6,7 @@ import com.google.common.collect.ImmutableList;
 import com.google.common.collect.Streams;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.node.daemon.NodeRequest;
-import io.mirrorctl.node.daemon.disks.DiskSearch.Sight;
+import io.mirrorctl.node.daemon.disks.DiskSearch.ProbeResult;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -25,7 +25,7 @@ import java.util.stream.Stream;
  * @param devices lists the block devices of the host
  */
 public record DiskCatalog(
-    DiskSearch search, StartupArrays startup, LastDisks last, Supplier<List<String>> devices) {
+    DiskSearch search, StartupArrays startup, LastKnownDisks last, Supplier<List<String>> devices) {
 
   /**
    * Probes the disks and selects those from which an array is started.
@@ -33,20 +33,20 @@ public record DiskCatalog(
    * @param wanted the UUID of the array, if it is known
    * @param renamed the arrays that the node runs under a name that differs from the one in their
    *     superblocks
-   * @throws ArrayException as described for {@link ArrayDecision#of}
+   * @throws ArrayException as described for {@link DiskSelection#of}
    */
-  public ArrayDecision decide(
+  public DiskSelection decide(
       NodeRequest.Assemble request, Optional<UUID> wanted, Set<String> renamed)
       throws ArrayException {
     try {
-      return ArrayDecision.of(request, wanted, look(request, renamed));
+      return DiskSelection.of(request, wanted, survey(request, renamed));
     } catch (ArrayException e) {
       throw e.about(request.array());
     }
   }
 
-  Look look(NodeRequest.Assemble request, Set<String> renamed) {
-    return new Look(request.disks(), renamed);
+  Survey survey(NodeRequest.Assemble request, Set<String> renamed) {
+    return new Survey(request.disks(), renamed);
   }
 
   /**
@@ -54,7 +54,7 @@ public record DiskCatalog(
    * the configured disks.
    */
   public DiskSearch.Result scan(List<UUID> wanted) {
-    DiskSearch.Result configured = search.look();
+    DiskSearch.Result configured = search.probe();
     List<UUID> unseen = wanted.stream().filter(array -> !configured.has(array)).toList();
     FoundDisks host = unseen.isEmpty() ? FoundDisks.NONE : members(devices.get());
     return configured.with(
@@ -65,7 +65,7 @@ public record DiskCatalog(
   }
 
   private FoundDisks members(List<String> disks) {
-    return FoundDisks.among(search.look(disks));
+    return FoundDisks.among(search.probe(disks));
   }
 
   /**
@@ -73,22 +73,22 @@ public record DiskCatalog(
    * Each wider set of disks is read only once, when the selection first needs it, because an
    * unresponsive disk of another array must not delay an array that is complete.
    */
-  final class Look {
+  final class Survey {
     private final List<String> names;
     private final Set<String> renamed;
-    private final ImmutableList<Sight> named;
-    private final Supplier<Map<String, Sight>> known = memoize(this::readKnown);
+    private final ImmutableList<ProbeResult> named;
+    private final Supplier<Map<String, ProbeResult>> known = memoize(this::readKnown);
     private final Supplier<FoundDisks> host = memoize(() -> members(devices.get()));
     private final Supplier<FoundDisks> beside = memoize(this::readBeside);
 
-    private Look(List<String> names, Set<String> renamed) {
+    private Survey(List<String> names, Set<String> renamed) {
       this.names = names;
       this.renamed = renamed;
-      this.named = search.lookAtNamed(names);
+      this.named = search.probeNamed(names);
     }
 
     /** Returns the disks of the request, in order. */
-    ImmutableList<Sight> named() {
+    ImmutableList<ProbeResult> named() {
       return named;
     }
 
@@ -118,7 +118,7 @@ public record DiskCatalog(
      * scan.
      */
     List<String> unusable(UUID array) {
-      List<String> had = unusable(DeviceNames.HOST.lasting(noted(array)));
+      List<String> had = unusable(DeviceNames.HOST.persistent(noted(array)));
       return had.isEmpty() ? unusable(search.disks()) : had;
     }
 
@@ -126,13 +126,13 @@ public record DiskCatalog(
       return known.get().entrySet().stream()
           .filter(seen -> DiskPatterns.isAmong(seen.getKey(), disks))
           .map(Map.Entry::getValue)
-          .filter(Sight.LeftOut.class::isInstance)
-          .map(Sight::whyNot)
+          .filter(ProbeResult.Excluded.class::isInstance)
+          .map(ProbeResult::whyNot)
           .toList();
     }
 
     /** Returns the array that had this name when it last ran on this node. */
-    Optional<LastDisks.Last> last(String name) {
+    Optional<LastKnownDisks.Last> last(String name) {
       return last.of(name);
     }
 
@@ -153,21 +153,21 @@ public record DiskCatalog(
       return renamed.contains(name);
     }
 
-    private Map<String, Sight> readKnown() {
+    private Map<String, ProbeResult> readKnown() {
       List<String> disks =
           DiskPatterns.distinct(
               Stream.of(startup.disks(), last.all(), search.disks())
                   .flatMap(List::stream)
                   .toList());
-      Map<String, Sight> seen = new LinkedHashMap<>();
-      Streams.forEachPair(disks.stream(), search.look(disks).stream(), seen::put);
+      Map<String, ProbeResult> seen = new LinkedHashMap<>();
+      Streams.forEachPair(disks.stream(), search.probe(disks).stream(), seen::put);
       return seen;
     }
 
     private FoundDisks readBeside() {
       return members(
           DiskPatterns.distinct(
-              names.stream().flatMap(disk -> DiskPatterns.beside(disk).stream()).toList()));
+              names.stream().flatMap(disk -> DiskPatterns.siblings(disk).stream()).toList()));
     }
   }
 }

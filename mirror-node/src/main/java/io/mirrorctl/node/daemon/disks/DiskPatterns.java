@@ -27,7 +27,7 @@ import java.util.regex.PatternSyntaxException;
  * <p>Threading: stateless.
  */
 public final class DiskPatterns {
-  private static final Pattern WILD = Pattern.compile("[*?\\[{]");
+  private static final Pattern WILDCARD = Pattern.compile("[*?\\[{]");
 
   /** Matches the characters that must be escaped in a path component that contains wildcards. */
   private static final Pattern SPECIAL = Pattern.compile("[*?\\[{\\\\]");
@@ -37,7 +37,7 @@ public final class DiskPatterns {
 
   private static final int BLOCK_DEVICE = 0x6000;
 
-  private static final int MOST_BESIDE = 256;
+  private static final int MAX_SIBLINGS = 256;
 
   private DiskPatterns() {}
 
@@ -47,7 +47,7 @@ public final class DiskPatterns {
    * @throws IllegalArgumentException if the pattern cannot match any disk
    */
   static String check(String pattern) {
-    if (NbdUri.looksLike(pattern)) {
+    if (NbdUri.hasNbdScheme(pattern)) {
       return NbdUri.parse(pattern).toString();
     }
     if (!pattern.startsWith("/")) {
@@ -72,7 +72,7 @@ public final class DiskPatterns {
   public static List<String> expand(List<String> patterns) {
     Map<Object, String> disks = new LinkedHashMap<>();
     for (String pattern : patterns) {
-      if (NbdUri.looksLike(pattern)) {
+      if (NbdUri.hasNbdScheme(pattern)) {
         disks.putIfAbsent(pattern, pattern);
         continue;
       }
@@ -89,27 +89,27 @@ public final class DiskPatterns {
    * Returns whether the pattern contains a wildcard character, so that it may match several disks
    * or needs escaping.
    */
-  public static boolean isWild(String pattern) {
-    return WILD.matcher(pattern).find();
+  public static boolean hasWildcard(String pattern) {
+    return WILDCARD.matcher(pattern).find();
   }
 
   /** Returns the pattern that matches only this disk. */
   static String literal(String disk) {
-    return NbdUri.looksLike(disk)
+    return NbdUri.hasNbdScheme(disk)
         ? disk
         : Splitter.on('/').splitToStream(disk).map(DiskPatterns::escaped).collect(joining("/"));
   }
 
   private static String escaped(String name) {
-    return WILD.matcher(name).find() ? SPECIAL.matcher(name).replaceAll("\\\\$0") : name;
+    return WILDCARD.matcher(name).find() ? SPECIAL.matcher(name).replaceAll("\\\\$0") : name;
   }
 
   /**
    * Returns the other disks in the directory of this disk, sorted by name. The number is limited so
    * that they can be probed quickly.
    */
-  static List<String> beside(String disk) {
-    if (NbdUri.looksLike(disk)) {
+  static List<String> siblings(String disk) {
+    if (NbdUri.hasNbdScheme(disk)) {
       return List.of();
     }
     Path directory = Path.of(disk).getParent();
@@ -119,7 +119,7 @@ public final class DiskPatterns {
             .filter(DiskPatterns::isDisk)
             .map(Path::toString)
             .filter(name -> !name.equals(disk))
-            .limit(MOST_BESIDE)
+            .limit(MAX_SIBLINGS)
             .toList();
   }
 
@@ -136,7 +136,7 @@ public final class DiskPatterns {
   }
 
   private static Object identity(String disk) {
-    return NbdUri.looksLike(disk) ? disk : real(Path.of(disk));
+    return NbdUri.hasNbdScheme(disk) ? disk : real(Path.of(disk));
   }
 
   private static List<Path> paths(String pattern) {
@@ -144,7 +144,7 @@ public final class DiskPatterns {
     for (Path name : Path.of(pattern).normalize()) {
       List<Path> deeper = new ArrayList<>();
       for (Path directory : found) {
-        if (WILD.matcher(name.toString()).find()) {
+        if (WILDCARD.matcher(name.toString()).find()) {
           deeper.addAll(matching(directory, name.toString()));
         } else {
           deeper.add(directory.resolve(name));

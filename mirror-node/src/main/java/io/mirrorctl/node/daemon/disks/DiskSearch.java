@@ -7,16 +7,16 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceAccess;
 import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.BadBlockLogRead;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.Trace;
-import io.mirrorctl.core.format.content.LaterOwner;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -45,7 +45,7 @@ public final class DiskSearch {
   /**
    * The timeout for probing a disk, which equals the default time that arrays wait for their disks.
    */
-  private static final Duration LONGEST = Duration.ofSeconds(30);
+  private static final Duration PROBE_TIMEOUT = Duration.ofSeconds(30);
 
   private final ImmutableList<String> patterns;
   private final OpenDisks.Opener opener;
@@ -54,7 +54,7 @@ public final class DiskSearch {
   private volatile List<String> remembered = List.of();
 
   /** The disks whose probe has timed out. Each occupies a thread until it responds. */
-  private final Set<String> silent = ConcurrentHashMap.newKeySet();
+  private final Set<String> unresponsive = ConcurrentHashMap.newKeySet();
 
   /**
    * Creates a scanner.
@@ -64,7 +64,7 @@ public final class DiskSearch {
    * @param disks opens the disks
    */
   public DiskSearch(List<String> patterns, Disks disks, Env env) {
-    this(patterns, disk -> disks.open(disk, new DeviceAccess.ReadOnly()), LONGEST, env);
+    this(patterns, disk -> disks.open(disk, new DeviceAccess.ReadOnly()), PROBE_TIMEOUT, env);
   }
 
   /**
@@ -89,7 +89,7 @@ public final class DiskSearch {
    *     be read
    * @param traces the traces of the bitmap's slots
    */
-  record Found(
+  record FoundMember(
       String disk,
       Superblock superblock,
       BitmapKind kind,
@@ -109,8 +109,8 @@ public final class DiskSearch {
     }
 
     /** Returns whether another disk may have this disk's name after the next boot. */
-    boolean hasKernelsName() {
-      return DeviceNames.HOST.isKernels(disk);
+    boolean hasKernelAssignedName() {
+      return DeviceNames.HOST.isKernelAssigned(disk);
     }
 
     /** Returns whether one of the names refers to this disk. */
@@ -122,7 +122,7 @@ public final class DiskSearch {
      * Returns whether the other disk shows that the array has changed since this disk was last
      * updated.
      */
-    boolean isOlderThan(Found other) {
+    boolean isOlderThan(FoundMember other) {
       return superblock.events() < other.superblock.events() || lacksWritesOf(other);
     }
 
@@ -130,7 +130,7 @@ public final class DiskSearch {
      * Returns whether the write traces alone show that this disk is older than the other. Event
      * counts are ignored, because a disk may miss the latest update in a crash.
      */
-    boolean lacksWritesOf(Found other) {
+    boolean lacksWritesOf(FoundMember other) {
       return IntStream.range(0, Math.min(traces.size(), other.traces.size()))
           .anyMatch(slot -> traces.get(slot).isOlderThan(other.traces.get(slot)));
     }
@@ -143,24 +143,25 @@ public final class DiskSearch {
    * @param leftOut the disks that could not be read, or that may have been reused for something
    *     else since they were members, each with the reason
    */
-  public record Result(int looked, ImmutableList<Found> members, ImmutableList<String> leftOut) {
+  public record Result(
+      int looked, ImmutableList<FoundMember> members, ImmutableList<String> leftOut) {
     boolean has(UUID array) {
       return members.stream().anyMatch(found -> found.array().equals(array));
     }
 
     /** Returns a copy that includes members that were found elsewhere. */
-    Result with(List<Found> more) {
+    Result with(List<FoundMember> more) {
       return new Result(
           looked + more.size(),
-          ImmutableList.<Found>builder().addAll(members).addAll(more).build(),
+          ImmutableList.<FoundMember>builder().addAll(members).addAll(more).build(),
           leftOut);
     }
   }
 
   /** The result of probing one disk. */
-  sealed interface Sight {
+  sealed interface ProbeResult {
     /** Returns the disk's metadata, if it has a superblock that can be assembled. */
-    default Optional<Found> member() {
+    default Optional<FoundMember> member() {
       return Optional.empty();
     }
 
@@ -176,9 +177,9 @@ public final class DiskSearch {
      * @param hasCorruptLog whether the disk's bad-block log cannot be read, so that an assembly
      *     refuses the disk
      */
-    record Member(Found found, boolean hasCorruptLog) implements Sight {
+    record Member(FoundMember found, boolean hasCorruptLog) implements ProbeResult {
       @Override
-      public Optional<Found> member() {
+      public Optional<FoundMember> member() {
         return Optional.of(found);
       }
 
@@ -190,13 +191,13 @@ public final class DiskSearch {
     }
 
     /** A disk that is readable and belongs to no array. */
-    record Stranger(String whyNot) implements Sight {}
+    record NonMember(String whyNot) implements ProbeResult {}
 
     /**
      * A disk that cannot be opened or read, or that may have been reused for something else since
      * it was a member.
      */
-    record LeftOut(String whyNot) implements Sight {}
+    record Excluded(String whyNot) implements ProbeResult {}
   }
 
   /**
@@ -215,9 +216,9 @@ public final class DiskSearch {
    */
   public Optional<String> find(UUID device) {
     List<String> found =
-        look().members().stream()
+        probe().members().stream()
             .filter(member -> member.device().equals(device))
-            .map(Found::disk)
+            .map(FoundMember::disk)
             .toList();
     if (found.size() > 1) {
       LOG.log(
@@ -232,15 +233,15 @@ public final class DiskSearch {
   }
 
   /** Probes all disks. */
-  Result look() {
+  Result probe() {
     List<String> names = disks();
-    List<Sight> sights = look(names);
+    List<ProbeResult> sights = probe(names);
     return new Result(
         names.size(),
         FoundDisks.among(sights).list(),
         sights.stream()
-            .filter(Sight.LeftOut.class::isInstance)
-            .map(Sight::whyNot)
+            .filter(ProbeResult.Excluded.class::isInstance)
+            .map(ProbeResult::whyNot)
             .collect(toImmutableList()));
   }
 
@@ -264,16 +265,16 @@ public final class DiskSearch {
   }
 
   /** Probes the given disks, regardless of the configuration. */
-  ImmutableList<Sight> look(List<String> names) {
-    return look(names, true);
+  ImmutableList<ProbeResult> probe(List<String> names) {
+    return probe(names, true);
   }
 
   /**
    * Probes disks that were explicitly named as members, and leaves the decision whether to use them
    * to the caller.
    */
-  ImmutableList<Sight> lookAtNamed(List<String> names) {
-    return look(names, false);
+  ImmutableList<ProbeResult> probeNamed(List<String> names) {
+    return probe(names, false);
   }
 
   /** Opens disks for reading. */
@@ -286,39 +287,39 @@ public final class DiskSearch {
    *
    * @param judged whether to check for other content on the disks, in addition to their superblocks
    */
-  private ImmutableList<Sight> look(List<String> names, boolean judged) {
-    List<CompletableFuture<Sight>> sights =
-        names.stream().map(disk -> begin(disk, judged)).toList();
+  private ImmutableList<ProbeResult> probe(List<String> names, boolean judged) {
+    List<CompletableFuture<ProbeResult>> sights =
+        names.stream().map(disk -> startProbe(disk, judged)).toList();
     return sights.stream().map(CompletableFuture::join).collect(toImmutableList());
   }
 
   /**
    * Starts probing a disk. An unresponsive disk must delay neither the other disks nor the node.
    */
-  private CompletableFuture<Sight> begin(String disk, boolean judged) {
-    var silence = new Sight.LeftOut(disk + ": it does not answer");
-    if (silent.contains(disk)) {
+  private CompletableFuture<ProbeResult> startProbe(String disk, boolean judged) {
+    var silence = new ProbeResult.Excluded(disk + ": it does not answer");
+    if (unresponsive.contains(disk)) {
       return CompletableFuture.completedFuture(silence);
     }
-    CompletableFuture<Sight> sight =
-        CompletableFuture.supplyAsync(() -> sight(disk, judged), env.ioOrHere());
+    CompletableFuture<ProbeResult> sight =
+        CompletableFuture.supplyAsync(() -> probeDisk(disk, judged), env.ioOrHere());
     return sight
         .copy()
         .completeOnTimeout(silence, longest.toMillis(), TimeUnit.MILLISECONDS)
         .whenComplete((seen, _) -> {
           if (silence.equals(seen)) {
-            silent.add(disk);
-            Background.onCompletion(sight, (_, _) -> silent.remove(disk));
+            unresponsive.add(disk);
+            Background.onCompletion(sight, (_, _) -> unresponsive.remove(disk));
           }
         });
   }
 
-  private Sight sight(String disk, boolean judged) {
+  private ProbeResult probeDisk(String disk, boolean judged) {
     try (BlockDevice device = opener.open(disk)) {
       MemberMetadata metadata = MemberMetadata.read(device);
-      Optional<String> owner = judged ? LaterOwner.find(device, metadata) : Optional.empty();
+      Optional<String> owner = judged ? DiskReuseDetector.find(device, metadata) : Optional.empty();
       if (owner.isPresent()) {
-        return new Sight.LeftOut(
+        return new ProbeResult.Excluded(
             "%s: it has %s, which may be newer than its md superblock; %s"
                 .formatted(
                     disk,
@@ -327,27 +328,28 @@ public final class DiskSearch {
                         + " uses this disk as a member, and that data is lost"));
       }
       return switch (metadata.superblock()) {
-        case SuperblockRead.Valid(Superblock superblock) ->
-            new Sight.Member(
-                new Found(
+        case SuperblockReadResult.Valid(Superblock superblock) ->
+            new ProbeResult.Member(
+                new FoundMember(
                     disk,
                     superblock,
                     metadata.bitmapKind(),
                     cluster(metadata),
                     traces(device, metadata)),
-                metadata.badBlockLog() instanceof BadBlockLogRead.Corrupt);
-        case SuperblockRead.Absent absent ->
-            new Sight.Stranger(
+                metadata.badBlockLog() instanceof BadBlockLogReadResult.Corrupt);
+        case SuperblockReadResult.Absent absent ->
+            new ProbeResult.NonMember(
                 "%s is not a member of an array: %s".formatted(disk, absent.reason()));
-        case SuperblockRead.Corrupt corrupt ->
-            new Sight.Stranger(
+        case SuperblockReadResult.Corrupt corrupt ->
+            new ProbeResult.NonMember(
                 "%s has a damaged superblock: %s is %s, expected %s"
                     .formatted(disk, corrupt.field(), corrupt.found(), corrupt.expected()));
-        case SuperblockRead.Unsupported unsupported ->
-            new Sight.Stranger("%s cannot be used: %s".formatted(disk, unsupported.reason()));
+        case SuperblockReadResult.Unsupported unsupported ->
+            new ProbeResult.NonMember(
+                "%s cannot be used: %s".formatted(disk, unsupported.reason()));
       };
     } catch (IOException e) {
-      return new Sight.LeftOut(e.getMessage());
+      return new ProbeResult.Excluded(e.getMessage());
     }
   }
 
@@ -371,7 +373,7 @@ public final class DiskSearch {
     return metadata.bitmapKind() == BitmapKind.CLUSTERED
             && !metadata.bitmapHeaders().isEmpty()
             && metadata.bitmapHeaders().getFirst()
-                instanceof BitmapHeaderRead.Valid(BitmapHeader header)
+                instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)
         ? header.clusterName()
         : "";
   }

@@ -11,7 +11,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.nbd.NbdClientTls;
 import io.mirrorctl.nbd.NbdUri;
 import io.mirrorctl.nbd.NodeIdentity;
@@ -28,13 +28,13 @@ import java.util.Optional;
  * Opens disks by the names that users give them: the path of a file or block device, or an NBD URL.
  */
 public final class Disks {
-  private static final String HOST = HostName.ours();
+  private static final String HOST = HostName.local();
 
   /**
    * The largest minimum request size that a disk may have. A superblock and each bitmap page are
    * written individually.
    */
-  private static final int LARGEST_MINIMUM = 4096;
+  private static final int MAX_MIN_REQUEST_BYTES = 4096;
 
   /** An instance for servers whose certificates are signed by authorities that Java trusts. */
   public static final Disks DEFAULT = new Disks(NbdClientTls.DEFAULT);
@@ -74,7 +74,7 @@ public final class Disks {
     if (typed.isBlank()) {
       throw new IllegalArgumentException("the name of a disk is empty");
     }
-    if (NbdUri.looksLike(typed)) {
+    if (NbdUri.hasNbdScheme(typed)) {
       return NbdUri.parse(typed).toString();
     }
     try {
@@ -91,7 +91,7 @@ public final class Disks {
    * @param disk the name as {@link #name} returns it
    */
   public BlockDevice open(String disk, DeviceAccess access) throws IOException {
-    if (NbdUri.looksLike(disk)) {
+    if (NbdUri.hasNbdScheme(disk)) {
       return connect(disk, config().withReadOnly(access instanceof DeviceAccess.ReadOnly));
     }
     return FileDevice.open(path(disk), access);
@@ -104,7 +104,7 @@ public final class Disks {
    */
   public BlockDevice open(String disk, DeviceAccess.SharedBy access, NodeIdentity self)
       throws IOException {
-    if (NbdUri.looksLike(disk)) {
+    if (NbdUri.hasNbdScheme(disk)) {
       return connect(disk, config().sharedBy(self));
     }
     return FileDevice.open(path(disk), access);
@@ -115,9 +115,9 @@ public final class Disks {
    * reservation or as a disk server does.
    */
   public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {
-    if (NbdUri.looksLike(disk)) {
+    if (NbdUri.hasNbdScheme(disk)) {
       NbdDevice device = connect(disk, config().sharedBy(self));
-      if (!device.knowsNodes()) {
+      if (!device.supportsFencing()) {
         device.close();
         throw new CommandException(
             ExitCode.PROTECTED,
@@ -149,7 +149,7 @@ public final class Disks {
 
   /** Returns the superblock of an open disk, if it has one. */
   public static Optional<Superblock> superblock(BlockDevice device) throws IOException {
-    return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(var own)
+    return MemberMetadata.read(device).superblock() instanceof SuperblockReadResult.Valid(var own)
         ? Optional.of(own)
         : Optional.empty();
   }
@@ -185,12 +185,12 @@ public final class Disks {
       throw e;
     }
     int minimum = device.blockSizes().minimum();
-    if (minimum > LARGEST_MINIMUM) {
+    if (minimum > MAX_MIN_REQUEST_BYTES) {
       device.close();
       throw new IOException(
           ("%s: its server accepts no request below %d bytes, but md writes blocks of"
                   + " %d; configure the server to accept them (nbdkit: --filter=blocksize)")
-              .formatted(disk, minimum, LARGEST_MINIMUM));
+              .formatted(disk, minimum, MAX_MIN_REQUEST_BYTES));
     }
     return device;
   }

@@ -7,8 +7,8 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.block.ShellWord;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.nbd.NbdUri;
-import io.mirrorctl.node.daemon.disks.DiskSearch.Found;
-import io.mirrorctl.node.daemon.disks.DiskSearch.Sight;
+import io.mirrorctl.node.daemon.disks.DiskSearch.FoundMember;
+import io.mirrorctl.node.daemon.disks.DiskSearch.ProbeResult;
 import java.util.Collection;
 import java.util.List;
 import java.util.Map;
@@ -27,15 +27,15 @@ import java.util.stream.Stream;
  *
  * <p>The queries about members are meaningful only for the disks of a single array.
  */
-record FoundDisks(ImmutableList<Found> list) {
+record FoundDisks(ImmutableList<FoundMember> list) {
   static final FoundDisks NONE = new FoundDisks(ImmutableList.of());
 
-  static FoundDisks of(Stream<Found> disks) {
+  static FoundDisks of(Stream<FoundMember> disks) {
     return new FoundDisks(disks.collect(toImmutableList()));
   }
 
   /** Returns the members of any array among the scanned disks. */
-  static FoundDisks among(Collection<Sight> sights) {
+  static FoundDisks among(Collection<ProbeResult> sights) {
     return of(sights.stream().flatMap(sight -> sight.member().stream()));
   }
 
@@ -44,14 +44,14 @@ record FoundDisks(ImmutableList<Found> list) {
    * kernel names.
    */
   static FoundDisks merged(UUID array, FoundDisks... places) {
-    Map<String, Found> disks = new TreeMap<>();
+    Map<String, FoundMember> disks = new TreeMap<>();
     Stream.of(places)
         .flatMap(place -> place.ofArray(array).stream())
-        .forEach(member -> disks.putIfAbsent(DeviceNames.HOST.present(member.disk()), member));
+        .forEach(member -> disks.putIfAbsent(DeviceNames.HOST.currentName(member.disk()), member));
     return of(disks.values().stream());
   }
 
-  Stream<Found> stream() {
+  Stream<FoundMember> stream() {
     return list.stream();
   }
 
@@ -59,11 +59,11 @@ record FoundDisks(ImmutableList<Found> list) {
     return list.isEmpty();
   }
 
-  Found first() {
+  FoundMember first() {
     return list.getFirst();
   }
 
-  FoundDisks filter(Predicate<Found> test) {
+  FoundDisks filter(Predicate<FoundMember> test) {
     return of(stream().filter(test));
   }
 
@@ -81,11 +81,11 @@ record FoundDisks(ImmutableList<Found> list) {
 
   /** Returns the arrays of these disks, in the order of the disks. */
   List<UUID> arrays() {
-    return stream().map(Found::array).distinct().toList();
+    return stream().map(FoundMember::array).distinct().toList();
   }
 
   /** Returns the arrays that have the given name in their superblocks. */
-  List<UUID> arraysCalled(String name) {
+  List<UUID> arraysNamed(String name) {
     return arrays().stream()
         .filter(array -> ofArray(array).first().arrayName().equals(name))
         .toList();
@@ -93,7 +93,7 @@ record FoundDisks(ImmutableList<Found> list) {
 
   /** Returns the paths or URLs of the disks. */
   List<String> names() {
-    return stream().map(Found::disk).toList();
+    return stream().map(FoundMember::disk).toList();
   }
 
   /** Returns the names of the disks for use in a sentence. */
@@ -104,9 +104,9 @@ record FoundDisks(ImmutableList<Found> list) {
   /**
    * Returns the names of the disks for use in a command, preferring names that survive a reboot.
    */
-  String typed() {
+  String asCommandArguments() {
     return stream()
-        .map(Found::disk)
+        .map(FoundMember::disk)
         .map(DeviceNames.HOST::best)
         .map(ShellWord::of)
         .collect(joining(" "));
@@ -116,7 +116,7 @@ record FoundDisks(ImmutableList<Found> list) {
 
   /** Returns the authoritative superblock, or an empty result if none of the disks has a role. */
   private Optional<Superblock> freshest() {
-    return Superblock.freshest(stream().map(Found::superblock));
+    return Superblock.freshest(stream().map(FoundMember::superblock));
   }
 
   /**
@@ -131,7 +131,7 @@ record FoundDisks(ImmutableList<Found> list) {
             freshest.holders(role).forEach(absent::add);
           }
           stream()
-              .map(Found::superblock)
+              .map(FoundMember::superblock)
               .filter(own -> own.keepsUpWith(freshest))
               .forEach(own -> absent.remove(own.devNumber()));
         });
@@ -144,7 +144,7 @@ record FoundDisks(ImmutableList<Found> list) {
   }
 
   /** Returns whether this set contains a member for every role. */
-  boolean isWhole() {
+  boolean hasAllRoles() {
     return isComplete()
         && freshest()
             .filter(of ->
@@ -154,14 +154,14 @@ record FoundDisks(ImmutableList<Found> list) {
   }
 
   /** Returns whether the array expects absent disks that were added after it was created. */
-  boolean missesLaterOnes() {
+  boolean missesAddedDisks() {
     return absent().stream().anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
   }
 
   /**
    * Returns whether the array still needs a disk. It does not need a disk that has been replaced.
    */
-  boolean wants(Found found) {
+  boolean wants(FoundMember found) {
     Superblock own = found.superblock();
     return freshest()
         .filter(of -> own.isActive() && of.roleOf(own.devNumber()) >= of.raidDisks())
@@ -172,17 +172,17 @@ record FoundDisks(ImmutableList<Found> list) {
    * Returns whether the array has continued without a disk, whose number may now belong to another
    * disk.
    */
-  boolean isPast(Found found) {
+  boolean isStale(FoundMember found) {
     Superblock own = found.superblock();
     return freshest().filter(of -> own.isActive() && !own.keepsUpWith(of)).isPresent();
   }
 
   /** Returns whether a disk has a role in the array's current configuration. */
-  boolean hasRole(Found found) {
+  boolean hasRole(FoundMember found) {
     return freshest().isPresent()
         && found.superblock().isActive()
         && wants(found)
-        && !isPast(found);
+        && !isStale(found);
   }
 
   /**
@@ -197,7 +197,7 @@ record FoundDisks(ImmutableList<Found> list) {
             freshest.isEmpty()
                 || (absent.contains(found.superblock().devNumber())
                     && found.superblock().keepsUpWith(freshest.get())))
-        .filter(others::isOnlyOne);
+        .filter(others::isUnique);
   }
 
   // Detection of copies
@@ -206,11 +206,11 @@ record FoundDisks(ImmutableList<Found> list) {
    * Returns the disks that have the same device UUID as the given disk: the member, its copies, and
    * the paths below a multipath device.
    */
-  FoundDisks twinsOf(Found found) {
+  FoundDisks twinsOf(FoundMember found) {
     return filter(one -> one.device().equals(found.device()));
   }
 
-  private boolean isOnlyOne(Found found) {
+  private boolean isUnique(FoundMember found) {
     return twinsOf(found).list.size() == 1;
   }
 
@@ -222,8 +222,8 @@ record FoundDisks(ImmutableList<Found> list) {
    * @param noted the names of the array's disks when it was last in use on this node
    */
   FoundDisks originals(List<String> noted) {
-    FoundDisks whole = filter(twin -> !DeviceNames.HOST.isPart(twin.disk()));
-    FoundDisks known = whole.filter(twin -> hasLastingName(twin, noted));
+    FoundDisks whole = filter(twin -> !DeviceNames.HOST.hasHolders(twin.disk()));
+    FoundDisks known = whole.filter(twin -> hasPersistentName(twin, noted));
     return known.list.size() == 1 ? known : whole.isEmpty() ? this : whole;
   }
 
@@ -236,7 +236,7 @@ record FoundDisks(ImmutableList<Found> list) {
    * @param noted see {@link #originals}
    */
   FoundDisks olderStates(List<String> noted) {
-    return filter(one -> one.hasKernelsName() && !hasLastingName(one, noted))
+    return filter(one -> one.hasKernelAssignedName() && !hasPersistentName(one, noted))
         .filter(one ->
             stream()
                 .anyMatch(other ->
@@ -247,8 +247,9 @@ record FoundDisks(ImmutableList<Found> list) {
    * Returns whether the disk is recorded under a name that refers to the same disk after every
    * reboot.
    */
-  private static boolean hasLastingName(Found found, List<String> noted) {
-    return found.isAt(noted.stream().filter(name -> !DeviceNames.HOST.isKernels(name)).toList());
+  private static boolean hasPersistentName(FoundMember found, List<String> noted) {
+    return found.isAt(
+        noted.stream().filter(name -> !DeviceNames.HOST.isKernelAssigned(name)).toList());
   }
 
   /**
@@ -262,13 +263,13 @@ record FoundDisks(ImmutableList<Found> list) {
    */
   FoundDisks provenAmong(FoundDisks host, List<String> noted) {
     FoundDisks others =
-        host.filter(found -> !DeviceNames.HOST.isPart(found.disk()) && !found.isAt(names()));
+        host.filter(found -> !DeviceNames.HOST.hasHolders(found.disk()) && !found.isAt(names()));
     FoundDisks all = plus(others);
     // If one disk of the array had a link in /dev/disk, the others were found through their links.
     List<String> links = noted.stream().filter(DeviceNames.HOST::isLink).toList();
     FoundDisks proven =
         others
-            .filter(all::isOnlyOne)
+            .filter(all::isUnique)
             .filter(found -> links.isEmpty() || found.isAt(links))
             .filter(found -> all.stream().noneMatch(found::isOlderThan));
     return plus(proven).includesServedDisk(noted) ? NONE : proven;
@@ -280,8 +281,8 @@ record FoundDisks(ImmutableList<Found> list) {
    * out.
    */
   private boolean includesServedDisk(List<String> noted) {
-    long served = noted.stream().filter(NbdUri::looksLike).count();
-    long local = names().stream().filter(disk -> !NbdUri.looksLike(disk)).count();
+    long served = noted.stream().filter(NbdUri::hasNbdScheme).count();
+    long local = names().stream().filter(disk -> !NbdUri.hasNbdScheme(disk)).count();
     return served > 0
         && local > 0
         && (served == noted.size()

@@ -44,13 +44,13 @@ public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<
   public NodeRequest.Assemble now(DiskSearch search) throws IOException {
     Map<UUID, String> there = new LinkedHashMap<>();
     List<String> missed = new ArrayList<>();
-    Iterator<DiskSearch.Sight> sights = search.lookAtNamed(request.disks()).iterator();
+    Iterator<DiskSearch.ProbeResult> sights = search.probeNamed(request.disks()).iterator();
     for (String disk : request.disks()) {
       switch (sights.next()) {
-        case DiskSearch.Sight.LeftOut(String why) when spares.contains(disk) ->
+        case DiskSearch.ProbeResult.Excluded(String why) when spares.contains(disk) ->
             throw new IOException(why);
-        case DiskSearch.Sight.LeftOut(String why) -> missed.add(why);
-        case DiskSearch.Sight.Member(var found, boolean hasCorruptLog)
+        case DiskSearch.ProbeResult.Excluded(String why) -> missed.add(why);
+        case DiskSearch.ProbeResult.Member(var found, boolean hasCorruptLog)
             when found.array().equals(array) && !hasCorruptLog ->
             there.putIfAbsent(found.device(), disk);
         default -> {} // The disk is no longer a member of this array.
@@ -59,7 +59,7 @@ public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<
     List<String> disks = List.copyOf(there.values());
     try (OpenDisks open = search.open(disks)) {
       // Check this before a join disturbs the other nodes.
-      ArrayIdentity.checkWhole(open.devices());
+      ArrayIdentity.checkComplete(open.devices());
     } catch (ArrayException e) {
       throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);
     }

@@ -51,7 +51,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
    * @param host the host name, with which the names in the superblocks of this host's own arrays
    *     begin
    */
-  public record Looker(Optional<String> cluster, String host) {}
+  public record ScanningNode(Optional<String> cluster, String host) {}
 
   /** Returns the decisions for the configured arrays, in their order. */
   public static List<ScanDecision> configured(
@@ -100,7 +100,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
    * Returns the decisions for all arrays of which a disk was found, in the order of their disks.
    */
   public static List<ScanDecision> found(
-      DiskSearch.Result look, Map<String, UUID> running, Looker looker) {
+      DiskSearch.Result look, Map<String, UUID> running, ScanningNode looker) {
     var all = new FoundDisks(look.members());
     Map<UUID, String> names = new HashMap<>();
     running.forEach((name, uuid) -> names.put(uuid, name));
@@ -111,15 +111,17 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
                     ? new ScanDecision(names.get(uuid), Optional.of(uuid), new Verdict.Running())
                     : of(all.ofArray(uuid), looker))
             .toList();
-    return choices.stream().map(choice -> choice.ifOnlyOne(choices, running)).toList();
+    return choices.stream()
+        .map(choice -> choice.rejectIfNameIsAmbiguous(choices, running))
+        .toList();
   }
 
   /**
    * Returns the decision for one array. The freshest superblock is authoritative, regardless of
    * which disk was found first.
    */
-  private static ScanDecision of(FoundDisks members, Looker looker) {
-    DiskSearch.Found freshest =
+  private static ScanDecision of(FoundDisks members, ScanningNode looker) {
+    DiskSearch.FoundMember freshest =
         Collections.max(
             members.list(), Comparator.comparingLong(found -> found.superblock().events()));
     return new ScanDecision(
@@ -132,7 +134,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
    * Rejects this array if another array has the same name. None of them is assembled, because their
    * order is meaningless.
    */
-  private ScanDecision ifOnlyOne(List<ScanDecision> all, Map<String, UUID> running) {
+  private ScanDecision rejectIfNameIsAmbiguous(List<ScanDecision> all, Map<String, UUID> running) {
     if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
       return this;
     }
@@ -166,7 +168,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
             disks.stream().map(DeviceNames.HOST::best).map(ShellWord::of).collect(joining(" ")));
   }
 
-  private static Verdict verdict(DiskSearch.Found freshest, List<String> disks, Looker looker) {
+  private static Verdict verdict(
+      DiskSearch.FoundMember freshest, List<String> disks, ScanningNode looker) {
     String name = freshest.arrayName();
     Optional<Verdict> foreign =
         freshest.kind() == BitmapKind.CLUSTERED
@@ -175,7 +178,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     if (foreign.isPresent()) {
       return foreign.get();
     }
-    if (!ArrayNames.isOne(name)) {
+    if (!ArrayNames.isValid(name)) {
       return new Verdict.Missing(
           "the name in its superblocks is not a valid array name; list the array by its"
               + " uuid in the configuration file and name it there");
@@ -183,7 +186,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
     return new Verdict.Start(NodeRequest.Assemble.of(name, disks));
   }
 
-  private static Optional<Verdict> otherCluster(DiskSearch.Found member, Looker looker) {
+  private static Optional<Verdict> otherCluster(
+      DiskSearch.FoundMember member, ScanningNode looker) {
     String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
     if (looker.cluster().isEmpty()) {
       return foreign("it is for the nodes of %s, and this node belongs to none".formatted(cluster));
@@ -200,10 +204,10 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
    * the array, and the disks would not show it.
    */
   private static Optional<Verdict> otherHost(
-      DiskSearch.Found member, List<String> disks, Looker looker) {
+      DiskSearch.FoundMember member, List<String> disks, ScanningNode looker) {
     String full = member.superblock().setName();
     String host = full.substring(0, Math.max(0, full.indexOf(':')));
-    if (HostName.isMeant(host, looker.host())) {
+    if (HostName.matches(host, looker.host())) {
       return Optional.empty();
     }
     String name = member.arrayName();
@@ -214,7 +218,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
                 host.isEmpty()
                     ? "its superblocks do not record on which host it was created"
                     : "it was created on host " + host,
-                command(ArrayNames.isOne(name) ? name : "NAME", disks)));
+                command(ArrayNames.isValid(name) ? name : "NAME", disks)));
   }
 
   private static Optional<Verdict> foreign(String reason) {

@@ -85,7 +85,7 @@ public final class StartupArrays {
     if (entry.uuid().isPresent()) {
       return "add the following under disks: in its configuration file: " + patterns(missed);
     }
-    return names.stream().noneMatch(DeviceNames.HOST::isKernels)
+    return names.stream().noneMatch(DeviceNames.HOST::isKernelAssigned)
         ? "%s needs this line below arrays: in its configuration file: disks: %s"
             .formatted(entry.name(), yaml(names))
         : ("because these names may change after a reboot, %s needs uuid: \"%s\" instead"

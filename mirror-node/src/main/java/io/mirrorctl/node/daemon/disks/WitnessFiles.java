@@ -39,7 +39,8 @@ public final class WitnessFiles implements InSyncWitness {
   /**
    * Creates the store.
    *
-   * @param stateFile the file of {@link LastDisks}; without one, copies are kept only in memory
+   * @param stateFile the file of {@link LastKnownDisks}; without one, copies are kept only in
+   *     memory
    */
   public WitnessFiles(Optional<Path> stateFile, Env env) {
     this.directory = stateFile.map(file -> file.resolveSibling(file.getFileName() + ".in-sync"));
@@ -92,7 +93,7 @@ public final class WitnessFiles implements InSyncWitness {
   private static Optional<String> read(Path file) {
     try {
       return Optional.of(SmallFile.readText(file))
-          .filter(text -> text.length() < SharedRecords.MOST_BYTES / 4);
+          .filter(text -> text.length() < SharedRecords.MAX_BYTES / 4);
     } catch (IOException missingOrDamaged) {
       return Optional.empty();
     }

@@ -30,9 +30,9 @@ public final class EventFeed implements AutoCloseable {
   public static final String INCIDENT_LOG = "io.mirrorctl.incidents";
 
   private static final System.Logger INCIDENTS = System.getLogger(INCIDENT_LOG);
-  private static final int MOST_WAITING = 4096;
-  private static final int LOOK_MILLIS = 500;
-  private static final int MOST_REMEMBERED = 100;
+  private static final int MAX_QUEUED = 4096;
+  private static final int POLL_MILLIS = 500;
+  private static final int MAX_HISTORY = 100;
 
   private final InstantSource clock;
   private final List<Subscription> subscriptions = new CopyOnWriteArrayList<>();
@@ -44,9 +44,9 @@ public final class EventFeed implements AutoCloseable {
     this.clock = clock;
   }
 
-  public void tell(NodeEvent event) {
+  public void publish(NodeEvent event) {
     synchronized (last) {
-      if (last.size() == MOST_REMEMBERED) {
+      if (last.size() == MAX_HISTORY) {
         last.removeFirst();
       }
       last.addLast(event);
@@ -55,10 +55,10 @@ public final class EventFeed implements AutoCloseable {
   }
 
   /** Publishes an event, and also writes it to the log of the component that reports it. */
-  public void tell(NodeEvent event, System.Logger log, Level level) {
+  public void publish(NodeEvent event, System.Logger log, Level level) {
     System.Logger target = level == Level.INFO && isMilestone(event) ? INCIDENTS : log;
     target.log(level, "{0}: {1}", event.event(), event.sentence());
-    tell(event);
+    publish(event);
   }
 
   /**
@@ -95,7 +95,7 @@ public final class EventFeed implements AutoCloseable {
    *
    * @param io the executor that provides a thread for the lifetime of the subscription
    */
-  public Subscription tellAll(Consumer<NodeEvent> listener, Executor io) {
+  public Subscription listen(Consumer<NodeEvent> listener, Executor io) {
     Subscription subscription = subscribe();
     io.execute(() -> subscription.pass(listener));
     return subscription;
@@ -109,7 +109,7 @@ public final class EventFeed implements AutoCloseable {
 
   /** A subscription, which receives the events from its creation until it is closed. */
   public final class Subscription implements Closeable {
-    private final BlockingQueue<NodeEvent> waiting = new ArrayBlockingQueue<>(MOST_WAITING);
+    private final BlockingQueue<NodeEvent> waiting = new ArrayBlockingQueue<>(MAX_QUEUED);
     private final AtomicLong lost = new AtomicLong();
     private volatile boolean closed;
 
@@ -133,7 +133,7 @@ public final class EventFeed implements AutoCloseable {
       try {
         while (true) {
           boolean ends = closed;
-          Optional<NodeEvent> event = next(ends ? 0 : LOOK_MILLIS);
+          Optional<NodeEvent> event = next(ends ? 0 : POLL_MILLIS);
           if (event.isPresent()) {
             pass(event.get(), listener);
           } else if (ends) {

@@ -85,7 +85,7 @@ final class ArrayCheck {
               "%s cannot be written, because the storage under every member is full"
                   .formatted(name)));
     }
-    long waited = array.clients().underWay().oldestMillis();
+    long waited = array.clients().inFlight().oldestMillis();
     if (waited >= STALL_MILLIS) {
       out.accept(
           finding(
@@ -97,7 +97,7 @@ final class ArrayCheck {
               .age(waited));
     }
     ArrayReports.sync(status, array.sync())
-        .filter(sync -> sync.paused() && !ArrayReports.makesChecksums(sync))
+        .filter(sync -> sync.paused() && !ArrayReports.computesChecksums(sync))
         .ifPresent(sync ->
             out.accept(
                 finding(
@@ -157,7 +157,7 @@ final class ArrayCheck {
           "the failure of %s has not been recorded yet"
               .formatted(String.join(", ", failure.disks()));
       case ArrayWait.OtherDisk other -> "a different disk responds at " + other.disk();
-      case ArrayWait.PagesUnderWay _ -> "the bitmap is being written";
+      case ArrayWait.BitmapWritesInFlight _ -> "the bitmap is being written";
     };
   }
 

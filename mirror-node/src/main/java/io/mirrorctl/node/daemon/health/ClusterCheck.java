@@ -2,7 +2,7 @@ package io.mirrorctl.node.daemon.health;
 
 import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.node.cluster.AwayNode;
-import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.Severity;
 import java.util.List;
@@ -19,23 +19,23 @@ import java.util.stream.Stream;
  * @param hasSharedArrays whether any data on this node depends on the cluster
  */
 record ClusterCheck(
-    String self, ClusterLook cluster, List<AwayNode> away, boolean hasSharedArrays) {
+    String self, ClusterSnapshot cluster, List<AwayNode> away, boolean hasSharedArrays) {
   /**
    * Returns the new snapshot with the dead nodes of the previous one, while I/O is still paused. A
    * node leaves the view when the regroup starts, but is recorded as lost only when it ends.
    */
-  static ClusterLook withDepartingPeers(ClusterLook now, Optional<ClusterLook> before) {
+  static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
       return now;
     }
-    Stream<ClusterLook.Peer> departing =
+    Stream<ClusterSnapshot.Peer> departing =
         before.stream()
             .flatMap(look -> look.peers().stream())
             .filter(peer ->
                 peer.isSilent()
                     && now.peers().stream().noneMatch(other -> other.number() == peer.number()))
             .map(peer ->
-                new ClusterLook.Peer(
+                new ClusterSnapshot.Peer(
                     peer.name(),
                     peer.number(),
                     peer.incarnation(),
@@ -43,7 +43,7 @@ record ClusterCheck(
                     true,
                     Optional.of("the regroup is in progress"),
                     false));
-    return new ClusterLook(
+    return new ClusterSnapshot(
         now.cluster(),
         now.zookeeper(),
         now.out(),
@@ -127,7 +127,7 @@ record ClusterCheck(
   }
 
   /** A node that misses its own renewals also misses those of its peers, and cannot judge them. */
-  private Stream<ClusterLook.Peer> unresponsivePeers() {
+  private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean informed =
         isConnected()
             && cluster
@@ -144,7 +144,7 @@ record ClusterCheck(
     return hasSharedArrays ? Severity.CRITICAL : Severity.WARNING;
   }
 
-  private Finding halted(ClusterLook.Out out) {
+  private Finding halted(ClusterSnapshot.Out out) {
     Finding finding =
         new Finding(
                 ProblemCode.NODE_HALTED,
@@ -162,7 +162,7 @@ record ClusterCheck(
         : finding.severity(Severity.INFO).advice("Restart the node to rejoin the cluster.");
   }
 
-  private Finding disconnected(ClusterLook.LeaseLook lease) {
+  private Finding disconnected(ClusterSnapshot.LeaseStatus lease) {
     String fault =
         "ZooKeeper at %s does not respond to node %s".formatted(cluster.zookeeper(), self);
     return lease.leftMillis() > 0
@@ -176,7 +176,7 @@ record ClusterCheck(
             .severity(impact());
   }
 
-  private Finding takeover(ClusterLook.Peer peer) {
+  private Finding takeover(ClusterSnapshot.Peer peer) {
     String name = peer.name();
     Finding finding =
         peer.needsFencing()

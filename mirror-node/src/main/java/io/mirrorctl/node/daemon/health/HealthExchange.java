@@ -8,8 +8,8 @@ import io.mirrorctl.dlm.member.Incarnation;
 import io.mirrorctl.dlm.store.Bytes;
 import io.mirrorctl.dlm.store.CommitResult;
 import io.mirrorctl.dlm.store.Entry;
-import io.mirrorctl.dlm.store.Op;
 import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
 import io.mirrorctl.dlm.store.WatchDepth;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterMembership;
@@ -158,7 +158,9 @@ final class HealthExchange {
     // The commit is refused if another node has created the entry.
     var _ =
         Await.answer(
-            store.commit(List.of(new Op.Create(HOME, Bytes.EMPTY, Op.Life.PERSISTENT))), WHAT);
+            store.commit(
+                List.of(new StoreOp.Create(HOME, Bytes.EMPTY, StoreOp.Lifetime.PERSISTENT))),
+            WHAT);
     for (String path : List.of(HOME, AwayNode.STORE_PATH)) {
       var _ =
           Await.answer(store.watch(path, WatchDepth.SUBTREE, _ -> changes.incrementAndGet()), WHAT);
@@ -173,10 +175,10 @@ final class HealthExchange {
   private void publish(Store store, String path, NodeReport report) throws IOException {
     published = null; // The outcome is unknown if the connection breaks.
     Optional<Entry> entry = Await.answer(store.read(path), WHAT);
-    Op write =
+    StoreOp write =
         entry.isPresent()
-            ? new Op.Put(path, report.encode(), entry.get().version())
-            : new Op.Create(path, report.encode(), Op.Life.EPHEMERAL);
+            ? new StoreOp.Put(path, report.encode(), entry.get().version())
+            : new StoreOp.Create(path, report.encode(), StoreOp.Lifetime.EPHEMERAL);
     if (Await.answer(store.commit(List.of(write)), WHAT) instanceof CommitResult.Committed) {
       published = report;
     }

@@ -125,7 +125,7 @@ final class MemberCheck {
                         .map(text -> ": " + text.replace(disk.name() + ": ", ""))
                         .orElse(""));
           }
-          if (disk.underWay().oldestMillis() >= limitMillis) {
+          if (disk.inFlight().oldestMillis() >= limitMillis) {
             return Optional.of("does not respond");
           }
           return Optional.ofNullable(probes.get(disk))

@@ -4,17 +4,17 @@ import io.mirrorctl.core.env.Await;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.node.cluster.AwayNode;
 import io.mirrorctl.node.cluster.ClusterConfig;
-import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.AbsentArray;
-import io.mirrorctl.node.daemon.arrays.AwayArray;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.Scans;
+import io.mirrorctl.node.daemon.arrays.OfflineArray;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.targets.KnownTargets;
@@ -49,11 +49,11 @@ public final class NodeHealth implements AutoCloseable {
 
   private final String name;
   private final NodeArrays arrays;
-  private final Scans scans;
+  private final ArrayScanner scans;
   private final Env env;
   private final ProblemTracker tracker;
   private final Map<NodeArray, ArrayCheck> checks = new ConcurrentHashMap<>();
-  private final Probe<Optional<ClusterLook>> cluster;
+  private final Probe<Optional<ClusterSnapshot>> cluster;
   private final Probe<IscsiCheck> targets;
   private final Probe<HostResources> resources;
   private final Probe<List<Finding>> ensemble;
@@ -67,7 +67,7 @@ public final class NodeHealth implements AutoCloseable {
       NodeConfig config,
       Optional<ClusterMembership> membership,
       NodeArrays arrays,
-      Scans scans,
+      ArrayScanner scans,
       NodeIscsi iscsi,
       EventFeed events,
       Env env) {
@@ -75,7 +75,7 @@ public final class NodeHealth implements AutoCloseable {
     this.arrays = arrays;
     this.scans = scans;
     this.env = env;
-    this.tracker = new ProblemTracker(name, events::tell, env);
+    this.tracker = new ProblemTracker(name, events::publish, env);
     this.cluster =
         new Probe<>(
             "the cluster membership",
@@ -84,7 +84,7 @@ public final class NodeHealth implements AutoCloseable {
             () ->
                 membership.isPresent()
                     ? Optional.of(
-                        ClusterCheck.withDepartingPeers(membership.get().look(), cluster()))
+                        ClusterCheck.withDepartingPeers(membership.get().snapshot(), cluster()))
                     : Optional.empty(),
             env);
     this.targets =
@@ -184,7 +184,7 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /** Returns the latest snapshot of this node's cluster membership. */
-  public Optional<ClusterLook> cluster() {
+  public Optional<ClusterSnapshot> cluster() {
     return cluster.latest();
   }
 
@@ -228,7 +228,7 @@ public final class NodeHealth implements AutoCloseable {
 
   private Optional<ClusterCheck> clusterCheck() {
     boolean shares =
-        !sharedArrays().isEmpty() || arrays.away().stream().anyMatch(AwayArray::shared);
+        !sharedArrays().isEmpty() || arrays.away().stream().anyMatch(OfflineArray::shared);
     return cluster.latest().map(look -> new ClusterCheck(name, look, awayNodes(), shares));
   }
 

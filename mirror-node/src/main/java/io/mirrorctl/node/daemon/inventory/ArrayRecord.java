@@ -57,7 +57,7 @@ record ArrayRecord(
     }
     ArrayStatus status = array.status();
     Stream<String> kept =
-        disks.stream().filter(disk -> status.degraded() || !NbdUri.looksLike(disk));
+        disks.stream().filter(disk -> status.degraded() || !NbdUri.hasNbdScheme(disk));
     Stream<String> current =
         status.members().stream()
             .filter(member -> !(member.state() instanceof MemberState.Faulty))

@@ -66,7 +66,7 @@ public final class NodeDirectory {
             .toList();
     List<String> disks =
         config.scan().disks().stream()
-            .filter(disk -> NbdUri.looksLike(disk) && !NbdUri.parse(disk).export().isEmpty())
+            .filter(disk -> NbdUri.hasNbdScheme(disk) && !NbdUri.parse(disk).export().isEmpty())
             .toList();
     try {
       records()
@@ -88,7 +88,7 @@ public final class NodeDirectory {
     }
     boolean numeric = InetAddresses.isInetAddress(host);
     if (host.isEmpty() || (numeric && InetAddresses.forString(host).isAnyLocalAddress())) {
-      return Optional.of(new Endpoint.Tcp(HostName.ours(), port));
+      return Optional.of(new Endpoint.Tcp(HostName.local(), port));
     }
     return numeric && InetAddresses.forString(host).isLoopbackAddress()
         ? Optional.empty()

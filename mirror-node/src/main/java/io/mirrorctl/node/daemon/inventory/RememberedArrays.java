@@ -9,9 +9,9 @@ import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
 import java.io.Closeable;
 import java.io.IOException;
@@ -62,7 +62,7 @@ public final class RememberedArrays implements Closeable {
   private final Optional<ClusterRecords> shared;
   private final Set<String> configured;
   private final NodeArrays arrays;
-  private final Scans scans;
+  private final ArrayScanner scans;
   private final DiskSearch search;
   private final Stopper stopper;
   private final Env env;
@@ -82,7 +82,7 @@ public final class RememberedArrays implements Closeable {
       NodeConfig config,
       Optional<ClusterMembership> membership,
       NodeArrays arrays,
-      Scans scans,
+      ArrayScanner scans,
       DiskSearch search,
       Stopper stopper,
       Env env) {

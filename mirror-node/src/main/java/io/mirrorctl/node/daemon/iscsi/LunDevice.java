@@ -5,7 +5,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.DeviceFeature;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.daemon.arrays.LastingDevice;
+import io.mirrorctl.node.daemon.arrays.LongLivedArrayDevice;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
 import java.util.Optional;
@@ -18,15 +18,15 @@ import org.jspecify.annotations.Nullable;
  * The block device through which a LUN accesses an array of this node. See {@link
  * io.mirrorctl.node.targets.LunArrays}.
  */
-final class LunDevice extends LastingDevice {
+final class LunDevice extends LongLivedArrayDevice {
   /** The block sizes that are reported until the array has been found. */
-  private static final BlockSizes ANY = new BlockSizes(512, 4096, 32 << 20);
+  private static final BlockSizes DEFAULT_BLOCK_SIZES = new BlockSizes(512, 4096, 32 << 20);
 
   /**
    * How long an array that has not been found yet is still expected, because disks can come up
    * later than their node.
    */
-  private static final long FOR_DISKS_MILLIS = 30_000;
+  private static final long DISK_WAIT_MILLIS = 30_000;
 
   private final NodeArrays arrays;
   private final Predicate<NodeArray> isFit;
@@ -95,7 +95,7 @@ final class LunDevice extends LastingDevice {
     if (found().isPresent()) {
       throw new DeviceException(IoFailure.BUSY, name() + " is being taken over from a dead node");
     }
-    boolean isExpected = last == null && !closed && env.millis() - sinceMillis < FOR_DISKS_MILLIS;
+    boolean isExpected = last == null && !closed && env.millis() - sinceMillis < DISK_WAIT_MILLIS;
     throw new DeviceException(
         isExpected ? IoFailure.BUSY : IoFailure.GONE, name() + " is not in use");
   }
@@ -114,7 +114,7 @@ final class LunDevice extends LastingDevice {
   @Override
   public BlockSizes blockSizes() {
     NodeArray known = last;
-    return known == null ? ANY : known.clients().blockSizes();
+    return known == null ? DEFAULT_BLOCK_SIZES : known.clients().blockSizes();
   }
 
   @Override

@@ -10,8 +10,8 @@ import java.time.Duration;
 
 /** A LUN's revocable access to its array. Closing it waits for the requests in flight. */
 final class LunMedium extends MeteredDevice {
-  private static final Duration PATIENCE = Duration.ofSeconds(30);
-  private static final Duration LOOK = Duration.ofMillis(5);
+  private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(30);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(5);
 
   private final BlockDevice array;
   private final Env env;
@@ -30,8 +30,8 @@ final class LunMedium extends MeteredDevice {
   @Override
   public void close() throws IOException {
     array.close();
-    long until = env.ticker().read() + PATIENCE.toNanos();
-    while (underWay()
+    long until = env.ticker().read() + DRAIN_TIMEOUT.toNanos();
+    while (inFlight()
         .oldest()
         .isPresent()) { // Each request was counted before it accessed the array.
       if (env.ticker().read() - until >= 0) {
@@ -40,7 +40,7 @@ final class LunMedium extends MeteredDevice {
                 .formatted(name(), name()));
       }
       try {
-        env.sleep(LOOK);
+        env.sleep(POLL_INTERVAL);
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
         throw (IOException) new InterruptedIOException("interrupted").initCause(e);

@@ -22,10 +22,10 @@ import io.mirrorctl.node.targets.KnownTargets;
 import io.mirrorctl.node.targets.NodeTargets;
 import io.mirrorctl.node.targets.NodeTargets.LoginReport;
 import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetConfigApplier;
 import io.mirrorctl.node.targets.TargetKeys;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.mirrorctl.node.targets.WantedTarget;
-import io.mirrorctl.node.targets.WantedTargets;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.util.List;
@@ -53,10 +53,10 @@ public final class NodeIscsi implements FrontEnd {
   /** The node's targets, or empty if the node has nowhere to store targets. */
   private final Optional<NodeTargets> targets;
 
-  private final Optional<TargetNews> news;
+  private final Optional<ClusterTargetWatcher> news;
   private final Optional<Portals> portals;
-  private final Optional<WantedTargets> wanted;
-  private volatile @Nullable Head head;
+  private final Optional<TargetConfigApplier> wanted;
+  private volatile @Nullable IscsiHead head;
 
   public NodeIscsi(
       NodeConfig node,
@@ -70,7 +70,7 @@ public final class NodeIscsi implements FrontEnd {
     this.membership = membership;
     this.events = events;
     this.env = env;
-    var luns = new ArraysAsLuns(name, arrays, claims, membership, env);
+    var luns = new NodeLunArrays(name, arrays, claims, membership, env);
     var logins = new Logins(events);
     this.targets =
         membership.isPresent()
@@ -78,12 +78,13 @@ public final class NodeIscsi implements FrontEnd {
             : config
                 .directory()
                 .map(directory -> new NodeTargets(name, directory, luns, logins, env));
-    this.news = targets.filter(_ -> membership.isPresent()).map(all -> new TargetNews(all, env));
+    this.news =
+        targets.filter(_ -> membership.isPresent()).map(all -> new ClusterTargetWatcher(all, env));
     this.portals =
         targets
             .filter(_ -> !config.portals().isEmpty())
             .map(all -> new Portals(config, node.allowed(), all, env));
-    this.wanted = targets.map(all -> new WantedTargets(config.wanted(), all));
+    this.wanted = targets.map(all -> new TargetConfigApplier(config.wanted(), all));
   }
 
   /** Reports refused logins and lost sessions as events. */
@@ -99,7 +100,7 @@ public final class NodeIscsi implements FrontEnd {
     }
 
     private void warn(NodeEvent event) {
-      events.tell(event, LOG, Level.WARNING);
+      events.publish(event, LOG, Level.WARNING);
     }
   }
 
@@ -161,20 +162,20 @@ public final class NodeIscsi implements FrontEnd {
   @Override
   public void configure() throws IOException {
     if (wanted.isPresent() && membership.isEmpty()) {
-      var _ = WantedLuns.make(wanted.get(), events, env);
+      var _ = ConfiguredLunCreator.create(wanted.get(), events, env);
     }
   }
 
   /**
    * Starts accepting initiators, or stands by while another node serves them.
    *
-   * @param unwanted see {@link Head#begin}
+   * @param unwanted see {@link IscsiHead#begin}
    */
   @Override
   public void serve(BooleanSupplier unwanted) throws IOException {
     if (portals.isPresent() && membership.isPresent()) {
       var next =
-          new Head(
+          new IscsiHead(
               name,
               targets.orElseThrow(),
               portals.get(),
@@ -195,7 +196,7 @@ public final class NodeIscsi implements FrontEnd {
    * meantime.
    */
   public List<ClusterMembership.Tenant> tenantsAround(ClusterMembership.Tenant arrays) {
-    Head last = head;
+    IscsiHead last = head;
     return last == null
         ? List.of(news.orElseThrow(), arrays)
         : List.of(news.orElseThrow(), arrays, last);
@@ -250,7 +251,8 @@ public final class NodeIscsi implements FrontEnd {
   public void checkUnused(NodeArray array) throws IOException {
     String arrayName = array.name();
     Optional<KnownTargets.Use> use =
-        use(array.uuid()).filter(lun -> lun.lun().takes(arrayName, array.request().readOnly()));
+        use(array.uuid())
+            .filter(lun -> lun.lun().canBeServedFrom(arrayName, array.request().readOnly()));
     if (use.isPresent() && !use.get().initiators().isEmpty()) {
       throw new CommandException(
           ExitCode.PROTECTED,
@@ -305,7 +307,7 @@ public final class NodeIscsi implements FrontEnd {
   /** Stops serving the targets, so that another node of the cluster can serve them. */
   @Override
   public void handOver() {
-    Head last = head;
+    IscsiHead last = head;
     if (last != null) {
       last.close();
     }

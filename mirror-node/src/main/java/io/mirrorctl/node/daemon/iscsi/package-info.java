@@ -1,7 +1,7 @@
 /**
  * Connects a node's arrays to its iSCSI targets. {@link NodeIscsi} is the entry point. In a
- * cluster, {@code Head} serves the targets, either as the single active node or jointly with other
- * nodes.
+ * cluster, {@code IscsiHead} serves the targets, either as the single active node or jointly with
+ * other nodes.
  *
  * <p>Not API: may change in any release.
  */

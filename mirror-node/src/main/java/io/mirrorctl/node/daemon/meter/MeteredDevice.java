@@ -22,7 +22,7 @@ import java.util.concurrent.atomic.LongAdder;
 public class MeteredDevice implements BlockDevice {
   private final BlockDevice device;
   private final Ticker ticker;
-  private final UnderWay underWay;
+  private final InFlightRequests inFlight;
   private final Latencies reads = new Latencies();
   private final LongAdder readBytes = new LongAdder();
   private final Latencies writes = new Latencies();
@@ -34,7 +34,7 @@ public class MeteredDevice implements BlockDevice {
   public MeteredDevice(BlockDevice device, Ticker ticker) {
     this.device = device;
     this.ticker = ticker;
-    this.underWay = new UnderWay(ticker);
+    this.inFlight = new InFlightRequests(ticker);
     this.causes = new RequestFailures(device, reads, ticker);
   }
 
@@ -69,8 +69,8 @@ public class MeteredDevice implements BlockDevice {
     return causes;
   }
 
-  public final UnderWay underWay() {
-    return underWay;
+  public final InFlightRequests inFlight() {
+    return inFlight;
   }
 
   /** Returns the underlying device. */
@@ -130,11 +130,11 @@ public class MeteredDevice implements BlockDevice {
   }
 
   /** A transfer in flight. */
-  private final class Counted extends Transfer.Passed {
+  private final class Counted extends Transfer.Forwarded {
     private final Latencies times;
     private final LongAdder sum;
     private final int bytes;
-    private final int generation = underWay.begin();
+    private final int generation = inFlight.begin();
     private final long began = ticker.read();
 
     Counted(Transfer passed, Latencies times, LongAdder sum, int bytes) {
@@ -146,7 +146,7 @@ public class MeteredDevice implements BlockDevice {
 
     boolean isStarted(boolean started) {
       if (!started) {
-        underWay.end(generation);
+        inFlight.end(generation);
       }
       return started;
     }
@@ -155,7 +155,7 @@ public class MeteredDevice implements BlockDevice {
     public void ended(Outcome outcome) {
       if (outcome.equals(Outcome.UNFINISHED)) {
         // The request is counted when it is retried as a blocking request.
-        underWay.end(generation);
+        inFlight.end(generation);
       } else {
         MeteredDevice.this.ended(
             generation, began, outcome.equals(Outcome.DONE), times, sum, bytes);
@@ -176,7 +176,7 @@ public class MeteredDevice implements BlockDevice {
   @Override
   public final boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {
-    int generation = underWay.begin();
+    int generation = inFlight.begin();
     long began = ticker.read();
     boolean done = false;
     boolean written = false;
@@ -230,7 +230,7 @@ public class MeteredDevice implements BlockDevice {
 
   private void count(Latencies times, LongAdder sum, long bytes, Request request)
       throws IOException {
-    int generation = underWay.begin();
+    int generation = inFlight.begin();
     long began = ticker.read();
     boolean done = false;
     try {
@@ -246,7 +246,7 @@ public class MeteredDevice implements BlockDevice {
 
   private void ended(
       int generation, long began, boolean done, Latencies times, LongAdder sum, long bytes) {
-    underWay.end(generation);
+    inFlight.end(generation);
     if (done) {
       times.add(ticker.read() - began);
       sum.add(bytes);
@@ -257,11 +257,11 @@ public class MeteredDevice implements BlockDevice {
 
   @Override
   public final List<Extent> extents(long offset, long length) throws IOException {
-    int generation = underWay.begin();
+    int generation = inFlight.begin();
     try {
       return device.extents(offset, length);
     } finally {
-      underWay.end(generation);
+      inFlight.end(generation);
     }
   }
 

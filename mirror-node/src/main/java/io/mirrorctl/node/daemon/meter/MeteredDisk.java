@@ -48,9 +48,9 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
   }
 
   @Override
-  public void hurry() {
+  public void cancelRetryExtension() {
     if (device() instanceof VolatileDevice disk) {
-      disk.hurry();
+      disk.cancelRetryExtension();
     }
   }
 
@@ -70,9 +70,9 @@ public final class MeteredDisk extends MeteredDevice implements VolatileDevice, 
   }
 
   @Override
-  public void admitBy(Admission admission) {
+  public void setAdmission(Admission admission) {
     if (device() instanceof VolatileDevice disk) {
-      disk.admitBy(admission);
+      disk.setAdmission(admission);
     }
   }
 

@@ -87,7 +87,7 @@ public final class LunClaims {
           attached,
           users.<WriterLock>map(all -> all).orElse(WriterLock.OPEN));
       if (claimed.contains(array)) {
-        keep(array);
+        reserveForLun(array);
       }
     } finally {
       lock.unlock();
@@ -97,20 +97,20 @@ public final class LunClaims {
   /** Claims an array for use as a LUN; see {@link io.mirrorctl.node.targets.LunArrays#claim}. */
   public void claim(UUID array) throws CommandException {
     exported(array).keySet().forEach(exports::awaitLeaving);
-    Optional<Written> written = tryClaim(array);
+    Optional<ExportWithWriters> written = tryClaim(array);
     if (written.isPresent()) {
       throw refusal(written.get().export(), written.get().writers());
     }
   }
 
   /** An export and the clients that may write to it. */
-  private record Written(String export, List<String> writers) {}
+  private record ExportWithWriters(String export, List<String> writers) {}
 
   /**
    * Tries to claim an array. Returns an export that prevents the claim, in which case nothing has
    * changed.
    */
-  private Optional<Written> tryClaim(UUID array) {
+  private Optional<ExportWithWriters> tryClaim(UUID array) {
     lock.lock();
     try {
       for (String name : exported(array).keySet()) {
@@ -119,10 +119,10 @@ public final class LunClaims {
           if (!claimed.contains(array)) {
             allowWrites(array);
           }
-          return Optional.of(new Written(name, writers));
+          return Optional.of(new ExportWithWriters(name, writers));
         }
       }
-      keep(array);
+      reserveForLun(array);
       return Optional.empty();
     } finally {
       lock.unlock();
@@ -134,9 +134,9 @@ public final class LunClaims {
   }
 
   /** Marks the array as claimed. The caller must hold the lock. */
-  private void keep(UUID array) {
+  private void reserveForLun(UUID array) {
     claimed.add(array);
-    users(array).forEach(SharedUsersLock::keep);
+    users(array).forEach(SharedUsersLock::reserveForLun);
   }
 
   /**
@@ -146,7 +146,7 @@ public final class LunClaims {
   public void claimEverywhere(UUID array) throws IOException {
     for (Map.Entry<String, Exported> export : exported(array).entrySet()) {
       Optional<SharedUsersLock> users = export.getValue().users();
-      List<String> nodes = users.isPresent() ? users.get().awaitKept() : List.of();
+      List<String> nodes = users.isPresent() ? users.get().awaitReserved() : List.of();
       if (!nodes.isEmpty()) {
         throw refusal(export.getKey(), nodes.stream().map("to "::concat).toList());
       }
@@ -180,7 +180,7 @@ public final class LunClaims {
   public List<String> claimElsewhere(UUID array) {
     lock.lock();
     try {
-      keep(array);
+      reserveForLun(array);
       return exported(array).keySet().stream()
           .flatMap(name -> exports.admitOnlyReaders(name).stream())
           .toList();
@@ -193,13 +193,13 @@ public final class LunClaims {
    * Returns whether no NBD client of any node can write to an array, and none will until {@link
    * #release}.
    */
-  public boolean isKept(UUID array) {
+  public boolean isExclusive(UUID array) {
     lock.lock();
     try {
       return claimed.contains(array)
           && exported(array).keySet().stream()
               .allMatch(name -> exports.allowWrites(name, false).isEmpty())
-          && users(array).stream().allMatch(SharedUsersLock::isKept);
+          && users(array).stream().allMatch(SharedUsersLock::isReserved);
     } finally {
       lock.unlock();
     }

@@ -26,22 +26,22 @@ import java.util.function.IntFunction;
  * disconnected keeps CW until another node requests PR, so that the clients can reconnect without a
  * lock request.
  *
- * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitKept} and {@link
- * #release} block.
+ * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitReserved} and
+ * {@link #release} block.
  */
 final class SharedUsersLock implements WriterLock {
   private static final String RESOURCE = "users";
 
   /** How long other nodes have to release a CW lock that their clients do not need. */
-  private static final Duration FOR_NODES = Duration.ofSeconds(2);
+  private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(2);
 
   /**
    * How long the cluster may take to report the lock's holders, for example while it handles a
    * node's death.
    */
-  private static final Duration FOR_CLUSTER = Duration.ofSeconds(60);
+  private static final Duration CLUSTER_TIMEOUT = Duration.ofSeconds(60);
 
-  private static final Duration FOR_ANSWERS = Duration.ofSeconds(1);
+  private static final Duration RESPONSE_TIMEOUT = Duration.ofSeconds(1);
 
   private final Lockspace array;
   private final IntFunction<String> names;
@@ -61,7 +61,7 @@ final class SharedUsersLock implements WriterLock {
 
   /** Whether another node has requested the lock since this node requested CW. */
   @GuardedBy("state")
-  private boolean inTheWay;
+  private boolean blocksOthers;
 
   @GuardedBy("state")
   private LockMode held = LockMode.NL;
@@ -83,7 +83,7 @@ final class SharedUsersLock implements WriterLock {
     this.array = array;
     this.names = names;
     this.env = env;
-    this.lock = array.lock(RESOURCE, _ -> othersWait());
+    this.lock = array.lock(RESOURCE, _ -> onBlockingRequest());
   }
 
   // NBD clients
@@ -149,7 +149,7 @@ final class SharedUsersLock implements WriterLock {
    * Reserves the array for initiators. If NBD clients can write, this takes effect once the last of
    * them has disconnected.
    */
-  void keep() {
+  void reserveForLun() {
     state.lock();
     try {
       isLun = true;
@@ -161,21 +161,21 @@ final class SharedUsersLock implements WriterLock {
   }
 
   /** Returns whether no NBD client of any node can write, and none will until {@link #release}. */
-  boolean isKept() {
+  boolean isReserved() {
     return lock.granted().equals(Optional.of(LockMode.PR));
   }
 
   /**
-   * Waits briefly until {@link #isKept} is true.
+   * Waits briefly until {@link #isReserved} is true.
    *
    * @return the nodes whose clients can write; empty if none can
    * @throws IOException if the cluster does not respond
    */
-  List<String> awaitKept() throws IOException {
+  List<String> awaitReserved() throws IOException {
     long began = env.ticker().read();
     List<String> nodes = List.of();
-    while (nodes.isEmpty() && !isKeptSoon()) {
-      if (array.isOver() || env.ticker().read() - began >= FOR_CLUSTER.toNanos()) {
+    while (nodes.isEmpty() && !isReservedSoon()) {
+      if (array.isOver() || env.ticker().read() - began >= CLUSTER_TIMEOUT.toNanos()) {
         throw new IOException(
             "timed out while checking whether NBD clients in the cluster have write"
                 + " access; try again");
@@ -185,8 +185,8 @@ final class SharedUsersLock implements WriterLock {
     return nodes;
   }
 
-  private boolean isKeptSoon() throws IOException {
-    long left = FOR_NODES.toNanos();
+  private boolean isReservedSoon() throws IOException {
+    long left = RELEASE_TIMEOUT.toNanos();
     state.lock();
     try {
       while (held != LockMode.PR && !over && left > 0) {
@@ -207,7 +207,7 @@ final class SharedUsersLock implements WriterLock {
     try {
       isLun = false;
       proceed();
-      long left = FOR_ANSWERS.toNanos();
+      long left = RESPONSE_TIMEOUT.toNanos();
       while (asked.equals(Optional.of(LockMode.NL)) && left > 0) {
         left = changed.awaitNanos(left);
       }
@@ -224,7 +224,7 @@ final class SharedUsersLock implements WriterLock {
     return ArrayLocks.of(
             "",
             array.name(),
-            Await.answer(array.table(), FOR_CLUSTER, "determining which nodes use the array"),
+            Await.answer(array.table(), CLUSTER_TIMEOUT, "determining which nodes use the array"),
             names,
             env.wallClock().instant())
         .locks()
@@ -236,10 +236,10 @@ final class SharedUsersLock implements WriterLock {
         .toList();
   }
 
-  private void othersWait() {
+  private void onBlockingRequest() {
     state.lock();
     try {
-      inTheWay = true;
+      blocksOthers = true;
       proceed();
     } finally {
       state.unlock();
@@ -254,7 +254,7 @@ final class SharedUsersLock implements WriterLock {
     if (isLun) {
       return LockMode.PR;
     }
-    return held == LockMode.CW && !inTheWay ? LockMode.CW : LockMode.NL;
+    return held == LockMode.CW && !blocksOthers ? LockMode.CW : LockMode.NL;
   }
 
   /**
@@ -270,7 +270,7 @@ final class SharedUsersLock implements WriterLock {
       }
     } else if (held != wanted && !over) {
       LockMode next = held == LockMode.NL ? wanted : LockMode.NL;
-      inTheWay &= next != LockMode.CW;
+      blocksOthers &= next != LockMode.CW;
       held = LockMode.NL; // The lock also counts as NL while a weaker mode is being requested.
       asked = Optional.of(next);
       Background.onSuccess(lock.convert(next), this::answered);

@@ -45,7 +45,7 @@ public final class DiskServer implements Closeable {
    * How long to wait for the remaining requests of a fenced node. This is less than a client's
    * handshake timeout.
    */
-  private static final Duration LAST_REQUESTS = Duration.ofSeconds(5);
+  private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(5);
 
   private final Config config;
   private final ServedDisk disk;
@@ -128,7 +128,7 @@ public final class DiskServer implements Closeable {
               storage(config.disk(), env),
               config.anonymousWriters(),
               env.ticker(),
-              LAST_REQUESTS);
+              DRAIN_TIMEOUT);
       var exports = new NbdExports();
       exports.add(config.export(), metered, "disk " + config.disk());
       if (config.http().isPresent()) {

@@ -13,7 +13,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.env.HostName;
 import io.mirrorctl.net.Endpoint;
 import io.mirrorctl.net.TlsKeys;
-import io.mirrorctl.node.answer.Failure;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.cluster.ClusterMembership;
 import io.mirrorctl.node.daemon.HttpAddress;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -21,15 +21,15 @@ import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.ArrayStarter;
 import io.mirrorctl.node.daemon.arrays.DegradedStarts;
 import io.mirrorctl.node.daemon.arrays.FrontEnd;
-import io.mirrorctl.node.daemon.arrays.LastingDevice;
-import io.mirrorctl.node.daemon.arrays.NextStart;
+import io.mirrorctl.node.daemon.arrays.LongLivedArrayDevice;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.RestartStateRecorder;
 import io.mirrorctl.node.daemon.arrays.ReturningDisks;
 import io.mirrorctl.node.daemon.arrays.SavedCopies;
-import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.commands.NodeService;
 import io.mirrorctl.node.daemon.control.ControlServer;
@@ -38,10 +38,10 @@ import io.mirrorctl.node.daemon.disks.DeviceNames;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
 import io.mirrorctl.node.daemon.disks.Disks;
-import io.mirrorctl.node.daemon.disks.LastDisks;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.OpenDisks;
 import io.mirrorctl.node.daemon.disks.ScanDecision;
-import io.mirrorctl.node.daemon.disks.SharedView;
+import io.mirrorctl.node.daemon.disks.SharedDiskCheck;
 import io.mirrorctl.node.daemon.disks.StartupArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
@@ -51,7 +51,7 @@ import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
 import io.mirrorctl.node.daemon.nbd.NbdFrontEnd;
 import io.mirrorctl.node.daemon.status.HttpEndpoint;
 import io.mirrorctl.node.daemon.status.NodeStatus;
-import io.mirrorctl.node.daemon.why.Insight;
+import io.mirrorctl.node.daemon.why.WaitInspector;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -81,12 +81,12 @@ public final class Node implements Closeable {
   private final Disks disks;
 
   private final NodeArrays arrays;
-  private final Scans scans;
+  private final ArrayScanner scans;
   private final RememberedArrays remembered;
   private final NodeDirectory directory;
   private final NbdFrontEnd nbd;
   private final NodeIscsi iscsi;
-  private final Insight insight;
+  private final WaitInspector insight;
   private final NodeHealth health;
   private final NodeStatus status;
   private final NodeService service;
@@ -110,7 +110,7 @@ public final class Node implements Closeable {
     this.disks = new Disks(config.diskTls(), "node " + config.name());
     var search = new DiskSearch(config.scan().disks(), disks, env);
     var startup = new StartupArrays(config.arrays(), config.scan());
-    var last = new LastDisks(config.scan().last());
+    var last = new LastKnownDisks(config.scan().last());
     var catalog = new DiskCatalog(search, startup, last, DeviceNames.HOST::all);
     var announcements = new AnnouncedDisks(disks, search, events, env);
     var starter =
@@ -122,13 +122,13 @@ public final class Node implements Closeable {
             announcements,
             new DegradedStarts(config.scan(), membership, env),
             env);
-    var next = new NextStart(startup, last, events, env);
+    var next = new RestartStateRecorder(startup, last, events, env);
     this.arrays = new NodeArrays(starter, catalog, next, events, env);
     arrays.beforeUse(array -> SavedCopies.attach(config, array));
     arrays.beforeUse(new ReturningDisks(config, arrays, disks, search, env)::watch);
     var looker =
-        new ScanDecision.Looker(membership.map(ClusterMembership::cluster), HostName.ours());
-    this.scans = new Scans(config.name(), config.scan(), catalog, looker, arrays, env);
+        new ScanDecision.ScanningNode(membership.map(ClusterMembership::cluster), HostName.local());
+    this.scans = new ArrayScanner(config.name(), config.scan(), catalog, looker, arrays, env);
     this.remembered =
         new RememberedArrays(
             config,
@@ -146,7 +146,7 @@ public final class Node implements Closeable {
     arrays.offerThrough(nbd);
     arrays.offerThrough(iscsi);
     var slots = new SlotNames(config.name(), membership);
-    this.insight = new Insight(slots, arrays, scans, announcements, env);
+    this.insight = new WaitInspector(slots, arrays, scans, announcements, env);
     this.health = new NodeHealth(config, membership, arrays, scans, iscsi, events, env);
     this.status =
         new NodeStatus(
@@ -187,16 +187,16 @@ public final class Node implements Closeable {
       throws IOException, InterruptedException {
     NodeIscsi.check(config);
     TlsKeys.keep(); // ZooKeeper's client may be the first component to use TLS.
-    return new NodeStart(config, env, unwanted).run();
+    return new NodeStarter(config, env, unwanted).run();
   }
 
   void serve(BooleanSupplier unwanted) throws IOException, InterruptedException {
-    http.ifPresent(endpoint -> endpoint.tell(status));
+    http.ifPresent(endpoint -> endpoint.setSource(status));
     for (FrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.load();
     }
     for (NodeRequest.Assemble array : config.arrays()) {
-      checkWanted(unwanted);
+      checkNotCancelled(unwanted);
       arrays.assemble(array, Optional.empty());
     }
     scans.begin(unwanted);
@@ -204,17 +204,17 @@ public final class Node implements Closeable {
     for (FrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.configure();
     }
-    checkWanted(unwanted);
+    checkNotCancelled(unwanted);
     for (FrontEnd frontEnd : arrays.frontEnds()) {
       frontEnd.serve(unwanted);
     }
-    membership.ifPresent(in -> in.keep(iscsi.tenantsAround(arrays)));
+    membership.ifPresent(in -> in.startAutoRejoin(iscsi.tenantsAround(arrays)));
     insight.start();
     control.ifPresent(ControlServer::start);
     status.start();
   }
 
-  private void checkWanted(BooleanSupplier unwanted) throws InterruptedIOException {
+  private void checkNotCancelled(BooleanSupplier unwanted) throws InterruptedIOException {
     if (unwanted.getAsBoolean()) {
       throw new InterruptedIOException("node %s was asked to stop".formatted(name()));
     }
@@ -245,7 +245,7 @@ public final class Node implements Closeable {
   /** Executes a request as if it had arrived over the control socket. */
   public <A> A ask(NodeRequest<A> request) throws IOException {
     try {
-      return service.serve(request, ControlServer.Listener.NOBODY);
+      return service.serve(request, ControlServer.Listener.NO_OP);
     } catch (DeviceException e) {
       throw advised(e);
     } catch (InterruptedException e) {
@@ -264,7 +264,7 @@ public final class Node implements Closeable {
     NewArray named = wanted.withNames(Disks::name);
     arrays.checkFree(named.name());
     try {
-      make(named);
+      createOnDisks(named);
     } catch (DeviceException e) {
       throw advised(e);
     }
@@ -281,19 +281,19 @@ public final class Node implements Closeable {
    *
    * @param wanted the array, with its disks given by their {@linkplain Disks#name names}
    */
-  private void make(NewArray wanted) throws IOException {
+  private void createOnDisks(NewArray wanted) throws IOException {
     Optional<String> cluster =
         wanted.nodes() == 1 ? Optional.empty() : membership.map(ClusterMembership::cluster);
     try (OpenDisks open = OpenDisks.toOverwrite(disks, wanted.allDisks())) {
       if (cluster.isPresent() && !wanted.force()) {
-        SharedView.check(open.devices());
+        SharedDiskCheck.check(open.devices());
       }
       ArrayCreation.plan(wanted.on(open.devices(), cluster), env).overwrite();
     }
   }
 
   private static DeviceException advised(DeviceException e) {
-    return new DeviceException(e.failure(), Failure.of(e).text(), e);
+    return new DeviceException(e.failure(), CommandFailure.of(e).text(), e);
   }
 
   /**
@@ -302,7 +302,7 @@ public final class Node implements Closeable {
    * earlier writes were not flushed.
    */
   public BlockDevice device(String array) throws IOException {
-    return LastingDevice.named(array, arrays);
+    return LongLivedArrayDevice.named(array, arrays);
   }
 
   /**
@@ -311,7 +311,7 @@ public final class Node implements Closeable {
    * @return a handle whose closing unregisters the listener; stopping the node also does that
    */
   public Closeable listen(Consumer<NodeEvent> listener) {
-    return events.tellAll(listener, env.io());
+    return events.listen(listener, env.io());
   }
 
   /** Includes the problems of the host's attachments in the node's health. The query may block. */

@@ -14,19 +14,19 @@ import java.util.concurrent.TimeUnit;
 
 /**
  * A node or disk server that runs as a child process, started with the command line of {@link
- * OwnJava}.
+ * JavaCommandLine}.
  *
  * <p>Threading: one thread at a time.
  */
 public final class ServerProcess {
   private static final long START_SECONDS = 300;
-  private static final Duration LOOK_AGAIN = Duration.ofMillis(20);
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(20);
 
   /**
    * The environment variables that the child must not inherit. They belong to the user's own server
    * and to the process that started that server.
    */
-  private static final List<String> NOT_ITS =
+  private static final List<String> EXCLUDED_VARIABLES =
       List.of("MIRRORCTL_HTTP", "MIRRORCTL_SOCKET", "NOTIFY_SOCKET", "WATCHDOG_USEC");
 
   private final ImmutableList<String> command;
@@ -45,7 +45,7 @@ public final class ServerProcess {
    */
   public ServerProcess(List<String> options, List<String> arguments, Path log, Path state)
       throws IOException {
-    command = ImmutableList.copyOf(OwnJava.command(options, arguments));
+    command = ImmutableList.copyOf(JavaCommandLine.command(options, arguments));
     this.log = log;
     this.state = state;
     restart();
@@ -58,7 +58,7 @@ public final class ServerProcess {
         new ProcessBuilder(command)
             .redirectErrorStream(true)
             .redirectOutput(ProcessBuilder.Redirect.appendTo(log.toFile()));
-    builder.environment().keySet().removeAll(NOT_ITS);
+    builder.environment().keySet().removeAll(EXCLUDED_VARIABLES);
     builder.environment().put("XDG_STATE_HOME", state.toString());
     process = builder.start();
     process.getOutputStream().close();
@@ -72,17 +72,17 @@ public final class ServerProcess {
    */
   public void awaitReady(Env env) throws IOException, InterruptedException {
     long since = env.millis();
-    while (said().lines().noneMatch(line -> line.startsWith("ready "))) {
+    while (output().lines().noneMatch(line -> line.startsWith("ready "))) {
       if (!process.isAlive() || env.millis() - since > START_SECONDS * 1000) {
         throw new IOException(
-            "%s: the server did not start serving: %s".formatted(log, said().strip()));
+            "%s: the server did not start serving: %s".formatted(log, output().strip()));
       }
-      env.sleep(LOOK_AGAIN);
+      env.sleep(POLL_INTERVAL);
     }
   }
 
   /** Returns the output of the process since its last start. */
-  private String said() throws IOException {
+  private String output() throws IOException {
     byte[] all = Files.readAllBytes(log);
     int start = (int) Math.min(logged, all.length);
     return new String(all, start, all.length - start, UTF_8);

@@ -16,18 +16,21 @@ import java.util.concurrent.TimeUnit;
  */
 public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
   /** The resolution with which the age of requests is measured. */
-  private static final long LOOK_MILLIS = 500;
+  private static final long SAMPLE_MILLIS = 500;
 
   private final ServedDisk disk;
-  private final Future<?> looking;
+  private final Future<?> sampling;
   private volatile Optional<NbdServer> server = Optional.empty();
 
   public DiskMetrics(ServedDisk disk, Env env) {
     this.disk = disk;
-    this.looking =
+    this.sampling =
         env.timer()
             .scheduleAtFixedRate(
-                disk.underWay()::turn, LOOK_MILLIS, LOOK_MILLIS, TimeUnit.MILLISECONDS);
+                disk.inFlight()::advanceGeneration,
+                SAMPLE_MILLIS,
+                SAMPLE_MILLIS,
+                TimeUnit.MILLISECONDS);
   }
 
   /** Records that the disk is now being served. */
@@ -37,7 +40,7 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
 
   @Override
   public MetricSnapshots metrics() {
-    var families = new Families();
+    var families = new MetricSampleCollector();
     families.add(Metric.READY, server.isPresent() ? 1 : 0);
     families.add(
         Metric.SERVED_DISK_CONNECTIONS, server.map(NbdServer::connections).orElse(0), disk.name());
@@ -63,6 +66,6 @@ public final class DiskMetrics implements HttpEndpoint.Source, AutoCloseable {
   @Override
   public void close() {
     server = Optional.empty();
-    looking.cancel(false);
+    sampling.cancel(false);
   }
 }

@@ -21,7 +21,7 @@ final class HttpConnection {
   private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
 
   /** How long a client may leave a response unread before its connection counts as idle. */
-  private static final long TAKING_MILLIS = 1_000;
+  private static final long READ_GRACE_MILLIS = 1_000;
 
   private final Socket socket;
   private final Env env;
@@ -34,7 +34,7 @@ final class HttpConnection {
   private volatile boolean answering;
 
   /** Whether the response is a stream. */
-  private volatile boolean following;
+  private volatile boolean streaming;
 
   /** The time at which sending of the response began. */
   private volatile long sendingMillis = Long.MAX_VALUE;
@@ -52,7 +52,11 @@ final class HttpConnection {
    * @param news the stream that follows the body
    */
   record Page(
-      int status, String type, String body, Map<String, String> header, Optional<News> news) {
+      int status,
+      String type,
+      String body,
+      Map<String, String> header,
+      Optional<ResponseStream> news) {
     private static final String TEXT = "text/plain; charset=utf-8";
 
     static Page of(int status, String type, String body, Map<String, String> header) {
@@ -86,7 +90,7 @@ final class HttpConnection {
 
   /** A stream of text that continues for as long as the client stays connected. */
   @FunctionalInterface
-  interface News {
+  interface ResponseStream {
     /** Waits for the next piece of text and returns it. */
     String next() throws InterruptedException;
   }
@@ -108,11 +112,11 @@ final class HttpConnection {
    * because this host is busy.
    */
   boolean waitsForItsClient() {
-    if (following) {
+    if (streaming) {
       return true;
     }
     if (answering) {
-      return env.millis() - TAKING_MILLIS >= sendingMillis;
+      return env.millis() - READ_GRACE_MILLIS >= sendingMillis;
     }
     try {
       return socket.getInputStream().available() == 0;
@@ -166,12 +170,12 @@ final class HttpConnection {
     } finally {
       guard.cancel(false);
     }
-    tell(page.news().get());
+    stream(page.news().get());
   }
 
   /** Sends a stream until the client disconnects, stops reading or is evicted. */
-  private void tell(News news) throws IOException, InterruptedException {
-    following = true;
+  private void stream(ResponseStream news) throws IOException, InterruptedException {
+    streaming = true;
     while (true) {
       byte[] next = news.next().getBytes(UTF_8);
       ScheduledFuture<?> guard = guard();
@@ -188,7 +192,7 @@ final class HttpConnection {
    * response.
    */
   private static void skipRest(InputStream in) throws IOException {
-    byte[] rest = new byte[HttpRequest.LONGEST];
+    byte[] rest = new byte[HttpRequest.MAX_BYTES];
     int count = in.read(rest);
     while (count >= 0) {
       count = in.read(rest);

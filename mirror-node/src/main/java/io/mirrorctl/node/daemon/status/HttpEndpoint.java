@@ -36,7 +36,7 @@ import java.util.concurrent.locks.ReentrantLock;
  * /health} (the process responds), {@code /ready} (it is doing everything that it is configured to
  * do), and {@code /} for browsers. The server is read-only.
  *
- * <p>At most {@value #MOST_CONNECTIONS} connections are open. When another arrives, the oldest
+ * <p>At most {@value #MAX_CONNECTIONS} connections are open. When another arrives, the oldest
  * connection that is waiting for its client is closed, so a client that is silent or only watching
  * cannot lock others out. (The JDK's own server can only reject the new connection.) A client has
  * {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to read the
@@ -45,19 +45,19 @@ import java.util.concurrent.locks.ReentrantLock;
  * <p>Threading: thread-safe; each connection has a thread of {@link Env#io}.
  */
 public final class HttpEndpoint implements Closeable {
-  static final int MOST_CONNECTIONS = 32;
+  static final int MAX_CONNECTIONS = 32;
   static final int LIMIT_SECONDS = 10;
 
   private static final System.Logger LOG = System.getLogger(HttpEndpoint.class.getName());
   private static final int BACKLOG = 64;
-  private static final Page NOT_HERE =
+  private static final Page NOT_FOUND =
       Page.text(404, "the available paths are /metrics, /health and /ready");
 
   /**
    * How long a new connection is protected from eviction, because its request may still be in
    * transit.
    */
-  private static final long UNDISTURBED_MILLIS = 100;
+  private static final long EVICTION_GRACE_MILLIS = 100;
 
   private final HttpAddress address;
   private final Listener listener;
@@ -82,7 +82,7 @@ public final class HttpEndpoint implements Closeable {
     List<String> notReady();
 
     /** Returns the feed for the status page at {@code /}, or empty if there is no page. */
-    default Optional<LiveFeed> live() {
+    default Optional<StatusPageFeed> live() {
       return Optional.empty();
     }
   }
@@ -115,7 +115,7 @@ public final class HttpEndpoint implements Closeable {
   }
 
   /** Replaces the source of the reported data. */
-  public void tell(Source next) {
+  public void setSource(Source next) {
     source = next;
   }
 
@@ -158,18 +158,18 @@ public final class HttpEndpoint implements Closeable {
 
   @GuardedBy("lock")
   private void makeRoom() throws InterruptedException {
-    while (connections.size() >= MOST_CONNECTIONS && listener.isOpen()) {
+    while (connections.size() >= MAX_CONNECTIONS && listener.isOpen()) {
       long now = env.millis();
       Optional<HttpConnection> oldest =
           connections.stream()
               .filter(HttpConnection::waitsForItsClient)
-              .filter(connection -> now - connection.sinceMillis() >= UNDISTURBED_MILLIS)
+              .filter(connection -> now - connection.sinceMillis() >= EVICTION_GRACE_MILLIS)
               .findFirst();
       if (oldest.isPresent()) {
         oldest.get().close();
         connections.remove(oldest.get());
       } else {
-        var _ = someEnded.await(UNDISTURBED_MILLIS / 10, TimeUnit.MILLISECONDS);
+        var _ = someEnded.await(EVICTION_GRACE_MILLIS / 10, TimeUnit.MILLISECONDS);
       }
     }
   }
@@ -199,7 +199,7 @@ public final class HttpEndpoint implements Closeable {
             ? Page.text(200, "ready")
             : Page.text(503, String.join("\n", missing));
       }
-      default -> source.live().flatMap(live -> forPeople(request, live)).orElse(NOT_HERE);
+      default -> source.live().flatMap(live -> statusPage(request, live)).orElse(NOT_FOUND);
     };
   }
 
@@ -207,10 +207,10 @@ public final class HttpEndpoint implements Closeable {
    * Serves the status page and its event stream. For clients that do not accept HTML, the response
    * at {@code /} is unchanged from earlier releases.
    */
-  private static Optional<Page> forPeople(HttpRequest request, LiveFeed live) {
+  private static Optional<Page> statusPage(HttpRequest request, StatusPageFeed live) {
     return switch (request.path()) {
-      case "/" -> request.takesHtml() ? Optional.of(live.page()) : Optional.empty();
-      case "/live" -> Optional.of(live.news());
+      case "/" -> request.acceptsHtml() ? Optional.of(live.page()) : Optional.empty();
+      case "/live" -> Optional.of(live.eventStream());
       default -> Optional.empty();
     };
   }

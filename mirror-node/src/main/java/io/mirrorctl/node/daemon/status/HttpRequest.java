@@ -15,7 +15,7 @@ import java.util.stream.Collectors;
  */
 record HttpRequest(String method, String path, String accept) {
   /** The maximum size of a request, including its header. */
-  static final int LONGEST = 16 << 10;
+  static final int MAX_BYTES = 16 << 10;
 
   private static final String ACCEPT = "Accept:";
 
@@ -34,13 +34,13 @@ record HttpRequest(String method, String path, String accept) {
    * @throws IOException if the client disconnects before that
    */
   static HttpRequest read(InputStream in) throws IOException, Malformed {
-    byte[] head = new byte[LONGEST];
+    byte[] head = new byte[MAX_BYTES];
     int length = 0;
     while (!isWhole(head, length)) {
-      if (length == LONGEST) {
-        throw new Malformed("a request must not exceed %d bytes".formatted(LONGEST));
+      if (length == MAX_BYTES) {
+        throw new Malformed("a request must not exceed %d bytes".formatted(MAX_BYTES));
       }
-      int count = in.read(head, length, LONGEST - length);
+      int count = in.read(head, length, MAX_BYTES - length);
       if (count < 0) {
         throw new IOException("the client disconnected before sending a complete request");
       }
@@ -86,7 +86,7 @@ record HttpRequest(String method, String path, String accept) {
   }
 
   /** Returns whether the client accepts HTML. */
-  boolean takesHtml() {
+  boolean acceptsHtml() {
     return accept.contains("text/html") || accept.contains("*/*");
   }
 }

@@ -23,7 +23,7 @@ public final class Metric {
   }
 
   /** Collects every metric as it is created, so that none can be missing from {@link #ALL}. */
-  private static final ImmutableList.Builder<Metric> MADE = ImmutableList.builder();
+  private static final ImmutableList.Builder<Metric> REGISTERED = ImmutableList.builder();
 
   static final Metric READY = gauge("ready", "1 while /ready returns 200, else 0.");
 
@@ -105,8 +105,8 @@ public final class Metric {
           "array_unresolved_blocks",
           "How often a block of 4096 bytes matched its checksum on no disk. Absent without checksums.",
           "array");
-  static final OfRequests ARRAY_REQUESTS =
-      new OfRequests("array", "by clients (NBD, iSCSI)", "array");
+  static final RequestMetrics ARRAY_REQUESTS =
+      new RequestMetrics("array", "by clients (NBD, iSCSI)", "array");
 
   static final Metric DISK_READ_ERRORS =
       counter(
@@ -121,8 +121,8 @@ public final class Metric {
               + " without checksums.",
           "array",
           "disk");
-  static final OfRequests DISK_REQUESTS =
-      new OfRequests("disk", "on the disk (including metadata and sync I/O)", "array", "disk");
+  static final RequestMetrics DISK_REQUESTS =
+      new RequestMetrics("disk", "on the disk (including metadata and sync I/O)", "array", "disk");
 
   static final Metric CLUSTER_JOINED =
       gauge("cluster_joined", "1 if the node is in its cluster, else 0.", "cluster");
@@ -178,11 +178,11 @@ public final class Metric {
           "served_disk_at_risk",
           "1 if the disk would not survive a restart of its server, else 0.",
           "disk");
-  static final OfRequests SERVED_DISK_REQUESTS =
-      new OfRequests("served_disk", "by clients", "disk");
+  static final RequestMetrics SERVED_DISK_REQUESTS =
+      new RequestMetrics("served_disk", "by clients", "disk");
 
   /** All metrics. */
-  public static final ImmutableList<Metric> ALL = MADE.build();
+  public static final ImmutableList<Metric> ALL = REGISTERED.build();
 
   private final Type type;
   private final String name;
@@ -197,20 +197,20 @@ public final class Metric {
   }
 
   private static Metric gauge(String name, String help, String... labels) {
-    return made(new Metric(Type.GAUGE, name, help, labels));
+    return register(new Metric(Type.GAUGE, name, help, labels));
   }
 
   private static Metric counter(String name, String help, String... labels) {
-    return made(new Metric(Type.COUNTER, name, help, labels));
+    return register(new Metric(Type.COUNTER, name, help, labels));
   }
 
-  private static Metric made(Metric metric) {
-    MADE.add(metric);
+  private static Metric register(Metric metric) {
+    REGISTERED.add(metric);
     return metric;
   }
 
   /** The metrics of the requests that a {@link MeteredDevice} counts. */
-  static final class OfRequests {
+  static final class RequestMetrics {
     final Metric reads;
     final Metric readBytes;
     final Metric writes;
@@ -218,7 +218,7 @@ public final class Metric {
     final Metric flushes;
     final Metric failures;
     final Metric duration;
-    final Metric underWay;
+    final Metric inFlight;
     final Metric oldest;
 
     /**
@@ -226,7 +226,7 @@ public final class Metric {
      *
      * @param where the phrase that completes the help texts
      */
-    private OfRequests(String name, String where, String... labels) {
+    private RequestMetrics(String name, String where, String... labels) {
       reads = counter(name + "_reads", "Successful reads %s.".formatted(where), labels);
       readBytes = counter(name + "_read_bytes", "Bytes read %s.".formatted(where), labels);
       writes =
@@ -242,13 +242,13 @@ public final class Metric {
       flushes = counter(name + "_flushes", "Successful flushes %s.".formatted(where), labels);
       failures = counter(name + "_failed_requests", "Failed requests %s.".formatted(where), labels);
       duration =
-          made(
+          register(
               new Metric(
                   Type.HISTOGRAM,
                   name + "_request_duration_seconds",
                   "Duration of successful requests %s: read, write, flush.".formatted(where),
                   ObjectArrays.concat(labels, "request")));
-      underWay =
+      inFlight =
           gauge(name + "_requests_under_way", "Requests %s in flight.".formatted(where), labels);
       oldest =
           gauge(

@@ -6,19 +6,19 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.iscsi.IscsiServer.TargetTraffic;
 import io.mirrorctl.node.cluster.AwayNode;
-import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembers;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.NodeArray;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
-import io.mirrorctl.node.daemon.meter.UnderWay;
 import io.mirrorctl.node.targets.TargetStatus;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.List;
@@ -49,13 +49,14 @@ final class NodeMetrics {
       List.of("in-sync", "recovering", "replacing", "spare", "faulty");
 
   private final NodeArrays arrays;
-  private final Scans scans;
+  private final ArrayScanner scans;
   private final SlotNames slots;
 
   private final NodeIscsi iscsi;
   private final NodeHealth health;
 
-  NodeMetrics(NodeArrays arrays, Scans scans, SlotNames slots, NodeIscsi iscsi, NodeHealth health) {
+  NodeMetrics(
+      NodeArrays arrays, ArrayScanner scans, SlotNames slots, NodeIscsi iscsi, NodeHealth health) {
     this.arrays = arrays;
     this.scans = scans;
     this.slots = slots;
@@ -65,7 +66,7 @@ final class NodeMetrics {
   }
 
   MetricSnapshots collect(boolean ready) {
-    var families = new Families();
+    var families = new MetricSampleCollector();
     families.add(Metric.READY, ready ? 1 : 0);
     Health now = health.current();
     addHealth(now.local(), families);
@@ -87,7 +88,7 @@ final class NodeMetrics {
     return families.all();
   }
 
-  static void addHealth(Health health, Families to) {
+  static void addHealth(Health health, MetricSampleCollector to) {
     to.add(
         Metric.HEALTH_STATUS,
         switch (health.severity()) {
@@ -107,7 +108,7 @@ final class NodeMetrics {
                 problem.subject()));
   }
 
-  private static void addTarget(TargetStatus target, TargetTraffic done, Families to) {
+  private static void addTarget(TargetStatus target, TargetTraffic done, MetricSampleCollector to) {
     to.add(Metric.ISCSI_LUNS, target.luns().size(), target.iqn());
     to.add(Metric.ISCSI_HEADS, target.heads().size(), target.iqn());
     to.add(Metric.ISCSI_SESSIONS, target.sessions().size(), target.iqn());
@@ -116,13 +117,13 @@ final class NodeMetrics {
     to.add(Metric.ISCSI_WRITTEN_BYTES, done.writtenBytes(), target.iqn());
   }
 
-  private static void addState(String array, String state, Families to) {
+  private static void addState(String array, String state, MetricSampleCollector to) {
     for (String one : STATES) {
       to.add(Metric.ARRAY_STATE, one.equals(state) ? 1 : 0, array, one);
     }
   }
 
-  private void addArray(NodeArray array, Families to) {
+  private void addArray(NodeArray array, MetricSampleCollector to) {
     ArrayStatus status = array.status();
     String name = array.name();
     to.add(Metric.ARRAY_DEGRADED, status.degraded() ? 1 : 0, name);
@@ -139,7 +140,7 @@ final class NodeMetrics {
   }
 
   private static void addChecksums(
-      String array, Checksums.Status checksums, ArrayStatus status, Families to) {
+      String array, Checksums.Status checksums, ArrayStatus status, MetricSampleCollector to) {
     to.add(Metric.ARRAY_CHECKSUMS_COVERED, checksums.coveredBytes(), array);
     to.add(Metric.ARRAY_UNRESOLVED_BLOCKS, checksums.unresolvedBlocks(), array);
     for (ArrayStatus.MemberStatus member : status.members()) {
@@ -148,7 +149,7 @@ final class NodeMetrics {
     }
   }
 
-  private void addMembers(String array, ArrayStatus status, Families to) {
+  private void addMembers(String array, ArrayStatus status, MetricSampleCollector to) {
     Map<String, Integer> counts = new TreeMap<>();
     MEMBER_STATES.forEach(state -> counts.put(state, 0));
     for (ArrayStatus.MemberStatus member : status.members()) {
@@ -167,7 +168,10 @@ final class NodeMetrics {
    * @param labels the values of the metrics' labels
    */
   static void addRequests(
-      Metric.OfRequests metrics, MeteredDevice device, Families to, String... labels) {
+      Metric.RequestMetrics metrics,
+      MeteredDevice device,
+      MetricSampleCollector to,
+      String... labels) {
     MeteredDevice.Counts counts = device.counts();
     to.add(metrics.reads, counts.reads(), labels);
     to.add(metrics.readBytes, counts.readBytes(), labels);
@@ -179,12 +183,15 @@ final class NodeMetrics {
         .latencies()
         .forEach(
             (kind, times) -> to.add(metrics.duration, times, ObjectArrays.concat(labels, kind)));
-    Optional<UnderWay.Oldest> oldest = device.underWay().oldest();
-    to.add(metrics.underWay, oldest.map(UnderWay.Oldest::requests).orElse(0L), labels);
-    to.add(metrics.oldest, oldest.map(UnderWay.Oldest::atLeastMillis).orElse(0L) / 1000.0, labels);
+    Optional<InFlightRequests.Oldest> oldest = device.inFlight().oldest();
+    to.add(metrics.inFlight, oldest.map(InFlightRequests.Oldest::requests).orElse(0L), labels);
+    to.add(
+        metrics.oldest,
+        oldest.map(InFlightRequests.Oldest::atLeastMillis).orElse(0L) / 1000.0,
+        labels);
   }
 
-  private static void addSync(NodeArray array, ArrayStatus status, Families to) {
+  private static void addSync(NodeArray array, ArrayStatus status, MetricSampleCollector to) {
     ArrayReports.sync(status, array.sync())
         .ifPresent(sync -> {
           String[] labels = {array.name(), sync.action()};
@@ -194,19 +201,20 @@ final class NodeMetrics {
         });
   }
 
-  private void addCluster(ClusterMembership membership, Families to) {
-    Optional<ClusterLook> look = health.cluster();
+  private void addCluster(ClusterMembership membership, MetricSampleCollector to) {
+    Optional<ClusterSnapshot> look = health.cluster();
     String cluster = membership.cluster();
-    to.add(Metric.CLUSTER_JOINED, look.flatMap(ClusterLook::view).isPresent() ? 1 : 0, cluster);
+    to.add(Metric.CLUSTER_JOINED, look.flatMap(ClusterSnapshot::view).isPresent() ? 1 : 0, cluster);
     to.add(
         Metric.CLUSTER_LEASE_REMAINING,
-        look.flatMap(ClusterLook::lease).map(ClusterLook.LeaseLook::leftMillis).orElse(0L) / 1000.0,
+        look.flatMap(ClusterSnapshot::lease).map(ClusterSnapshot.LeaseStatus::leftMillis).orElse(0L)
+            / 1000.0,
         cluster);
     to.add(Metric.CLUSTER_HEADS_WITHOUT_ADDRESS, iscsi.headsWithoutAddress().size(), cluster);
-    look.flatMap(ClusterLook::view).ifPresent(view -> addView(view, cluster, to));
+    look.flatMap(ClusterSnapshot::view).ifPresent(view -> addView(view, cluster, to));
   }
 
-  private void addView(ClusterLook.View view, String cluster, Families to) {
+  private void addView(ClusterSnapshot.View view, String cluster, MetricSampleCollector to) {
     to.add(Metric.CLUSTER_EPOCH, view.epoch(), cluster);
     view.nodes().forEach((state, count) -> to.add(Metric.CLUSTER_NODES, count, cluster, state));
     view.names().forEach(name -> to.add(Metric.CLUSTER_NODE_UP, 1, cluster, name));

@@ -2,22 +2,22 @@ package io.mirrorctl.node.daemon.status;
 
 import io.mirrorctl.core.block.PathMonitor;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.node.cluster.ClusterLook;
 import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.Health;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.NodeRequest;
 import io.mirrorctl.node.daemon.Problem;
 import io.mirrorctl.node.daemon.ProblemCode;
 import io.mirrorctl.node.daemon.arrays.AbsentArray;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
 import io.mirrorctl.node.daemon.arrays.NodeArrays;
-import io.mirrorctl.node.daemon.arrays.Scans;
 import io.mirrorctl.node.daemon.arrays.SlotNames;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import io.mirrorctl.node.daemon.health.NodeHealth;
 import io.mirrorctl.node.daemon.inventory.RememberedArrays;
 import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
-import io.mirrorctl.node.daemon.why.Insight;
+import io.mirrorctl.node.daemon.why.WaitInspector;
 import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.io.IOException;
 import java.time.Instant;
@@ -37,10 +37,10 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   private final NodeConfig config;
   private final SlotNames slots;
   private final NodeArrays arrays;
-  private final Scans scans;
+  private final ArrayScanner scans;
   private final RememberedArrays remembered;
   private final NodeMetrics metrics;
-  private final LiveFeed live;
+  private final StatusPageFeed live;
   private final NodeHealth health;
   private final EventFeed events;
   private final Env env;
@@ -51,10 +51,10 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
       NodeConfig config,
       SlotNames slots,
       NodeArrays arrays,
-      Scans scans,
+      ArrayScanner scans,
       RememberedArrays remembered,
       NodeIscsi iscsi,
-      Insight insight,
+      WaitInspector insight,
       NodeHealth health,
       EventFeed events,
       Env env) {
@@ -68,15 +68,16 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     this.health = health;
     this.metrics = new NodeMetrics(arrays, scans, slots, iscsi, health);
     this.live =
-        new LiveFeed(
-            new LiveView(slots, arrays, scans, iscsi, events, insight, health, env)::now, env);
+        new StatusPageFeed(
+            new StatusPageCollector(slots, arrays, scans, iscsi, events, insight, health, env)::now,
+            env);
   }
 
   /** The status of a node that has not joined its cluster yet. */
   public record Joining(String name, Instant since) implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
-      var families = new Families();
+      var families = new MetricSampleCollector();
       NodeMetrics.addHealth(health(), families);
       return families.all();
     }
@@ -129,7 +130,7 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   }
 
   @Override
-  public Optional<LiveFeed> live() {
+  public Optional<StatusPageFeed> live() {
     return Optional.of(live);
   }
 
@@ -164,9 +165,9 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
   }
 
   private static Optional<String> missing(ClusterMembership membership) {
-    ClusterLook look;
+    ClusterSnapshot look;
     try {
-      look = membership.look();
+      look = membership.snapshot();
     } catch (IOException e) {
       return Optional.of(e.getMessage());
     }

@@ -18,32 +18,32 @@ final class WaitChains {
    * The minimum duration of a wait that is reported. Shorter waits are normal as long as the node
    * has its lease.
    */
-  static final long SHORTEST_MILLIS = 1000;
+  static final long MIN_REPORTED_MILLIS = 1000;
 
-  private final WaitSources seen;
-  private final NodeChains node;
+  private final WaitSnapshot seen;
+  private final NodeWaitChains node;
 
-  private WaitChains(WaitSources seen) {
+  private WaitChains(WaitSnapshot seen) {
     this.seen = seen;
-    this.node = new NodeChains(seen);
+    this.node = new NodeWaitChains(seen);
   }
 
   /** Returns all waiters. The list is empty if nothing has been waiting for at least a second. */
-  static List<Waiter> of(WaitSources seen) {
+  static List<Waiter> of(WaitSnapshot seen) {
     return new WaitChains(seen).all();
   }
 
   private List<Waiter> all() {
     List<Waiter> all = new ArrayList<>();
-    seen.arrays().forEach(array -> all.addAll(new ArrayChains(array, node).all()));
+    seen.arrays().forEach(array -> all.addAll(new ArrayWaitChains(array, node).all()));
     seen.away().forEach(away -> all.add(away(away)));
     seen.commands().stream()
         .filter(command -> isOfNode(command))
         .map(command -> node.command(command, reasons(command)))
         .forEach(all::add);
-    all.addAll(node.trouble());
-    long shortest = isWithoutLease() ? 0 : SHORTEST_MILLIS;
-    return firstTold(all.stream().filter(waiter -> waiter.hasLasted(shortest)).toList());
+    all.addAll(node.clusterProblems());
+    long shortest = isWithoutLease() ? 0 : MIN_REPORTED_MILLIS;
+    return withoutDuplicates(all.stream().filter(waiter -> waiter.hasLasted(shortest)).toList());
   }
 
   /**
@@ -59,13 +59,13 @@ final class WaitChains {
   }
 
   /** Removes the waiters that already appear as a cause of an earlier waiter. */
-  private static List<Waiter> firstTold(List<Waiter> all) {
+  private static List<Waiter> withoutDuplicates(List<Waiter> all) {
     List<Waiter> kept = new ArrayList<>();
     for (Waiter waiter : all) {
       boolean told =
           kept.stream()
               .filter(before -> waiter.array().isEmpty() || waiter.array().equals(before.array()))
-              .anyMatch(before -> isToldOfArray(waiter, before) || isReason(waiter, before));
+              .anyMatch(before -> isReportedForArray(waiter, before) || isReason(waiter, before));
       if (!told) {
         kept.add(waiter);
       }
@@ -82,7 +82,7 @@ final class WaitChains {
    * Returns whether the waiter is a problem of the node that has already been reported for an
    * array.
    */
-  private static boolean isToldOfArray(Waiter waiter, Waiter before) {
+  private static boolean isReportedForArray(Waiter waiter, Waiter before) {
     return !before.array().equals(waiter.array()) && isSame(waiter, before);
   }
 
@@ -90,12 +90,12 @@ final class WaitChains {
     return one.who().equals(other.who()) && one.what().equals(other.what());
   }
 
-  private boolean isOfNode(WaitSources.Command command) {
+  private boolean isOfNode(WaitSnapshot.Command command) {
     return command.array().isEmpty()
         || seen.arrays().stream().noneMatch(a -> command.array().get().equals(a.name()));
   }
 
-  private List<Waiter> reasons(WaitSources.Command command) {
+  private List<Waiter> reasons(WaitSnapshot.Command command) {
     List<Waiter> reasons = new ArrayList<>();
     command
         .disk()
@@ -109,7 +109,7 @@ final class WaitChains {
                     "detaching the disk from this host ends them; if they do not end in"
                         + " 2 minutes, the node halts"))
         .ifPresent(reasons::add);
-    reasons.addAll(node.trouble());
+    reasons.addAll(node.clusterProblems());
     return reasons;
   }
 
@@ -119,7 +119,7 @@ final class WaitChains {
             .in(away.array());
     Waiter timed = away.millis().isPresent() ? waiter.since(away.millis().getAsLong()) : waiter;
     return switch (away.cause()) {
-      case HALTED -> timed.because(node.trouble());
+      case HALTED -> timed.because(node.clusterProblems());
       case PATH_LOST ->
           timed.advising(
               "restore the path to its disks, or use another node that serves the array. This"

@@ -15,7 +15,7 @@ import io.mirrorctl.core.format.MdUuid;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.dlm.cluster.DiskFinder;
 import io.mirrorctl.node.daemon.NodeEvent;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
@@ -65,7 +65,9 @@ class AnnouncedDisksTest {
               Env.system())
           .write();
       device =
-          ((SuperblockRead.Valid) MemberMetadata.read(open).superblock()).superblock().deviceUuid();
+          ((SuperblockReadResult.Valid) MemberMetadata.read(open).superblock())
+              .superblock()
+              .deviceUuid();
     }
   }
 
@@ -104,7 +106,7 @@ class AnnouncedDisksTest {
   }
 
   @Test
-  void aDiskIsFoundUnderAnotherNameAmongThoseTheNodeLooksAt() throws IOException {
+  void aDiskIsFoundUnderAnotherNameAmongThoseTheNodeScans() throws IOException {
     assertThat(find(looking(directory.resolve("*.img")), "/dev/elsewhere"))
         .isInstanceOf(DiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
@@ -137,7 +139,7 @@ class AnnouncedDisksTest {
   }
 
   @Test
-  void aDiskThatIsNotFoundIsToldOnceAndTakenWhereSomebodySaysItIs() throws Exception {
+  void aDiskThatIsNotFoundIsReportedOnceAndUsedAtTheConfirmedPath() throws Exception {
     AnnouncedDisks node = looking();
     try (EventFeed.Subscription told = events.subscribe()) {
       assertThat(find(node, "/dev/elsewhere")).isEqualTo(new DiskFinder.NotFound());
@@ -149,15 +151,15 @@ class AnnouncedDisksTest {
       assertThat(event.message()).contains(MdUuid.format(device));
       assertThat(told.next(0)).isEmpty();
     }
-    assertThat(node.searched("m"))
+    assertThat(node.pendingDisks("m"))
         .singleElement()
         .satisfies(searched -> assertThat(searched.name()).isEqualTo("/dev/elsewhere"))
         .satisfies(searched -> assertThat(searched.deviceUuid()).isEqualTo(MdUuid.format(device)));
-    assertThat(node.searched("other")).isEmpty();
+    assertThat(node.pendingDisks("other")).isEmpty();
     node.confirm("m", disk.toString());
     assertThat(find(node, "/dev/elsewhere")).isInstanceOf(DiskFinder.Found.class);
     assertThat(opened).containsExactly(disk.toString());
-    assertThat(node.searched("m")).isEmpty();
+    assertThat(node.pendingDisks("m")).isEmpty();
   }
 
   @Test
@@ -176,7 +178,7 @@ class AnnouncedDisksTest {
   }
 
   @Test
-  void whatNobodyAddsIsNotConfirmed() throws IOException {
+  void aDiskThatNoNodeIsAddingCannotBeConfirmed() throws IOException {
     AnnouncedDisks node = looking();
     assertThatThrownBy(() -> node.confirm("m", disk.toString()))
         .hasMessageContaining("no node is adding a disk to m");

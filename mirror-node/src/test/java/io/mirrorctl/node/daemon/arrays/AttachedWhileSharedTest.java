@@ -102,7 +102,7 @@ class AttachedWhileSharedTest {
 
   /** Otherwise, the returning host would overwrite the other host's data with old data. */
   @Test
-  void whoReturnsAfterTheArrayWasSharedIsNotLetIn() throws Exception {
+  void aHostThatReturnsAfterTheArrayWasSharedIsRefused() throws Exception {
     attach(one, H1, false).close();
     var _ = one.ask(new NodeRequest.Stop("vol"));
     var _ = two.ask(vol);
@@ -112,7 +112,8 @@ class AttachedWhileSharedTest {
     var _ = two.ask(new NodeRequest.Stop("vol"));
     bitmap(one, BitmapKind.INTERNAL); // The stop has waited for the host to disconnect.
 
-    assertThatThrownBy(() -> attach(one, H1, true)).hasMessageContaining(AttachLock.FOR_GOOD);
+    assertThatThrownBy(() -> attach(one, H1, true))
+        .hasMessageContaining(AttachLock.PERMANENT_REFUSAL);
     attach(one, H2, false).detach();
     assertThat(one.ask(new NodeRequest.Detail("vol")).members()).hasSize(2);
   }

@@ -14,7 +14,7 @@ import io.mirrorctl.node.daemon.ScanConfig;
 import io.mirrorctl.node.daemon.disks.DiskCatalog;
 import io.mirrorctl.node.daemon.disks.DiskSearch;
 import io.mirrorctl.node.daemon.disks.Disks;
-import io.mirrorctl.node.daemon.disks.LastDisks;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
 import io.mirrorctl.node.daemon.disks.StartupArrays;
 import io.mirrorctl.node.daemon.events.EventFeed;
 import java.nio.file.Path;
@@ -62,7 +62,7 @@ class NodeArraysTest {
     var events = new EventFeed(env.wallClock());
     var announced = new AnnouncedDisks(disks, search, events, env);
     var startup = new StartupArrays(List.of(), ScanConfig.NONE);
-    var last = new LastDisks(Optional.empty());
+    var last = new LastKnownDisks(Optional.empty());
     return new NodeArrays(
         new ArrayStarter(
             "n1",
@@ -73,7 +73,7 @@ class NodeArraysTest {
             new DegradedStarts(ScanConfig.NONE, Optional.empty(), env),
             env),
         new DiskCatalog(search, startup, last, List::of),
-        new NextStart(startup, last, events, env),
+        new RestartStateRecorder(startup, last, events, env),
         events,
         env);
   }

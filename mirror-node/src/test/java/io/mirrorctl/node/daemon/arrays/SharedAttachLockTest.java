@@ -64,7 +64,7 @@ class SharedAttachLockTest {
   private static Optional<String> take(
       Node node, AttachLock.Client client, boolean returns, Duration patience, Runnable wanted)
       throws InterruptedException {
-    return node.lock.take(client, returns, patience, _ -> Optional.empty(), wanted);
+    return node.lock.acquire(client, returns, patience, _ -> Optional.empty(), wanted);
   }
 
   /**
@@ -72,7 +72,7 @@ class SharedAttachLockTest {
    * retries.
    */
   @Test
-  void theNodeThatHasAHostHearsOfEachOneThatWaits() throws Exception {
+  void theNodeThatServesAHostIsNotifiedOfEachWaitingHost() throws Exception {
     var heard = new AtomicInteger();
     assertThat(take(a, H1, false, GiveUp.AFTER, heard::incrementAndGet)).isEmpty();
 
@@ -91,7 +91,7 @@ class SharedAttachLockTest {
   }
 
   @Test
-  void whoIsInterruptedWhileItWaitsKeepsNobodyOut() throws Exception {
+  void anInterruptedWaiterDoesNotBlockOthers() throws Exception {
     assertThat(take(a, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
     Thread waiting =
         Thread.ofPlatform()
@@ -111,7 +111,7 @@ class SharedAttachLockTest {
   }
 
   @Test
-  void whoReturnsToAnArrayThatKnowsNobodyIsRefused() throws Exception {
+  void aHostThatReturnsToAnArrayWithoutARecordedHostIsRefused() throws Exception {
     assertThat(take(a, H1, true, GiveUp.AFTER, () -> {}))
         .hasValueSatisfying(why -> assertThat(why).contains("was recreated", "will be lost"));
 
@@ -119,7 +119,7 @@ class SharedAttachLockTest {
   }
 
   @Test
-  void whoeverComesIsToldOfAClaimUntilItsHostHasDetachedTheArray() throws Exception {
+  void aClaimIsReportedToNewHostsUntilItsHostHasDetachedTheArray() throws Exception {
     List<AttachLock.Claim> claims = new ArrayList<>();
     Function<AttachLock.Claim, Optional<String>> standing =
         claim -> {
@@ -129,19 +129,19 @@ class SharedAttachLockTest {
     assertThat(take(a, H1, false, GiveUp.AFTER, () -> {})).isEmpty();
     a.lock.release(false);
     for (int i = 0; i < 2; i++) {
-      assertThat(b.lock.take(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
+      assertThat(b.lock.acquire(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
     }
-    assertThat(a.lock.take(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(a.lock.acquire(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
     a.lock.release(false);
-    assertThat(b.lock.take(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
+    assertThat(b.lock.acquire(H2, false, GiveUp.AFTER, standing, () -> {})).hasValue("not yet");
 
     assertThat(claims).hasSize(3).allMatch(claim -> claim.holder().equals(H1));
     assertThat(claims.get(1)).isEqualTo(claims.getFirst());
     assertThat(claims.getLast()).isNotEqualTo(claims.getFirst());
 
-    assertThat(b.lock.take(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(b.lock.acquire(H1, true, GiveUp.AFTER, standing, () -> {})).isEmpty();
     b.lock.release(true);
-    assertThat(a.lock.take(H2, false, GiveUp.AFTER, standing, () -> {})).isEmpty();
+    assertThat(a.lock.acquire(H2, false, GiveUp.AFTER, standing, () -> {})).isEmpty();
     assertThat(claims).hasSize(3);
   }
 }

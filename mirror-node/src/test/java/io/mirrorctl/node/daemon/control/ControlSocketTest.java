@@ -6,8 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.array.NewArray;
 import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.CommandFailure;
 import io.mirrorctl.node.answer.ExitCode;
-import io.mirrorctl.node.answer.Failure;
 import io.mirrorctl.node.daemon.ArraySummary;
 import io.mirrorctl.node.daemon.ControlJson;
 import io.mirrorctl.node.daemon.NodeConfig;
@@ -64,7 +64,7 @@ class ControlSocketTest {
   }
 
   @Test
-  void aSecondNodeOnTheSameSocketIsRefusedAndTheFirstGoesOn()
+  void aSecondNodeOnTheSameSocketIsRefusedAndTheFirstKeepsRunning()
       throws IOException, InterruptedException {
     try (var _ = node("first")) {
       assertThatThrownBy(() -> node("second")).hasMessageContaining("another node uses it");
@@ -73,7 +73,7 @@ class ControlSocketTest {
   }
 
   @Test
-  void aSocketNobodyListensAtIsReplaced() throws IOException, InterruptedException {
+  void aStaleSocketIsReplaced() throws IOException, InterruptedException {
     Files.createDirectories(socket().getParent());
     try (var dead = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
       dead.bind(UnixDomainSocketAddress.of(socket()));
@@ -181,8 +181,7 @@ class ControlSocketTest {
         "{\"do\":\"grow\",\"array\":\"m\",\"sizeBytes\":-1}",
         "{\"do\":\"status\"} {\"do\":\"status\"}"
       })
-  void aRequestThatIsNoneGetsAnAnswerThatSaysSo(String line)
-      throws IOException, InterruptedException {
+  void anInvalidRequestGetsAnErrorResponse(String line) throws IOException, InterruptedException {
     try (var _ = node("n")) {
       String answer = say(line + "\n");
 
@@ -245,7 +244,7 @@ class ControlSocketTest {
   }
 
   @Test
-  void garbageAndSilenceHarmNobody() throws IOException, InterruptedException {
+  void garbageAndIdleClientsDoNotAffectOthers() throws IOException, InterruptedException {
     SplittableRandom random = new SplittableRandom(1);
     try (var _ = node("n")) {
       List<SocketChannel> silent = new ArrayList<>();
@@ -299,7 +298,7 @@ class ControlSocketTest {
   void aUserWithoutAHomeIsAskedForASocket() {
     Path unknown = Path.of("?");
     assertThatThrownBy(() -> ControlSocket.defaultPath(Map.of(), false, unknown))
-        .extracting(Failure::of)
+        .extracting(CommandFailure::of)
         .satisfies(failure -> {
           assertThat(failure.code()).isEqualTo(ExitCode.USAGE);
           assertThat(failure.text()).contains("no home", "--socket");
@@ -314,12 +313,13 @@ class ControlSocketTest {
     Path service = Path.of("/run/mirrorctl/node.sock");
     Map<String, String> session = Map.of("XDG_RUNTIME_DIR", directory.toString());
     Path own = directory.resolve("own.sock");
-    assertThat(ControlSocket.ofNode(own, session, true)).isEqualTo(service);
-    assertThat(ControlSocket.ofNode(own, session, false)).isEqualTo(own);
-    assertThat(ControlSocket.ofNode(own, Map.of("MIRRORCTL_SOCKET", own.toString()), true))
+    assertThat(ControlSocket.defaultClientPath(own, session, true)).isEqualTo(service);
+    assertThat(ControlSocket.defaultClientPath(own, session, false)).isEqualTo(own);
+    assertThat(
+            ControlSocket.defaultClientPath(own, Map.of("MIRRORCTL_SOCKET", own.toString()), true))
         .isEqualTo(own);
     try (var _ = ControlSocket.open(own)) {
-      assertThat(ControlSocket.ofNode(own, session, true)).isEqualTo(own);
+      assertThat(ControlSocket.defaultClientPath(own, session, true)).isEqualTo(own);
     }
   }
 

@@ -35,9 +35,9 @@ class DeviceNamesTest {
     link("wwn-0x5000c500a1b2c3d4", "sdb");
     link("wwn-0x1", "sdc");
 
-    assertThat(names.lasting(at("sdb"))).contains(at("disk/by-id/wwn-0x5000c500a1b2c3d4"));
+    assertThat(names.persistent(at("sdb"))).contains(at("disk/by-id/wwn-0x5000c500a1b2c3d4"));
     assertThat(names.pattern(at("sdb"))).isEqualTo(at("disk/by-id/wwn-0x5000c500a1b2c3d4"));
-    assertThat(names.present(at("disk/by-id/ata-Model_123"))).isEqualTo(at("sdb"));
+    assertThat(names.currentName(at("disk/by-id/ata-Model_123"))).isEqualTo(at("sdb"));
   }
 
   /** A copy of the disk would have the same link. */
@@ -45,7 +45,7 @@ class DeviceNamesTest {
   void aLinkThatIsMadeOfTheContentsIsNoNameOfTheDisk() throws IOException {
     link("md-uuid-447f425b:21f8c7b7:7413fd5d:9af5dfdb", "sdb");
 
-    assertThat(names.lasting(at("sdb"))).isEmpty();
+    assertThat(names.persistent(at("sdb"))).isEmpty();
     assertThat(names.best(at("sdb"))).isEqualTo(at("sdb"));
   }
 
@@ -65,9 +65,9 @@ class DeviceNamesTest {
 
   @ParameterizedTest
   @CsvSource({"/srv/a.img", "nbd://10.0.0.7:10810", "/dev/mapper/data"})
-  void whatPeopleNamedKeepsItsName(String disk) {
-    assertThat(names.lasting(disk)).contains(disk);
-    assertThat(names.present(disk)).isEqualTo(disk);
+  void aUserAssignedNameIsKept(String disk) {
+    assertThat(names.persistent(disk)).contains(disk);
+    assertThat(names.currentName(disk)).isEqualTo(disk);
     assertThat(names.pattern(disk)).isEqualTo(disk);
   }
 }

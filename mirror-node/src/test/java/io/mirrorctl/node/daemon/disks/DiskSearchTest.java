@@ -57,11 +57,11 @@ class DiskSearchTest {
   }
 
   private static List<String> disks(DiskSearch.Result look) {
-    return look.members().stream().map(DiskSearch.Found::disk).toList();
+    return look.members().stream().map(DiskSearch.FoundMember::disk).toList();
   }
 
   @Test
-  void aDiskWithAWildNameCanBeNamedAlone() throws IOException {
+  void aDiskWithWildcardsInItsNameCanBeNamedAlone() throws IOException {
     for (String name : List.of("d[2].img", "d*", "a\\b", "a\\?{c}", "plain")) {
       Path disk = file("here/" + name);
       assertThat(DiskPatterns.expand(List.of(DiskPatterns.literal(disk.toString()))))
@@ -78,7 +78,7 @@ class DiskSearchTest {
     file("c.img");
     members(BitmapKind.INTERNAL, file("d.raw"));
 
-    DiskSearch.Result look = search(directory.resolve("*.img")).look();
+    DiskSearch.Result look = search(directory.resolve("*.img")).probe();
 
     assertThat(look.looked()).isEqualTo(3);
     assertThat(look.leftOut()).isEmpty();
@@ -93,7 +93,7 @@ class DiskSearchTest {
     Path b = file("x/2/b.img");
     members(BitmapKind.INTERNAL, a, b);
     var search = search(directory.resolve("x/?/*"));
-    UUID second = search.look().members().get(1).superblock().deviceUuid();
+    UUID second = search.probe().members().get(1).superblock().deviceUuid();
 
     assertThat(search.find(second)).contains(b.toString());
     assertThat(search.find(new UUID(1, 2))).isEmpty();
@@ -103,7 +103,7 @@ class DiskSearchTest {
   void ofTwoCopiesOfADiskNeitherIsTaken() throws IOException {
     Path a = file("a.img");
     members(BitmapKind.INTERNAL, a);
-    UUID uuid = search(a).look().members().getFirst().superblock().deviceUuid();
+    UUID uuid = search(a).probe().members().getFirst().superblock().deviceUuid();
     Files.copy(a, directory.resolve("copy.img"));
 
     assertThat(search(directory.resolve("*.img")).find(uuid)).isEmpty();
@@ -115,41 +115,41 @@ class DiskSearchTest {
     members(BitmapKind.INTERNAL, a);
     Path link = Files.createSymbolicLink(directory.resolve("by-id"), a);
 
-    assertThat(disks(search(link, a).look())).containsExactly(link.toString());
-    assertThat(disks(search(a, link).look())).containsExactly(a.toString());
+    assertThat(disks(search(link, a).probe())).containsExactly(link.toString());
+    assertThat(disks(search(a, link).probe())).containsExactly(a.toString());
   }
 
   @Test
   @Timeout(GiveUp.SECONDS)
-  void whatIsNoDiskIsNeverOpened() throws IOException, InterruptedException {
+  void aFileThatIsNotADiskIsNeverOpened() throws IOException, InterruptedException {
     Path pipe = directory.resolve("pipe.img"); // Opening the FIFO would wait for a writer.
     assertThat(new ProcessBuilder("mkfifo", pipe.toString()).start().waitFor()).isZero();
     Files.createDirectory(directory.resolve("directory.img"));
 
-    assertThat(search(directory.resolve("*.img"), pipe, "/dev/zero").look().looked()).isZero();
+    assertThat(search(directory.resolve("*.img"), pipe, "/dev/zero").probe().looked()).isZero();
   }
 
   @Test
   void hiddenFilesAndDirectoriesThatAreNotThereFitNothing() throws IOException {
     members(BitmapKind.INTERNAL, file(".a.img"));
 
-    assertThat(search(directory.resolve("*"), directory.resolve("no/*/such")).look().looked())
+    assertThat(search(directory.resolve("*"), directory.resolve("no/*/such")).probe().looked())
         .isZero();
-    assertThat(search(directory.resolve(".*")).look().members()).hasSize(1);
+    assertThat(search(directory.resolve(".*")).probe().members()).hasSize(1);
   }
 
   @Test
-  void aDiskInUseIsLookedAtAllTheSame() throws IOException {
+  void aDiskInUseIsStillProbed() throws IOException {
     Path a = file("a.img");
     members(BitmapKind.INTERNAL, a);
 
     try (var _ = FileDevice.open(a, new DeviceAccess.Exclusive())) {
-      assertThat(search(a).look().members()).hasSize(1);
+      assertThat(search(a).probe().members()).hasSize(1);
     }
   }
 
   @Test
-  void aDiskBehindAServerIsFoundAndAServerThatIsAwayIsNamed() throws IOException {
+  void aDiskBehindAServerIsFoundAndAnUnreachableServerIsNamed() throws IOException {
     Path a = file("a.img");
     members(BitmapKind.INTERNAL, a);
     Path socket = directory.resolve("nbd.sock");
@@ -166,7 +166,7 @@ class DiskSearchTest {
     String away = "nbd+unix:///a?socket=" + directory.resolve("away.sock");
 
     try (var _ = DiskServer.start(config, Env.system())) {
-      DiskSearch.Result look = search(away, there).look();
+      DiskSearch.Result look = search(away, there).probe();
 
       assertThat(disks(look)).containsExactly(there);
       assertThat(look.leftOut()).singleElement().asString().contains("away.sock");
@@ -175,7 +175,7 @@ class DiskSearchTest {
 
   @Test
   @Timeout(GiveUp.SECONDS)
-  void aDiskThatHangsIsLeftOutUntilItAnswers() throws IOException {
+  void aHungDiskIsSkippedUntilItResponds() throws IOException {
     Path a = file("a.img");
     Path hanging = file("b.img");
     members(BitmapKind.INTERNAL, a, hanging);
@@ -193,11 +193,11 @@ class DiskSearchTest {
     var search = new DiskSearch(patterns, opener, Duration.ofSeconds(2), Env.system());
 
     for (int i = 0; i < 3; i++) {
-      assertThat(search.look().leftOut()).contains(hanging + ": it does not answer");
+      assertThat(search.probe().leftOut()).contains(hanging + ": it does not answer");
     }
     assertThat(opened).hasValue(1); // Each further attempt would block another thread.
     answers.countDown();
-    Awaitility.await().until(() -> search.look().members().size() == 2);
+    Awaitility.await().until(() -> search.probe().members().size() == 2);
   }
 
   @Test

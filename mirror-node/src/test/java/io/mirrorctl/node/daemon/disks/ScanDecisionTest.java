@@ -18,23 +18,25 @@ import org.junit.jupiter.api.Test;
 class ScanDecisionTest {
   private static final UUID ONE = new UUID(1, 1);
   private static final UUID TWO = new UUID(2, 2);
-  private static final ScanDecision.Looker ALONE =
-      new ScanDecision.Looker(Optional.empty(), "here");
-  private static final ScanDecision.Looker IN_LAB =
-      new ScanDecision.Looker(Optional.of("lab"), "here");
+  private static final ScanDecision.ScanningNode ALONE =
+      new ScanDecision.ScanningNode(Optional.empty(), "here");
+  private static final ScanDecision.ScanningNode IN_LAB =
+      new ScanDecision.ScanningNode(Optional.of("lab"), "here");
 
-  private static DiskSearch.Found member(String disk, UUID set, String name) {
+  private static DiskSearch.FoundMember member(String disk, UUID set, String name) {
     return member(disk, set, name, BitmapKind.INTERNAL, "");
   }
 
-  private static DiskSearch.Found member(
+  private static DiskSearch.FoundMember member(
       String disk, UUID set, String name, BitmapKind kind, String cluster) {
     Superblock superblock = Superblock.builder().setUuid(set).setName(name).build();
-    return new DiskSearch.Found(disk, superblock, kind, cluster, ImmutableList.of());
+    return new DiskSearch.FoundMember(disk, superblock, kind, cluster, ImmutableList.of());
   }
 
   private static List<ScanDecision> found(
-      ScanDecision.Looker looker, Map<String, UUID> running, DiskSearch.Found... members) {
+      ScanDecision.ScanningNode looker,
+      Map<String, UUID> running,
+      DiskSearch.FoundMember... members) {
     return ScanDecision.found(
         new DiskSearch.Result(members.length, ImmutableList.copyOf(members), ImmutableList.of()),
         running,
@@ -101,7 +103,7 @@ class ScanDecisionTest {
   }
 
   @Test
-  void anotherHostsArrayIsInNobodysWay() {
+  void anotherHostsArrayCausesNoConflict() {
     List<ScanDecision> choices =
         found(ALONE, Map.of(), member("/a", ONE, "there:vol"), member("/b", TWO, "here:vol"));
 
@@ -110,7 +112,7 @@ class ScanDecisionTest {
   }
 
   @Test
-  void anArrayThatDoesNotTellItsHostIsLeftWithTheCommandThatTakesIt() {
+  void anArrayWithoutAHostNameIsSkippedWithTheCommandThatAssemblesIt() {
     assertThat(foreign(found(ALONE, Map.of(), member("/a", ONE, "vol")).getFirst()))
         .contains("do not record on which host", "mirrorctl assemble vol /a");
   }
@@ -118,15 +120,15 @@ class ScanDecisionTest {
   @Test
   void aHostIsKnownByItsNameHoweverLongThatIs() {
     String host = "ip-10-0-12-217.eu-central-1.compute.internal";
-    var there = new ScanDecision.Looker(Optional.empty(), host);
+    var there = new ScanDecision.ScanningNode(Optional.empty(), host);
     for (String array : List.of("v", "data", "twenty-three-characters")) {
-      String told = HostName.within(30 - array.length(), host) + ":" + array;
+      String told = HostName.shortenTo(30 - array.length(), host) + ":" + array;
       assertThat(told).hasSizeLessThanOrEqualTo(31);
 
       assertThat(request(found(there, Map.of(), member("/a", ONE, told)).getFirst()).array())
           .isEqualTo(array);
       for (String other : List.of("here", "ip-10-0-12-218.eu-central-1.compute.internal")) {
-        var elsewhere = new ScanDecision.Looker(Optional.empty(), other);
+        var elsewhere = new ScanDecision.ScanningNode(Optional.empty(), other);
         assertThat(foreign(found(elsewhere, Map.of(), member("/a", ONE, told)).getFirst()))
             .contains("created on host");
       }

@@ -72,7 +72,7 @@ class EventNamesTest {
   }
 
   @Test
-  void aNodeThatWasToldToGoIsNothingToWorryAbout() {
+  void aNodeThatLeftOnRequestIsNotAWarning() {
     assertThat(
             new NodeEvent(
                     "",

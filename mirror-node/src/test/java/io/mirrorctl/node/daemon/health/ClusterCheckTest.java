@@ -4,25 +4,26 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.dlm.member.HoldCause;
 import io.mirrorctl.node.cluster.AwayNode;
-import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class ClusterCheckTest {
-  private static ClusterLook look(Optional<ClusterLook.Hold> hold, ClusterLook.Peer... peers) {
-    return new ClusterLook(
+  private static ClusterSnapshot look(
+      Optional<ClusterSnapshot.Hold> hold, ClusterSnapshot.Peer... peers) {
+    return new ClusterSnapshot(
         "c",
         "zk:2181",
         Optional.empty(),
         hold,
-        Optional.of(new ClusterLook.LeaseLook(6000, 500, false)),
+        Optional.of(new ClusterSnapshot.LeaseStatus(6000, 500, false)),
         List.of(peers),
         Optional.empty());
   }
 
-  private static List<String> find(ClusterLook look) {
+  private static List<String> find(ClusterSnapshot look) {
     List<String> found = new ArrayList<>();
     new ClusterCheck("n1", look, List.of(new AwayNode("stopped", 3, 1, false)), true)
         .find(0, finding -> found.add(finding.key().code() + " " + finding.key().subject()));
@@ -31,14 +32,15 @@ class ClusterCheckTest {
 
   @Test
   void aDeadNodeIsNamedUntilTheRegroupHasEnded() {
-    ClusterLook silent =
+    ClusterSnapshot silent =
         look(
             Optional.empty(),
-            new ClusterLook.Peer("n2", 2, 2, 9000, true, Optional.empty(), false));
+            new ClusterSnapshot.Peer("n2", 2, 2, 9000, true, Optional.empty(), false));
     assertThat(find(silent)).containsExactly("takeover-pending n2");
-    ClusterLook regroup =
+    ClusterSnapshot regroup =
         ClusterCheck.withDepartingPeers(
-            look(Optional.of(new ClusterLook.Hold(HoldCause.REGROUP, 6000))), Optional.of(silent));
+            look(Optional.of(new ClusterSnapshot.Hold(HoldCause.REGROUP, 6000))),
+            Optional.of(silent));
     assertThat(find(regroup)).containsExactly("takeover-pending n2", "io-stalled n1");
     assertThat(find(ClusterCheck.withDepartingPeers(look(Optional.empty()), Optional.of(regroup))))
         .isEmpty();

@@ -29,7 +29,7 @@ class NodeDirectoryTest {
                     "192.0.2.1:6")
                 .flatMap(address -> NodeDirectory.fromOtherHosts(Endpoint.parse(address)).stream())
                 .map(Endpoint::toString))
-        .containsExactly(HostName.ours() + ":4", HostName.ours() + ":5", "192.0.2.1:6");
+        .containsExactly(HostName.local() + ":4", HostName.local() + ":5", "192.0.2.1:6");
   }
 
   @Test

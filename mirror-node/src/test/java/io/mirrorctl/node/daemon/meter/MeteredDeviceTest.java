@@ -42,7 +42,7 @@ class MeteredDeviceTest {
   }
 
   @Test
-  void whatEndsWellIsCountedWithItsBytesAndWhatFailsOnlyAsAFailure() throws IOException {
+  void successfulRequestsCountTheirBytesAndFailedOnesCountOnlyAsFailures() throws IOException {
     var disk = new SimDisk("disk", 1 << 20);
     var metered = new MeteredDevice(disk, Env.system().ticker());
 
@@ -54,7 +54,7 @@ class MeteredDeviceTest {
         .isInstanceOf(IOException.class);
 
     assertThat(metered.counts()).isEqualTo(new MeteredDevice.Counts(1, 512, 2, 4096 + 8192, 1, 1));
-    assertThat(metered.underWay().oldest()).isEmpty();
+    assertThat(metered.inFlight().oldest()).isEmpty();
   }
 
   @Test
@@ -85,11 +85,12 @@ class MeteredDeviceTest {
   }
 
   @Test
-  void whatIsInTheDeviceIsUnderWay() throws IOException {
+  void requestsInTheDeviceAreCountedAsInFlight() throws IOException {
     var disk = new SimDisk("disk", 1 << 20);
     var metered = new MeteredDevice(disk, Env.system().ticker());
     List<Long> seen = new ArrayList<>();
-    disk.hook(_ -> metered.underWay().oldest().map(UnderWay.Oldest::requests).ifPresent(seen::add));
+    disk.hook(_ ->
+        metered.inFlight().oldest().map(InFlightRequests.Oldest::requests).ifPresent(seen::add));
 
     metered.write(0, ByteBuffer.allocate(4096), WriteOption.NONE);
 
@@ -97,7 +98,7 @@ class MeteredDeviceTest {
   }
 
   @Test
-  void aDiskThatIsNoServerFencesNobodyAndItsEndIsTold() throws IOException {
+  void aLocalDiskFencesNoNodeAndItsCloseIsReported() throws IOException {
     List<MeteredDisk> closed = new ArrayList<>();
     var metered = new MeteredDisk(new SimDisk("disk", 1 << 20), Env.system().ticker(), closed::add);
 

@@ -64,13 +64,13 @@ class LunClaimsTest {
   }
 
   @Test
-  void whoLooksWhetherAnArrayIsKeptForInitiatorsKeepsNobodyOut() throws IOException {
+  void checkingWhetherAnArrayIsReservedForInitiatorsBlocksNoClient() throws IOException {
     claims.claim(VOL);
-    assertThat(claims.isKept(VOL)).isTrue();
+    assertThat(claims.isExclusive(VOL)).isTrue();
     assertOnlyRead();
 
     claims.release(VOL);
-    assertThat(claims.isKept(VOL)).isFalse();
+    assertThat(claims.isExclusive(VOL)).isFalse();
     connect().close();
   }
 
@@ -79,9 +79,9 @@ class LunClaimsTest {
     try (NbdDevice _ = connect()) {
       assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol can be written to by");
       assertThat(claims.claimElsewhere(VOL)).hasSize(1);
-      assertThat(claims.isKept(VOL)).isFalse();
+      assertThat(claims.isExclusive(VOL)).isFalse();
     }
-    await().until(() -> claims.isKept(VOL));
+    await().until(() -> claims.isExclusive(VOL));
   }
 
   @Test
@@ -103,16 +103,16 @@ class LunClaimsTest {
   }
 
   @Test
-  void whoeverLooksAtAnArrayUnderAnotherNameItsWritersKeepItFromInitiators() throws Exception {
+  void writersKeepAnArrayFromInitiatorsEvenIfItIsOpenUnderAnotherName() throws Exception {
     export("look");
     try (NbdDevice _ = connect()) {
       assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol can be written to by");
       assertThat(exports.remove("look")).isTrue();
       assertThatThrownBy(() -> claims.claim(VOL)).hasMessageContaining("vol can be written to by");
       assertThat(claims.claimElsewhere(VOL)).hasSize(1);
-      assertThat(claims.isKept(VOL)).isFalse();
+      assertThat(claims.isExclusive(VOL)).isFalse();
     }
-    await().until(() -> claims.isKept(VOL));
+    await().until(() -> claims.isExclusive(VOL));
 
     claims.release(VOL);
     connect().close();

@@ -44,20 +44,20 @@ class SharedUsersLockTest {
   }
 
   @Test
-  void clientsThatHaveGoneKeepNoLunAway() throws Exception {
+  void disconnectedClientsDoNotBlockALun() throws Exception {
     assertThat(a.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
     a.leave();
     b.leave();
 
-    a.keep();
-    await().atMost(GiveUp.AFTER).until(a::isKept);
-    b.keep();
+    a.reserveForLun();
+    await().atMost(GiveUp.AFTER).until(a::isReserved);
+    b.reserveForLun();
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.NO);
 
     b.release();
     a.release();
-    await().atMost(GiveUp.AFTER).until(() -> !a.isKept());
+    await().atMost(GiveUp.AFTER).until(() -> !a.isReserved());
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
   }
 
@@ -65,22 +65,22 @@ class SharedUsersLockTest {
   void allNodesKeepALunOnceTheLastWriterHasGone() throws Exception {
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
-    a.keep();
-    b.keep();
+    a.reserveForLun();
+    b.reserveForLun();
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.NO);
     b.leave();
-    assertThat(a.awaitKept()).containsExactly("n2");
+    assertThat(a.awaitReserved()).containsExactly("n2");
 
     b.leave();
-    await().atMost(GiveUp.AFTER).until(() -> a.isKept() && b.isKept());
+    await().atMost(GiveUp.AFTER).until(() -> a.isReserved() && b.isReserved());
   }
 
   @Test
-  void whoComesWhileALunIsRefusedMayWriteThen() throws Exception {
+  void aClientThatConnectsWhileALunIsRefusedMayWriteAfterwards() throws Exception {
     SharedUsersLock c = lock(3);
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
-    a.keep();
-    assertThat(a.awaitKept()).containsExactly("n2");
+    a.reserveForLun();
+    assertThat(a.awaitReserved()).containsExactly("n2");
     var client = new FutureTask<>(() -> c.enter(GiveUp.AFTER));
     Thread waiting = Thread.ofPlatform().start(client);
     await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
@@ -91,21 +91,21 @@ class SharedUsersLockTest {
 
   @Test
   void aNodeThatDiesBeforeItHasMadeALunKeepsNoClientFromWriting() throws Exception {
-    a.keep();
-    await().atMost(GiveUp.AFTER).until(a::isKept);
+    a.reserveForLun();
+    await().atMost(GiveUp.AFTER).until(a::isReserved);
     nodes.getFirst().die();
     assertThat(b.enter(GiveUp.AFTER)).isEqualTo(Answer.YES);
   }
 
   @Test
-  void whoWaitsHearsOfALunWhenTheNodeDoes() throws Exception {
-    a.keep();
-    await().atMost(GiveUp.AFTER).until(a::isKept);
+  void aWaitingClientLearnsOfALunWhenTheNodeDoes() throws Exception {
+    a.reserveForLun();
+    await().atMost(GiveUp.AFTER).until(a::isReserved);
     var client = new FutureTask<>(() -> b.enter(GiveUp.AFTER));
     Thread waiting = Thread.ofPlatform().start(client);
     await().atMost(GiveUp.AFTER).until(() -> waiting.getState() == Thread.State.TIMED_WAITING);
 
-    b.keep();
+    b.reserveForLun();
     assertThat(client.get()).isEqualTo(Answer.NO);
   }
 }

@@ -110,7 +110,7 @@ class InterruptedStartTest {
   }
 
   @Test
-  void failsWhenItIsStillPutOutAfterAMinute() throws Exception {
+  void failsWhenItIsStillEjectedAfterAMinute() throws Exception {
     var clock = new ShiftedClock();
     try (var zookeeper =
             EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")));
@@ -234,7 +234,7 @@ class InterruptedStartTest {
 
   /** When it is ejected, the node is using an array and is copying data to one of its disks. */
   @Test
-  void putsRightWhatItWroteTooLateBeforeItStartedAgain() throws Exception {
+  void repairsTheLateWritesFromBeforeItsRestart() throws Exception {
     Path copy = directory.resolve("b");
     Path socket = directory.resolve("socket");
     var vol = array("vol", directory.resolve("a"), copy, "nbd+unix:///b?socket=" + socket);

@@ -49,7 +49,7 @@ class HttpConnectionTest {
   }
 
   @Test
-  void aClientThatDoesNotTakeItsAnswerGivesWayAfterASecond() throws Exception {
+  void aClientThatDoesNotReadItsResponseIsEvictedAfterASecond() throws Exception {
     var millis = new AtomicLong();
     Env system = Env.system();
     Ticker ticker =

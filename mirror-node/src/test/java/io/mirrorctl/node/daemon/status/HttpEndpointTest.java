@@ -36,13 +36,13 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(GiveUp.SECONDS)
 class HttpEndpointTest {
-  private static final int PATIENCE_MILLIS = 3 * 1000 * HttpEndpoint.LIMIT_SECONDS;
+  private static final int TIMEOUT_MILLIS = 3 * 1000 * HttpEndpoint.LIMIT_SECONDS;
 
   private final HttpClient client = HttpClient.newHttpClient();
   private List<String> missing = List.of();
   private volatile String node = "n1";
   private volatile List<Problem> problems = List.of();
-  private final LiveFeed feed = new LiveFeed(this::state, Env.system());
+  private final StatusPageFeed feed = new StatusPageFeed(this::state, Env.system());
   private HttpEndpoint endpoint;
 
   private LiveState state() {
@@ -62,7 +62,7 @@ class HttpEndpointTest {
   private final class Told implements HttpEndpoint.Source {
     @Override
     public MetricSnapshots metrics() {
-      var families = new Families();
+      var families = new MetricSampleCollector();
       families.add(Metric.ISCSI_LUNS, 2, "a \"b\"\n\\");
       families.add(Metric.ZOOKEEPER_OPERATIONS, 3, "read");
       return families.all();
@@ -79,7 +79,7 @@ class HttpEndpointTest {
     }
 
     @Override
-    public Optional<LiveFeed> live() {
+    public Optional<StatusPageFeed> live() {
       return Optional.of(feed);
     }
   }
@@ -106,7 +106,7 @@ class HttpEndpointTest {
 
   private Socket connect() throws IOException {
     var socket = new Socket(InetAddress.getLoopbackAddress(), endpoint.address().port());
-    socket.setSoTimeout(PATIENCE_MILLIS);
+    socket.setSoTimeout(TIMEOUT_MILLIS);
     return socket;
   }
 
@@ -164,7 +164,7 @@ class HttpEndpointTest {
   }
 
   @Test
-  void whoTakesHtmlGetsThePageAndOthersWhatTheyGotBefore() throws Exception {
+  void clientsThatAcceptHtmlGetThePageAndOthersTheEarlierFormat() throws Exception {
     HttpResponse<String> page = browse("text/html,application/xhtml+xml,*/*;q=0.8");
 
     assertThat(page.statusCode()).isEqualTo(200);
@@ -210,7 +210,7 @@ class HttpEndpointTest {
   }
 
   @Test
-  void whoLooksOnIsToldWhatIsNew() throws Exception {
+  void aViewerReceivesUpdates() throws Exception {
     try (Socket viewer = connect()) {
       BufferedReader news = look(viewer);
       readUntil("text/event-stream", news);
@@ -221,10 +221,10 @@ class HttpEndpointTest {
   }
 
   @Test
-  void viewersWhoReadOrDoNotKeepNobodyOut() throws Exception {
+  void viewersDoNotBlockOthersWhetherOrNotTheyRead() throws Exception {
     List<Socket> viewers = new ArrayList<>();
     try {
-      for (int i = 0; i < 3 * HttpEndpoint.MOST_CONNECTIONS; i++) {
+      for (int i = 0; i < 3 * HttpEndpoint.MAX_CONNECTIONS; i++) {
         Socket viewer = connect();
         viewers.add(viewer);
         BufferedReader news = look(viewer);
@@ -251,10 +251,10 @@ class HttpEndpointTest {
   }
 
   @Test
-  void whoIsSilentKeepsNobodyOut() throws Exception {
+  void idleClientsDoNotBlockOthers() throws Exception {
     List<Socket> silent = new ArrayList<>();
     try {
-      for (int i = 0; i < 5 * HttpEndpoint.MOST_CONNECTIONS; i++) {
+      for (int i = 0; i < 5 * HttpEndpoint.MAX_CONNECTIONS; i++) {
         Socket socket = connect();
         silent.add(socket);
         if (i % 3 == 1) {
@@ -273,10 +273,10 @@ class HttpEndpointTest {
   }
 
   @Test
-  void manyWhoAskAtTheSameTimeAreAllAnswered() throws Exception {
+  void manyConcurrentRequestsAreAllAnswered() throws Exception {
     List<Socket> asking = new ArrayList<>();
     try {
-      for (int i = 0; i < 3 * HttpEndpoint.MOST_CONNECTIONS; i++) {
+      for (int i = 0; i < 3 * HttpEndpoint.MAX_CONNECTIONS; i++) {
         Socket socket = connect();
         asking.add(socket);
         socket.getOutputStream().write("GET /metrics HTTP/1.1\r\n\r\n".getBytes(US_ASCII));
@@ -294,7 +294,7 @@ class HttpEndpointTest {
   }
 
   @Test
-  void whatIsNoRequestIsToldSo() throws Exception {
+  void aMalformedRequestGetsAnError() throws Exception {
     for (String text :
         List.of(
             "hello\r\n\r\n",
@@ -312,7 +312,7 @@ class HttpEndpointTest {
 
   @Tag("slow")
   @Test
-  void whoDoesNotFinishItsRequestIsCutOff() throws Exception {
+  void aClientThatDoesNotFinishItsRequestIsDisconnected() throws Exception {
     try (Socket slow = connect()) {
       slow.getOutputStream().write("GET /health HT".getBytes(US_ASCII));
 

@@ -5,12 +5,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.dlm.member.HoldCause;
-import io.mirrorctl.node.cluster.ClusterLook;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
 import io.mirrorctl.node.daemon.ArrayLocks;
 import io.mirrorctl.node.daemon.Waiter;
 import io.mirrorctl.node.daemon.arrays.AbsentArray;
 import io.mirrorctl.node.daemon.arrays.AnnouncedDisks;
-import io.mirrorctl.node.daemon.meter.UnderWay;
+import io.mirrorctl.node.daemon.meter.InFlightRequests;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -22,27 +22,30 @@ import org.junit.jupiter.api.Test;
 /** In these tests, node n1 has slot 0 of array m, n2 has slot 1, and n3 has slot 2. */
 class WaitChainsTest {
   private static final Map<Integer, String> NODES = Map.of(0, "n1", 1, "n2", 2, "n3");
-  private static final ClusterLook.LeaseLook LEASE = new ClusterLook.LeaseLook(6000, 600, false);
-  private static final ClusterLook.Peer N2 = alive("n2", 2);
-  private static final ClusterLook.Peer N3 = alive("n3", 3);
+  private static final ClusterSnapshot.LeaseStatus LEASE =
+      new ClusterSnapshot.LeaseStatus(6000, 600, false);
+  private static final ClusterSnapshot.Peer N2 = alive("n2", 2);
+  private static final ClusterSnapshot.Peer N3 = alive("n3", 3);
 
-  private static ClusterLook.Peer alive(String name, int number) {
-    return new ClusterLook.Peer(name, number, 10 + number, 900, false, Optional.empty(), false);
+  private static ClusterSnapshot.Peer alive(String name, int number) {
+    return new ClusterSnapshot.Peer(name, number, 10 + number, 900, false, Optional.empty(), false);
   }
 
-  private static ClusterLook.Peer silent(ClusterLook.Peer peer, long millis) {
-    return new ClusterLook.Peer(
+  private static ClusterSnapshot.Peer silent(ClusterSnapshot.Peer peer, long millis) {
+    return new ClusterSnapshot.Peer(
         peer.name(), peer.number(), peer.incarnation(), millis, true, Optional.empty(), false);
   }
 
-  private static ClusterLook.Peer dying(ClusterLook.Peer peer, String why) {
-    return new ClusterLook.Peer(
+  private static ClusterSnapshot.Peer dying(ClusterSnapshot.Peer peer, String why) {
+    return new ClusterSnapshot.Peer(
         peer.name(), peer.number(), peer.incarnation(), 20_000, true, Optional.of(why), true);
   }
 
-  private static ClusterLook cluster(
-      Optional<ClusterLook.Hold> hold, ClusterLook.LeaseLook lease, ClusterLook.Peer... peers) {
-    return new ClusterLook(
+  private static ClusterSnapshot cluster(
+      Optional<ClusterSnapshot.Hold> hold,
+      ClusterSnapshot.LeaseStatus lease,
+      ClusterSnapshot.Peer... peers) {
+    return new ClusterSnapshot(
         "c",
         "zk:2181",
         Optional.empty(),
@@ -52,11 +55,11 @@ class WaitChainsTest {
         Optional.empty());
   }
 
-  private static ClusterLook out(long millis) {
-    return new ClusterLook(
+  private static ClusterSnapshot out(long millis) {
+    return new ClusterSnapshot(
         "c",
         "zk:2181",
-        Optional.of(new ClusterLook.Out("its session was lost", millis, true)),
+        Optional.of(new ClusterSnapshot.Out("its session was lost", millis, true)),
         Optional.empty(),
         Optional.empty(),
         List.of(),
@@ -93,16 +96,16 @@ class WaitChainsTest {
         List.of(behind));
   }
 
-  private static WaitSources.Shared shared(ArrayLocks.Entry... locks) {
-    return new WaitSources.Shared(
+  private static WaitSnapshot.Shared shared(ArrayLocks.Entry... locks) {
+    return new WaitSnapshot.Shared(
         0, NODES, Optional.of(new ArrayLocks("m", "md-x", 3, List.of(locks))), List.of());
   }
 
-  private static WaitSources.OfArray array(
-      long clients, List<ArrayWait> inside, Optional<WaitSources.Shared> shared) {
-    return new WaitSources.OfArray(
+  private static WaitSnapshot.ArraySnapshot array(
+      long clients, List<ArrayWait> inside, Optional<WaitSnapshot.Shared> shared) {
+    return new WaitSnapshot.ArraySnapshot(
         "m",
-        clients == 0 ? Optional.empty() : Optional.of(new UnderWay.Oldest(3, clients)),
+        clients == 0 ? Optional.empty() : Optional.of(new InFlightRequests.Oldest(3, clients)),
         inside,
         List.of(),
         List.of("/a"),
@@ -112,18 +115,20 @@ class WaitChainsTest {
         shared);
   }
 
-  private static WaitSources sources(Optional<ClusterLook> cluster) {
-    return new WaitSources("n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
+  private static WaitSnapshot sources(Optional<ClusterSnapshot> cluster) {
+    return new WaitSnapshot("n1", cluster, Optional.empty(), List.of(), List.of(), List.of());
   }
 
-  private static WaitSources sources(
-      Optional<ClusterLook> cluster, WaitSources.OfArray array, WaitSources.Command... commands) {
-    return new WaitSources(
+  private static WaitSnapshot sources(
+      Optional<ClusterSnapshot> cluster,
+      WaitSnapshot.ArraySnapshot array,
+      WaitSnapshot.Command... commands) {
+    return new WaitSnapshot(
         "n1", cluster, Optional.empty(), List.of(array), List.of(), List.of(commands));
   }
 
   /** Returns one line per waiter, with its causes indented below it. */
-  private static List<String> told(WaitSources seen) {
+  private static List<String> render(WaitSnapshot seen) {
     List<String> lines = new ArrayList<>();
     WaitChains.of(seen).forEach(waiter -> tell(waiter, "", lines));
     return lines;
@@ -143,23 +148,24 @@ class WaitChainsTest {
   }
 
   @Test
-  void whatLastsLessThanASecondIsNoWait() {
+  void aWaitOfLessThanASecondIsNotReported() {
     assertThat(
-            told(
+            render(
                 sources(
                     Optional.of(cluster(Optional.empty(), LEASE, N2)),
                     array(
                         900,
-                        List.of(new ArrayWait.PagesUnderWay(3, 800)),
+                        List.of(new ArrayWait.BitmapWritesInFlight(3, 800)),
                         Optional.of(shared(waits("token", 1, 900, "n1")))),
-                    new WaitSources.Command("fail m /b", Optional.of("m"), Optional.empty(), 900))))
+                    new WaitSnapshot.Command(
+                        "fail m /b", Optional.of("m"), Optional.empty(), 900))))
         .isEmpty();
   }
 
   @Test
   void aRequestWaitsForAChangeWhoseNodeWaitsForOneThatIsSilent() {
     List<String> told =
-        told(
+        render(
             sources(
                 Optional.of(cluster(Optional.empty(), LEASE, N2, silent(N3, 12_500))),
                 array(
@@ -182,15 +188,15 @@ class WaitChainsTest {
   @Test
   void aCommandWaitsForTheTokenAndALaterOneForIt() {
     List<String> told =
-        told(
+        render(
             sources(
                 Optional.of(cluster(Optional.empty(), LEASE, N2)),
                 array(
                     0,
                     List.of(),
                     Optional.of(shared(granted("token", 1, "EX"), waits("token", 0, 4000, "n2")))),
-                new WaitSources.Command("fail m /b", Optional.of("m"), Optional.empty(), 4100),
-                new WaitSources.Command("remove m /b", Optional.of("m"), Optional.empty(), 2000)));
+                new WaitSnapshot.Command("fail m /b", Optional.of("m"), Optional.empty(), 4100),
+                new WaitSnapshot.Command("remove m /b", Optional.of("m"), Optional.empty(), 2000)));
 
     assertThat(told)
         .containsExactly(
@@ -203,7 +209,7 @@ class WaitChainsTest {
   @Test
   void nodesThatWaitForEachOtherDoNotMakeAnEndlessChain() {
     List<String> told =
-        told(
+        render(
             sources(
                 Optional.of(cluster(Optional.empty(), LEASE, N2)),
                 array(
@@ -222,25 +228,25 @@ class WaitChainsTest {
 
   @Test
   void aLeaseThatIsOverIsTheReasonOfAllRequestsAndSaysWhereZooKeeperIs() {
-    ClusterLook cluster =
+    ClusterSnapshot cluster =
         cluster(
-            Optional.of(new ClusterLook.Hold(HoldCause.LEASE, 2500)),
-            new ClusterLook.LeaseLook(0, 9000, true),
+            Optional.of(new ClusterSnapshot.Hold(HoldCause.LEASE, 2500)),
+            new ClusterSnapshot.LeaseStatus(0, 9000, true),
             N2);
     List<String> told =
-        told(
+        render(
             sources(
                 Optional.of(cluster),
                 array(
                     2000,
                     List.of(),
-                    Optional.of(new WaitSources.Shared(0, NODES, Optional.empty(), List.of())))));
+                    Optional.of(new WaitSnapshot.Shared(0, NODES, Optional.empty(), List.of())))));
 
     assertThat(told)
         .containsExactly(
             "the first of 3 client requests < a response >=2000",
             "  the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 2500");
-    assertThat(told(sources(Optional.of(cluster), array(0, List.of(), Optional.empty()))))
+    assertThat(render(sources(Optional.of(cluster), array(0, List.of(), Optional.empty()))))
         .containsExactly("the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 2500");
   }
 
@@ -265,15 +271,17 @@ class WaitChainsTest {
 
   @Test
   void aSlotThatIsNotTakenOverSaysWhyNot() {
-    WaitSources.Shared shared =
-        new WaitSources.Shared(
+    WaitSnapshot.Shared shared =
+        new WaitSnapshot.Shared(
             0,
             NODES,
             Optional.of(new ArrayLocks("m", "md-x", 4, List.of(waits("token", 0, 3000, "n3")))),
-            List.of(new WaitSources.Left(1, "n2", 5000, Optional.of("disk x is away"))));
+            List.of(
+                new WaitSnapshot.SlotAwaitingTakeover(
+                    1, "n2", 5000, Optional.of("disk x is away"))));
 
     assertThat(
-            told(
+            render(
                 sources(
                     Optional.of(cluster(Optional.empty(), LEASE, N3)),
                     array(0, List.of(), Optional.of(shared)))))
@@ -285,14 +293,14 @@ class WaitChainsTest {
 
   @Test
   void aDiskThatDoesNotAnswerIsNamedOnceBelowWhatItHoldsUp() {
-    WaitSources.OfArray array =
-        new WaitSources.OfArray(
+    WaitSnapshot.ArraySnapshot array =
+        new WaitSnapshot.ArraySnapshot(
             "m",
-            Optional.of(new UnderWay.Oldest(2, 7000)),
-            List.of(new ArrayWait.PagesUnderWay(2, 7500)),
+            Optional.of(new InFlightRequests.Oldest(2, 7000)),
+            List.of(new ArrayWait.BitmapWritesInFlight(2, 7500)),
             List.of(
-                new WaitSources.Disk("/a", new UnderWay.Oldest(1, 0)),
-                new WaitSources.Disk("/b", new UnderWay.Oldest(4, 7400))),
+                new WaitSnapshot.Disk("/a", new InFlightRequests.Oldest(1, 0)),
+                new WaitSnapshot.Disk("/b", new InFlightRequests.Oldest(4, 7400))),
             List.of("/a"),
             Optional.empty(),
             false,
@@ -301,7 +309,7 @@ class WaitChainsTest {
 
     List<Waiter> told = WaitChains.of(sources(Optional.empty(), array));
 
-    assertThat(told(sources(Optional.empty(), array)))
+    assertThat(render(sources(Optional.empty(), array)))
         .containsExactly(
             "the first of 2 client requests < a response >=7000",
             "  the first of 2 writes < bitmap pages to be written to all disks 7500",
@@ -313,10 +321,10 @@ class WaitChainsTest {
 
   @Test
   void aDiskInWhosePlaceAnotherOneAnswersIsNamedWithWhatIsThere() {
-    WaitSources.OfArray array =
-        new WaitSources.OfArray(
+    WaitSnapshot.ArraySnapshot array =
+        new WaitSnapshot.ArraySnapshot(
             "m",
-            Optional.of(new UnderWay.Oldest(2, 7000)),
+            Optional.of(new InFlightRequests.Oldest(2, 7000)),
             List.of(new ArrayWait.OtherDisk("/b", "a member of web", 7500)),
             List.of(),
             List.of("/a"),
@@ -325,7 +333,7 @@ class WaitChainsTest {
             List.of(),
             Optional.empty());
 
-    assertThat(told(sources(Optional.empty(), array)))
+    assertThat(render(sources(Optional.empty(), array)))
         .containsExactly(
             "the first of 2 client requests < a response >=7000",
             "  disk /b < its server to export it again: a different disk responds, with a member of web [/b] 7500");
@@ -334,7 +342,7 @@ class WaitChainsTest {
   @Test
   void writesThatWaitForACopyNameTheNodeThatCopies() {
     assertThat(
-            told(
+            render(
                 sources(
                     Optional.of(cluster(Optional.empty(), LEASE, N2)),
                     array(
@@ -347,9 +355,9 @@ class WaitChainsTest {
   }
 
   @Test
-  void aLossThatIsNotRecordedIsToldAlsoWhenNoRequestWaits() {
+  void anUnrecordedFailureIsReportedEvenWhenNoRequestWaits() {
     assertThat(
-            told(
+            render(
                 sources(
                     Optional.of(cluster(Optional.empty(), LEASE, N2)),
                     array(
@@ -362,25 +370,25 @@ class WaitChainsTest {
   }
 
   @Test
-  void whatANodeWithoutLeaseWaitsForIsToldAtOnce() {
-    var hold = new ClusterLook.Hold(HoldCause.LEASE, 0);
+  void theWaitOfANodeWithoutALeaseIsReportedImmediately() {
+    var hold = new ClusterSnapshot.Hold(HoldCause.LEASE, 0);
 
-    assertThat(told(sources(Optional.of(out(0)))))
+    assertThat(render(sources(Optional.of(out(0)))))
         .containsExactly(
             "n1 < readmission to cluster c through ZooKeeper at zk:2181: its session was lost 0");
-    assertThat(told(sources(Optional.of(cluster(Optional.of(hold), LEASE)))))
+    assertThat(render(sources(Optional.of(cluster(Optional.of(hold), LEASE)))))
         .containsExactly("the I/O of n1 < ZooKeeper at zk:2181 to renew its lease 0");
   }
 
   @Test
   void anArrayOutOfUseAndAPausedCopyAreWaitsToo() {
-    WaitSources seen =
-        new WaitSources(
+    WaitSnapshot seen =
+        new WaitSnapshot(
             "n1",
             Optional.of(out(8000)),
             Optional.empty(),
             List.of(
-                new WaitSources.OfArray(
+                new WaitSnapshot.ArraySnapshot(
                     "own",
                     Optional.empty(),
                     List.of(),
@@ -400,7 +408,7 @@ class WaitChainsTest {
                     OptionalLong.empty())),
             List.of());
 
-    assertThat(told(seen))
+    assertThat(render(seen))
         .containsExactly(
             "the sync < an operator to resume it ?",
             "a client of m < it to start on this node: its session was lost 8100",
@@ -412,26 +420,26 @@ class WaitChainsTest {
 
   @Test
   void aStopSaysWhichDiskItWaitsFor() {
-    WaitSources seen =
-        new WaitSources(
+    WaitSnapshot seen =
+        new WaitSnapshot(
             "n1",
             Optional.empty(),
             Optional.empty(),
             List.of(),
             List.of(),
             List.of(
-                new WaitSources.Command("stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
+                new WaitSnapshot.Command("stop m", Optional.of("m"), Optional.of("/dev/b"), 4000)));
 
-    assertThat(told(seen))
+    assertThat(render(seen))
         .containsExactly(
             "the command stop m < n1 to execute it 4000",
             "  n1 < disk /dev/b to complete earlier writes, which could still change it [/dev/b] ?");
   }
 
   @Test
-  void aNodeWhoseOwnPartsAreSilentSaysSo() {
-    WaitSources seen =
-        new WaitSources(
+  void anUnresponsiveMembershipServiceIsReported() {
+    WaitSnapshot seen =
+        new WaitSnapshot(
             "n1",
             Optional.empty(),
             Optional.of("the members: no answer within 5 s"),
@@ -439,24 +447,24 @@ class WaitChainsTest {
             List.of(),
             List.of());
 
-    assertThat(told(seen))
+    assertThat(render(seen))
         .containsExactly(
             "the first of 3 client requests < a response >=3000",
             "  n1 < its membership service to respond: the members: no answer within 5 s ?");
   }
 
   @Test
-  void aCheckThatIsGoingOnIsNoWaitButOneThatHasNotItsTurnIs() {
-    WaitSources.Command check =
-        new WaitSources.Command("check m", Optional.of("m"), Optional.empty(), 9000);
+  void aRunningCheckIsNotAWaitButAQueuedOneIs() {
+    WaitSnapshot.Command check =
+        new WaitSnapshot.Command("check m", Optional.of("m"), Optional.empty(), 9000);
 
-    assertThat(told(sources(Optional.empty(), working("check"), check))).isEmpty();
-    assertThat(told(sources(Optional.empty(), working("recovery"), check)))
+    assertThat(render(sources(Optional.empty(), working("check"), check))).isEmpty();
+    assertThat(render(sources(Optional.empty(), working("recovery"), check)))
         .containsExactly("the command check m < n1 to execute it 9000");
   }
 
-  private static WaitSources.OfArray working(String action) {
-    return new WaitSources.OfArray(
+  private static WaitSnapshot.ArraySnapshot working(String action) {
+    return new WaitSnapshot.ArraySnapshot(
         "m",
         Optional.empty(),
         List.of(),
@@ -470,8 +478,8 @@ class WaitChainsTest {
 
   @Test
   void aDiskThatIsToBeFoundHereSaysHowToConfirmIt() {
-    WaitSources.OfArray searching =
-        new WaitSources.OfArray(
+    WaitSnapshot.ArraySnapshot searching =
+        new WaitSnapshot.ArraySnapshot(
             "m",
             Optional.empty(),
             List.of(),
@@ -479,7 +487,7 @@ class WaitChainsTest {
             List.of("/a"),
             Optional.empty(),
             false,
-            List.of(new AnnouncedDisks.Searched("/dev/x", "1:2:3:4", 6000)),
+            List.of(new AnnouncedDisks.PendingDisk("/dev/x", "1:2:3:4", 6000)),
             Optional.empty());
 
     Waiter waiter = WaitChains.of(sources(Optional.empty(), searching)).getFirst();

@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.assembly;
 
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
@@ -37,7 +37,8 @@ public record ArrayIdentity(
   /** Reads the identity from the available members, in the same way as an assembly would. */
   public static ArrayIdentity read(List<? extends BlockDevice> devices) throws IOException {
     ArrayOptions looking = ArrayOptions.DEFAULT.withReadOnly(true).withRun(true).withForce(true);
-    return Assembly.read("", devices, looking, ClusterPort.singleNode(), DiskWatch.withoutLimit())
+    return Assembly.read(
+            "", devices, looking, ClusterPort.singleNode(), DiskWatchdog.withoutLimit())
         .identity();
   }
 
@@ -47,13 +48,13 @@ public record ArrayIdentity(
    *
    * @throws ArrayException with a message that names the missing members
    */
-  public static void checkWhole(List<? extends BlockDevice> devices) throws IOException {
+  public static void checkComplete(List<? extends BlockDevice> devices) throws IOException {
     Assembly _ =
         Assembly.read(
             "",
             devices,
             ArrayOptions.DEFAULT.withReadOnly(true),
             ClusterPort.singleNode(),
-            DiskWatch.withoutLimit());
+            DiskWatchdog.withoutLimit());
   }
 }

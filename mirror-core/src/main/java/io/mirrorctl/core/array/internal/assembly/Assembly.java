@@ -6,9 +6,9 @@ import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.Candidate;
-import io.mirrorctl.core.array.internal.member.DiskFit;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskCompatibility;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.SectorSize;
@@ -20,7 +20,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.LocklessBitmap;
@@ -43,9 +43,9 @@ import java.util.function.IntPredicate;
 public final class Assembly {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
 
-  private final Lineup lineup;
+  private final CandidateDisks lineup;
   private final AssemblyPlan plan;
-  private final Traces traces;
+  private final RollbackDetection traces;
   private final boolean isAnyOlder;
   private final BitmapKind kind;
   private final SectorSize sectorSize;
@@ -61,9 +61,9 @@ public final class Assembly {
   private final boolean wasLockless;
 
   private Assembly(
-      Lineup lineup,
+      CandidateDisks lineup,
       AssemblyPlan plan,
-      Traces traces,
+      RollbackDetection traces,
       boolean isAnyOlder,
       BitmapKind kind,
       SectorSize sectorSize,
@@ -98,14 +98,15 @@ public final class Assembly {
       List<? extends BlockDevice> devices,
       ArrayOptions options,
       ClusterPort port,
-      DiskWatch watch)
+      DiskWatchdog watch)
       throws IOException {
     // This node must not exclude a member to which other nodes write.
     boolean alone = port.otherSlots().isEmpty();
-    Lineup lineup = Lineup.read(name, devices, options.run() && alone, options.force());
+    CandidateDisks lineup =
+        CandidateDisks.read(name, devices, options.run() && alone, options.force());
     AssemblyPlan told = AssemblyPlan.of(lineup.candidates(), options, alone);
-    Traces traces = Traces.read(lineup.candidates());
-    AssemblyPlan own = alone && options.force() ? Lineup.fillTaken(told) : told;
+    RollbackDetection traces = RollbackDetection.read(lineup.candidates());
+    AssemblyPlan own = alone && options.force() ? CandidateDisks.rebuildReusedDisks(told) : told;
     AssemblyPlan plan = alone ? traces.judge(own) : own;
     Superblock freshest = plan.freshest();
     if (freshest.raidDisks() > MemberSet.MAX_MEMBERS) {
@@ -161,7 +162,7 @@ public final class Assembly {
         plan.placed().stream()
             .map(AssemblyPlan.Placed::candidate)
             .filter(candidate -> candidate.device().blockSizes().minimum() > size.bytes())
-            .map(Candidate::disk)
+            .map(CandidateDisk::disk)
             .toList();
     return ArrayException.refused(
             "the array has %1$d-byte sectors, which a cluster cannot serve from the %2$d-byte sectors of %3$s; use disks with %1$d-byte sectors. Only if its partitions and file systems were created for %2$d-byte sectors, and no other host is using it, assemble it with --force to serve it with those"
@@ -178,11 +179,11 @@ public final class Assembly {
     long unit = unit(plan) / SectorRange.SECTOR_BYTES;
     int block = SectorSizeDetection.recorded(plan).map(SectorSize::logicalBlockSize).orElse(0);
     for (AssemblyPlan.Placed place : plan.placed()) {
-      Candidate candidate = place.candidate();
+      CandidateDisk candidate = place.candidate();
       Superblock own = candidate.superblock();
       int sector = candidate.device().blockSizes().minimum();
       if (!readOnly) {
-        DiskFit.checkLogicalBlockSize(candidate.device(), 0);
+        DiskCompatibility.checkLogicalBlockSize(candidate.device(), 0);
       }
       if (own.dataOffset() * SectorRange.SECTOR_BYTES % sector != 0) {
         throw ArrayException.failed(
@@ -190,7 +191,7 @@ public final class Assembly {
                 .formatted(candidate.disk(), own.dataOffset(), sector));
       }
       if (kind == BitmapKind.CLUSTERED && place.state().receives() && !readOnly) {
-        DiskFit.checkBlocks(candidate.device(), block);
+        DiskCompatibility.checkBlocks(candidate.device(), block);
       }
       long room = candidate.metadata().deviceSectors() - own.dataOffset();
       if (place.state().receives() && Math.ceilDiv(plan.freshest().size(), unit) * unit > room) {
@@ -203,7 +204,7 @@ public final class Assembly {
           && !isLockless(place)
           && !candidate.metadata().bitmapHeaders().isEmpty()
           && candidate.metadata().bitmapHeaders().getFirst()
-              instanceof BitmapHeaderRead.Unsupported(BitmapHeader _, String reason)) {
+              instanceof BitmapHeaderReadResult.Unsupported(BitmapHeader _, String reason)) {
         throw ArrayException.failed(
             "%s: its write-intent bitmap cannot be used: %s; --readonly assembles the array"
                 .formatted(candidate.disk(), reason));
@@ -212,7 +213,7 @@ public final class Assembly {
           && !readOnly
           && !(place.state() instanceof MemberState.Faulty)
           && !own.has(Feature.BITMAP_OFFSET)
-          && !isUntold(candidate, plan.freshest())) {
+          && !hasUnrecordedBitmap(candidate, plan.freshest())) {
         throw ArrayException.failed(
             candidate.disk()
                 + ": has no place for the array's write-intent bitmap; omit the disk and"
@@ -227,7 +228,7 @@ public final class Assembly {
   }
 
   private static boolean isLockless(AssemblyPlan.Placed place) {
-    List<BitmapHeaderRead> headers = place.candidate().metadata().bitmapHeaders();
+    List<BitmapHeaderReadResult> headers = place.candidate().metadata().bitmapHeaders();
     return place.isInSync() && !headers.isEmpty() && LocklessBitmap.isIn(headers.getFirst());
   }
 
@@ -253,7 +254,7 @@ public final class Assembly {
    * Returns whether the disk has a bitmap that its superblock does not record, because a node died
    * before updating the superblock.
    */
-  private static boolean isUntold(Candidate candidate, Superblock freshest) {
+  private static boolean hasUnrecordedBitmap(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
     return freshest.has(Feature.BITMAP_OFFSET)
         && !own.has(Feature.BITMAP_OFFSET)
@@ -261,13 +262,13 @@ public final class Assembly {
         && own.dataOffset() == freshest.dataOffset();
   }
 
-  private static MemberSet members(AssemblyPlan plan, DiskWatch watch) throws ArrayException {
+  private static MemberSet members(AssemblyPlan plan, DiskWatchdog watch) throws ArrayException {
     Superblock freshest = plan.freshest();
     ImmutableList.Builder<Leg> legs = ImmutableList.builder();
     for (AssemblyPlan.Placed place : plan.placed()) {
-      Candidate candidate = place.candidate();
+      CandidateDisk candidate = place.candidate();
       Member member = Member.of(candidate, watch);
-      if (isUntold(candidate, freshest)) {
+      if (hasUnrecordedBitmap(candidate, freshest)) {
         member.superblock(
             candidate.superblock().toBuilder()
                 .bitmapOffset(freshest.bitmapOffset())
@@ -289,8 +290,8 @@ public final class Assembly {
     long cleared = 0;
     for (AssemblyPlan.Placed place : plan.placed()) {
       if (place.isInSync()) {
-        for (BitmapHeaderRead read : place.candidate().metadata().bitmapHeaders()) {
-          if (read instanceof BitmapHeaderRead.Valid(BitmapHeader header)) {
+        for (BitmapHeaderReadResult read : place.candidate().metadata().bitmapHeaders()) {
+          if (read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)) {
             first = first == null ? header : first;
             cleared = Math.max(cleared, header.eventsCleared());
           }
@@ -321,9 +322,10 @@ public final class Assembly {
    * Returns whether a member's copy of a slot can be trusted. A bitmap with a lower event count
    * than its superblock has missed updates, except that clustered slots lag by design.
    */
-  private static boolean isUsable(Candidate candidate, int slot, BitmapKind kind) {
-    List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
-    if (slot >= headers.size() || !(headers.get(slot) instanceof BitmapHeaderRead.Valid valid)) {
+  private static boolean isUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
+    List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
+    if (slot >= headers.size()
+        || !(headers.get(slot) instanceof BitmapHeaderReadResult.Valid valid)) {
       return false;
     }
     BitmapHeader found = valid.header();
@@ -389,7 +391,7 @@ public final class Assembly {
   public List<BlockDevice> leftOut() {
     return ImmutableList.<BlockDevice>builder()
         .addAll(lineup.leftOut())
-        .addAll(plan.superseded().stream().map(Candidate::device).toList())
+        .addAll(plan.superseded().stream().map(CandidateDisk::device).toList())
         .build();
   }
 
@@ -497,7 +499,7 @@ public final class Assembly {
     }
   }
 
-  private void loadSlots(Candidate candidate, WriteIntentBitmap bitmap) throws IOException {
+  private void loadSlots(CandidateDisk candidate, WriteIntentBitmap bitmap) throws IOException {
     for (int slot = 0; slot < slots(); slot++) {
       if (ours.test(slot) && isUsable(candidate, slot, kind)) {
         SlotStorage.loadSlot(candidate, slot, bitmap, false);
@@ -541,10 +543,10 @@ public final class Assembly {
    */
   private BitmapHeader headerOf(int slot) {
     for (AssemblyPlan.Placed place : plan.placed()) {
-      List<BitmapHeaderRead> headers = place.candidate().metadata().bitmapHeaders();
+      List<BitmapHeaderReadResult> headers = place.candidate().metadata().bitmapHeaders();
       if (place.isInSync()
           && slot < headers.size()
-          && headers.get(slot) instanceof BitmapHeaderRead.Valid valid) {
+          && headers.get(slot) instanceof BitmapHeaderReadResult.Valid valid) {
         return valid.header().toBuilder().syncSize(members.sizeSectors()).build();
       }
     }

@@ -4,7 +4,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.metadata.Superblocks;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MdUuid;
@@ -34,11 +34,11 @@ import java.util.UUID;
 public record AssemblyPlan(
     Superblock freshest,
     ImmutableList<Placed> placed,
-    ImmutableList<Candidate> superseded,
+    ImmutableList<CandidateDisk> superseded,
     ImmutableList<String> notices) {
 
   /** A disk with its role and state in the array. The role is -1 if the disk has none. */
-  public record Placed(Candidate candidate, int role, MemberState state) {
+  public record Placed(CandidateDisk candidate, int role, MemberState state) {
     public boolean isInSync() {
       return state instanceof MemberState.InSync;
     }
@@ -74,17 +74,17 @@ public record AssemblyPlan(
    * @param alone whether no other node is using the array, so that no node writes to the members
    *     that are missing here
    */
-  public static AssemblyPlan of(List<Candidate> candidates, ArrayOptions options, boolean alone)
+  public static AssemblyPlan of(List<CandidateDisk> candidates, ArrayOptions options, boolean alone)
       throws ArrayException {
     checkOneArray(candidates);
     Superblock freshest =
-        Superblock.freshest(candidates.stream().map(Candidate::superblock))
+        Superblock.freshest(candidates.stream().map(CandidateDisk::superblock))
             .orElseThrow(() ->
                 ArrayException.failed("none of the disks is an active member, all are spares"));
     List<String> notices = new ArrayList<>();
     List<Placed> placed = new ArrayList<>();
-    Set<Candidate> superseded = new LinkedHashSet<>();
-    for (Candidate candidate : candidates) {
+    Set<CandidateDisk> superseded = new LinkedHashSet<>();
+    for (CandidateDisk candidate : candidates) {
       Placed place;
       if (isSuperseded(candidate, candidates)) {
         place = faulty(candidate, "stale: its number in the array was given to another disk");
@@ -99,12 +99,12 @@ public record AssemblyPlan(
     }
     settleReplacements(placed);
     checkRoles(placed);
-    Halves.check(placed, freshest);
+    SplitBrainDetection.check(placed, freshest);
     if (placed.stream().noneMatch(Placed::isInSync)) {
       throw ArrayException.failed(
           "no in-sync member among the disks: " + String.join("; ", notices));
     }
-    notices.addAll(Absentees.of(placed, freshest).check(options, alone));
+    notices.addAll(MissingMembers.of(placed, freshest).check(options, alone));
     placed.removeIf(place -> superseded.contains(place.candidate()));
     return new AssemblyPlan(
         freshest,
@@ -125,10 +125,10 @@ public record AssemblyPlan(
         : this;
   }
 
-  private static void checkOneArray(List<Candidate> candidates) throws ArrayException {
+  private static void checkOneArray(List<CandidateDisk> candidates) throws ArrayException {
     Superblock first = candidates.getFirst().superblock();
-    Map<UUID, Candidate> byUuid = new HashMap<>();
-    for (Candidate candidate : candidates) {
+    Map<UUID, CandidateDisk> byUuid = new HashMap<>();
+    for (CandidateDisk candidate : candidates) {
       Superblock own = candidate.superblock();
       if (!own.setUuid().equals(first.setUuid())) {
         throw ArrayException.failed(
@@ -147,7 +147,7 @@ public record AssemblyPlan(
         throw ArrayException.failed(
             candidate.disk() + ": level, layout or chunk size differ from the other members'");
       }
-      Candidate twin = byUuid.put(own.deviceUuid(), candidate);
+      CandidateDisk twin = byUuid.put(own.deviceUuid(), candidate);
       if (twin != null) {
         throw ArrayException.failed(
             "%s and %s are copies of one member (device UUID %s); leave one out"
@@ -156,7 +156,7 @@ public record AssemblyPlan(
     }
   }
 
-  private static Placed place(Candidate candidate, Superblock freshest) {
+  private static Placed place(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
     int role = freshest.roleOf(own.devNumber());
     boolean roleIsActive = role < freshest.raidDisks();
@@ -201,7 +201,7 @@ public record AssemblyPlan(
    * which case the event counts decide. Linux lets the event counts of spares lag, so in an array
    * that only one host uses, a disk without a role remains a spare.
    */
-  private static Placed roleless(Candidate candidate, Superblock freshest) {
+  private static Placed roleless(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();
     if (Superblocks.isAnnouncement(own)) {
       return faulty(candidate, "adding this disk was never completed; add it again");
@@ -222,7 +222,7 @@ public record AssemblyPlan(
         : new Placed(candidate, -1, new MemberState.Spare());
   }
 
-  private static boolean hasRoom(Candidate candidate, Superblock freshest) {
+  private static boolean hasRoom(CandidateDisk candidate, Superblock freshest) {
     long sectors = candidate.metadata().deviceSectors() - candidate.superblock().dataOffset();
     return freshest.size() <= sectors;
   }
@@ -239,10 +239,10 @@ public record AssemblyPlan(
    * Returns whether a fresher disk has the same number, which was reassigned while this disk was
    * offline.
    */
-  private static boolean isSuperseded(Candidate candidate, List<Candidate> all) {
+  private static boolean isSuperseded(CandidateDisk candidate, List<CandidateDisk> all) {
     Superblock own = candidate.superblock();
     return all.stream()
-        .map(Candidate::superblock)
+        .map(CandidateDisk::superblock)
         .anyMatch(other ->
             other.devNumber() == own.devNumber()
                 && other.events() > own.events()
@@ -263,7 +263,7 @@ public record AssemblyPlan(
     return new MemberState.Recovering(byBitmap ? 0 : offset, byBitmap, replacement);
   }
 
-  private static Placed faulty(Candidate candidate, String cause) {
+  private static Placed faulty(CandidateDisk candidate, String cause) {
     return new Placed(candidate, -1, new MemberState.Faulty(cause));
   }
 

@@ -5,7 +5,7 @@ import static com.google.common.collect.ImmutableSet.toImmutableSet;
 import com.google.common.collect.ImmutableListMultimap;
 import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.array.LateRange;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.Superblock;
@@ -34,7 +34,7 @@ public final class LateWriteAnalysis {
       if (there.isEmpty()) {
         continue;
       }
-      Superblock own = Candidate.read(device).superblock();
+      Superblock own = CandidateDisk.read(device).superblock();
       for (SectorRange sectors : there) {
         metadata |= sectors.start() < own.dataOffset() || sectors.start() >= dataOf(own).end();
         SectorRange inData = sectors.intersection(dataOf(own));

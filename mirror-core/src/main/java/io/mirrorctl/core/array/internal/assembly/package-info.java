@@ -3,8 +3,9 @@
  * data.
  *
  * <p>{@link Assembly} reads the disks, and {@link AssemblyPlan} assigns their roles. {@link
- * Absentees}, {@link Halves} and {@link Traces} detect missing, diverged and outdated members.
- * {@link ArrayIdentity} is what nodes compare before they share an array.
+ * MissingMembers}, {@link SplitBrainDetection} and {@link RollbackDetection} detect missing,
+ * diverged and outdated members. {@link ArrayIdentity} is what nodes compare before they share an
+ * array.
  *
  * <p>Not API: may change in any release.
  */

@@ -98,7 +98,7 @@ public final class AtomicWrites implements AtomicWriter {
           "%s: an atomic write of %d bytes is too large; at most %d are supported"
               .formatted(name, length, area.mostBytes()));
     }
-    RedoPlace place = redo.place(area, own);
+    RedoSlot place = redo.place(area, own);
     try (var _ = ranges.acquire(data.verifier().toHold(start, span), place.range())) {
       data.checkNotStopping();
       if (!redo.area()
@@ -119,7 +119,7 @@ public final class AtomicWrites implements AtomicWriter {
    *
    * @param skip the number of unchanged bytes in the span before the data
    */
-  private void writeHeld(RedoPlace place, long start, int span, int skip, ByteBuffer from)
+  private void writeHeld(RedoSlot place, long start, int span, int skip, ByteBuffer from)
       throws IOException {
     ByteBuffer old = buffers.acquire(span);
     ByteBuffer block = buffers.acquire(RedoArea.BLOCK_BYTES + span);
@@ -147,37 +147,37 @@ public final class AtomicWrites implements AtomicWriter {
   /**
    * Writes all of the data or none of it.
    *
-   * @param block the buffer in the form that {@link RedoPlace#put} expects
+   * @param block the buffer in the form that {@link RedoSlot#put} expects
    * @param old the previous content of the range
    */
-  private void write(RedoPlace place, long start, ByteBuffer block, ByteBuffer old)
+  private void write(RedoSlot place, long start, ByteBuffer block, ByteBuffer old)
       throws IOException {
     boolean kept = false;
     try {
       uninterruptibly(() -> place.put(block, start, env.wallClock().millis()));
       kept = true;
       ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, old.limit());
-      uninterruptibly(() -> data.goOnWriting(start, written));
+      uninterruptibly(() -> data.continueWrite(start, written));
     } catch (IOException e) {
       if (kept) {
-        takeBack(start, old);
+        rollBack(start, old);
       }
-      forget(place);
+      clearRecord(place);
       throw e;
     }
-    forget(place);
+    clearRecord(place);
   }
 
   /** Rolls back a write that no in-sync member could complete. */
-  private void takeBack(long start, ByteBuffer old) throws IOException {
+  private void rollBack(long start, ByteBuffer old) throws IOException {
     try {
-      uninterruptibly(() -> data.goOnWriting(start, old));
+      uninterruptibly(() -> data.continueWrite(start, old));
     } catch (IOException e) {
       int half = (int) data.alignDown(old.limit() / 2);
       if (half > 0) {
-        takeBack(start, old.slice(0, half));
-        takeBack(start + half, old.slice(half, old.limit() - half));
-      } else if (!isThere(start, old)) {
+        rollBack(start, old.slice(0, half));
+        rollBack(start + half, old.slice(half, old.limit() - half));
+      } else if (!hasOldContent(start, old)) {
         halt("an atomic write could be neither completed nor rolled back", e);
       }
     }
@@ -187,7 +187,7 @@ public final class AtomicWrites implements AtomicWriter {
    * Returns whether the range still has its old content. A sector that cannot be written may never
    * have been changed by the write.
    */
-  private boolean isThere(long start, ByteBuffer old) {
+  private boolean hasOldContent(long start, ByteBuffer old) {
     ByteBuffer now = ByteBuffer.allocate(old.limit());
     try {
       uninterruptibly(() -> data.read(start, now.clear(), true));
@@ -201,7 +201,7 @@ public final class AtomicWrites implements AtomicWriter {
    * Clears the redo record so that no node replays the write. If that cannot be ensured, halts the
    * array so that nothing else is written to the range.
    */
-  private void forget(RedoPlace place) throws IOException {
+  private void clearRecord(RedoSlot place) throws IOException {
     try {
       uninterruptibly(place::clear);
     } catch (IOException e) {
@@ -222,7 +222,7 @@ public final class AtomicWrites implements AtomicWriter {
   }
 
   private void halt(String reason, IOException cause) throws IOException {
-    redo.leave();
+    redo.suspendUse();
     String text = "%s: %s".formatted(reason, cause.getMessage());
     halt.run(text + "; stop the array and assemble it again");
     throw cluster.isShared() ? new UnfinishedWriteException(text, cause) : cause;

@@ -29,7 +29,7 @@ public final class RedoReplay {
   private final List<String> notices = new ArrayList<>();
 
   /** The interrupted writes that cannot be completed because the array is read-only. */
-  private final List<CutOffWrite> cutOff = new ArrayList<>();
+  private final List<InterruptedWrite> interruptedWrites = new ArrayList<>();
 
   public RedoReplay(
       RedoReservation redo, ArrayOptions options, ClusterPort cluster, ArrayData data) {
@@ -45,8 +45,8 @@ public final class RedoReplay {
   }
 
   /** Returns the writes that readers must see instead of the data on the members. */
-  public List<CutOffWrite> cutOff() {
-    return cutOff;
+  public List<InterruptedWrite> interruptedWrites() {
+    return interruptedWrites;
   }
 
   /**
@@ -60,9 +60,9 @@ public final class RedoReplay {
         join();
       }
     } else if (kept) {
-      goOn();
+      replay();
     } else {
-      takeUp();
+      reclaimArea();
     }
   }
 
@@ -80,13 +80,13 @@ public final class RedoReplay {
     redo.use();
   }
 
-  private void goOn() throws IOException {
+  private void replay() throws IOException {
     cluster.redo(ClusterPort.RedoUse.KEPT);
     Optional<RedoArea> area = find();
     if (area.isPresent()) {
       redo.hide(area.get());
       for (int number = 0; number < area.get().places(); number++) {
-        settle(redo.place(area.get(), number));
+        replaySlot(redo.place(area.get(), number));
       }
     }
     if (options.readOnly()) {
@@ -103,20 +103,21 @@ public final class RedoReplay {
     try {
       return redo.find();
     } catch (DeviceException e) {
-      giveUp(e);
+      handleUnreadable(e);
       return Optional.empty();
     }
   }
 
-  private void settle(RedoPlace place) throws IOException {
+  private void replaySlot(RedoSlot place) throws IOException {
     try {
       if (options.readOnly()) {
-        place.read((offset, written) -> cutOff.add(CutOffWrite.of(offset, written)));
+        place.read(
+            (offset, written) -> interruptedWrites.add(InterruptedWrite.of(offset, written)));
       } else {
         place.readForAll(this::finish);
       }
     } catch (DeviceException e) {
-      giveUp(e);
+      handleUnreadable(e);
     }
   }
 
@@ -124,7 +125,7 @@ public final class RedoReplay {
    * Handles an unreadable redo record, which may belong to a partly applied write. Fails unless the
    * assembly is forced.
    */
-  private void giveUp(DeviceException cause) throws IOException {
+  private void handleUnreadable(DeviceException cause) throws IOException {
     if (cause.failure() != IoFailure.MEDIUM) {
       throw cause;
     }
@@ -148,7 +149,7 @@ public final class RedoReplay {
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
     if (!ready) {
-      redo.show();
+      redo.expose();
     }
     return ready;
   }
@@ -185,7 +186,7 @@ public final class RedoReplay {
    * Handles an array that another program has used, treating the redo area as ordinary data. If the
    * area is empty, it is reserved again. Otherwise it is exposed to clients.
    */
-  private void takeUp() throws IOException {
+  private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;
     try {
       empty = redo.find();
@@ -196,7 +197,7 @@ public final class RedoReplay {
                 + " data, which would be lost; then run mirrorctl target unmap, and target map"
                 + " with --atomic --force");
         for (int number = 0; number < empty.get().places(); number++) {
-          redo.place(empty.get(), number).read(this::leave);
+          redo.place(empty.get(), number).read(this::reportIfPartial);
         }
         empty = Optional.empty();
       }
@@ -213,7 +214,7 @@ public final class RedoReplay {
 
   private void finish(long offset, ByteBuffer written) throws IOException {
     try {
-      data.goOnWriting(offset, written);
+      data.continueWrite(offset, written);
     } catch (DeviceException e) {
       if (!options.force()) {
         throw ArrayException.failed(
@@ -224,12 +225,12 @@ public final class RedoReplay {
                 e)
             .withRemedy(ArrayException.Remedy.OPERATOR);
       }
-      tell(offset, written, "could not be finished: " + e.getMessage());
+      reportInterrupted(offset, written, "could not be finished: " + e.getMessage());
     }
   }
 
   /** Leaves the data of the range unchanged, and reports the write if it is only partly applied. */
-  private void leave(long offset, ByteBuffer written) throws IOException {
+  private void reportIfPartial(long offset, ByteBuffer written) throws IOException {
     ByteBuffer now = data.readHeld(offset, written.remaining());
     int same = 0;
     for (int at = 0; at < written.remaining(); at += SectorRange.SECTOR_BYTES) {
@@ -237,11 +238,11 @@ public final class RedoReplay {
       same += sector.equals(now.slice(at, SectorRange.SECTOR_BYTES)) ? sector.limit() : 0;
     }
     if (same > 0 && same < written.remaining()) {
-      tell(offset, written, "another program has used the array since");
+      reportInterrupted(offset, written, "another program has used the array since");
     }
   }
 
-  private void tell(long offset, ByteBuffer written, String why) {
+  private void reportInterrupted(long offset, ByteBuffer written, String why) {
     notices.add(
         "an atomic write was interrupted, and %s; of the %d bytes at byte %d some may be new and some old"
             .formatted(why, written.remaining(), offset));
@@ -252,11 +253,11 @@ public final class RedoReplay {
    *
    * @param data the complete data of the write
    */
-  public record CutOffWrite(long offset, ByteBuffer data) implements ReadOverlay {
+  public record InterruptedWrite(long offset, ByteBuffer data) implements ReadOverlay {
 
-    static CutOffWrite of(long offset, ByteBuffer written) {
+    static InterruptedWrite of(long offset, ByteBuffer written) {
       ByteBuffer copy = ByteBuffer.allocate(written.remaining());
-      return new CutOffWrite(offset, copy.put(written.duplicate()).flip());
+      return new InterruptedWrite(offset, copy.put(written.duplicate()).flip());
     }
 
     /**

@@ -32,7 +32,7 @@ public final class RedoReservation {
   private static final System.Logger LOG = System.getLogger(RedoReservation.class.getName());
 
   /** The maximum size of one atomic write: 256 blocks of 4096 bytes. */
-  static final int MOST_BYTES = 1 << 20;
+  static final int MAX_WRITE_BYTES = 1 << 20;
 
   private final ArrayAccess access;
   private final BitmapKind kind;
@@ -74,7 +74,7 @@ public final class RedoReservation {
     return usable ? area : Optional.empty();
   }
 
-  /** Implements {@link ArrayRedo#isThere}. */
+  /** Implements {@link ArrayRedo#isReserved}. */
   public boolean isThere() {
     return area.isPresent();
   }
@@ -97,8 +97,8 @@ public final class RedoReservation {
     }
   }
 
-  RedoPlace place(RedoArea where, int number) {
-    return new RedoPlace(data, where, number, uuid);
+  RedoSlot place(RedoArea where, int number) {
+    return new RedoSlot(data, where, number, uuid);
   }
 
   /** Returns the area that the label at the end of the array describes. */
@@ -112,13 +112,13 @@ public final class RedoReservation {
   /** Hides the area, which contains no client data, from clients. */
   void hide(RedoArea found) {
     area = Optional.of(found);
-    data.endAt(found.start());
+    data.limitClientSize(found.start());
   }
 
   /** Exposes the whole array to clients again. */
-  void show() {
+  void expose() {
     area = Optional.empty();
-    data.endWithMembers();
+    data.clearClientSizeLimit();
   }
 
   /** Returns the number of redo slots needed: one for each node that can use the array. */
@@ -156,7 +156,7 @@ public final class RedoReservation {
    * Stops using the area. Its content remains valid for the next start, and nothing is written to
    * it until then.
    */
-  void leave() {
+  void suspendUse() {
     usable = false;
   }
 
@@ -165,7 +165,7 @@ public final class RedoReservation {
    * clients have stopped writing. A zeroed area is recognizably free of client data, even after
    * another program has used the array.
    */
-  public void tidy() {
+  public void zeroIfLastUser() {
     boolean isLast = cluster.otherSlots().isEmpty() && cluster.deaths() >= 0;
     if (usable && isLast) {
       try {
@@ -184,13 +184,13 @@ public final class RedoReservation {
     ByteBuffer zeroes = ByteBuffer.allocate(where.mostBytes());
     for (long at = where.start(); at < where.label(); at += where.mostBytes()) {
       zeroes.limit((int) Math.min(where.mostBytes(), where.label() - at));
-      data.goOnWriting(at, zeroes);
+      data.continueWrite(at, zeroes);
     }
   }
 
   /** Implements {@link ArrayRedo#create}. */
   public void create(boolean force) throws IOException {
-    create(force, MOST_BYTES);
+    create(force, MAX_WRITE_BYTES);
   }
 
   public void create(boolean force, int mostBytes) throws IOException {
@@ -216,7 +216,7 @@ public final class RedoReservation {
     boolean made = false;
     try {
       cluster.redo(ClusterPort.RedoUse.CHANGING);
-      make(new RedoArea(start, places, mostBytes), force);
+      initializeArea(new RedoArea(start, places, mostBytes), force);
       made = true;
     } finally {
       if (!made) {
@@ -230,9 +230,9 @@ public final class RedoReservation {
     }
   }
 
-  private void make(RedoArea made, boolean force) throws IOException {
+  private void initializeArea(RedoArea made, boolean force) throws IOException {
     long start = made.start();
-    try (var _ = ranges.acquire(behind(start))) {
+    try (var _ = ranges.acquire(rangeFrom(start))) {
       if (!force) {
         OptionalLong used = firstData(made.start(), made.end());
         if (used.isPresent()) {
@@ -244,7 +244,7 @@ public final class RedoReservation {
         }
       }
       boolean done = false;
-      data.endAt(start);
+      data.limitClientSize(start);
       try {
         for (int number = 0; number < made.places(); number++) {
           place(made, number).clear();
@@ -254,13 +254,13 @@ public final class RedoReservation {
         done = true;
       } finally {
         if (!done) {
-          data.endWithMembers();
+          data.clearClientSizeLimit();
         }
       }
     }
   }
 
-  private static SectorRange behind(long offset) {
+  private static SectorRange rangeFrom(long offset) {
     return new SectorRange(offset / SectorRange.SECTOR_BYTES, Long.MAX_VALUE);
   }
 
@@ -272,7 +272,7 @@ public final class RedoReservation {
   /** Returns the offset of the first block that contains a nonzero byte. */
   private OptionalLong firstData(long from, long to) throws IOException {
     for (long at = from; at < to; at += RedoArea.BLOCK_BYTES) {
-      if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoPlace.ZEROES)) {
+      if (!data.readHeld(at, RedoArea.BLOCK_BYTES).equals(RedoSlot.ZEROES)) {
         return OptionalLong.of(at);
       }
     }
@@ -284,7 +284,7 @@ public final class RedoReservation {
     if (isThere) {
       RedoCodec.encodeInto(label, where, uuid);
     }
-    data.goOnWriting(where.label(), label);
+    data.continueWrite(where.label(), label);
   }
 
   /** Implements {@link ArrayRedo#erase}. */
@@ -307,11 +307,11 @@ public final class RedoReservation {
   }
 
   private void erase(RedoArea gone) throws IOException {
-    try (var _ = ranges.acquire(behind(gone.start()))) {
+    try (var _ = ranges.acquire(rangeFrom(gone.start()))) {
       usable = false;
       fillWithZeroes(gone);
       label(gone, false); // The label is erased last, because the area exists until then.
-      show();
+      expose();
     }
   }
 }

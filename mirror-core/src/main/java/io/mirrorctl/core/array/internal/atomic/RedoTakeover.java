@@ -57,12 +57,12 @@ public final class RedoTakeover {
     }
   }
 
-  private void finish(RedoPlace place) throws IOException {
+  private void finish(RedoSlot place) throws IOException {
     SectorRange target = place.target();
     checkNotCopied(place.range());
     checkNotCopied(target);
     try (var _ = ranges.acquire(place.range(), target)) {
-      place.readForAll(data::goOnWriting);
+      place.readForAll(data::continueWrite);
       place.clear();
     }
   }

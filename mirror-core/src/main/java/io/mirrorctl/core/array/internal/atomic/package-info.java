@@ -1,7 +1,7 @@
 /**
  * Writes that take effect entirely or not at all, even after a crash.
  *
- * <p>{@link AtomicWrites} first stores each write in a {@link RedoPlace} of the area that {@link
+ * <p>{@link AtomicWrites} first stores each write in a {@link RedoSlot} of the area that {@link
  * RedoReservation} hides at the end of the array. {@link RedoReplay} completes interrupted writes
  * at assembly, and {@link RedoTakeover} completes those of a dead node.
  *

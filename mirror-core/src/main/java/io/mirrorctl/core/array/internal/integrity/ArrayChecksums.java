@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import static io.mirrorctl.core.format.ChecksumArea.MOST_VALUES;
+import static io.mirrorctl.core.format.ChecksumArea.MAX_VALUES_PER_PAGE;
 
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayException;
@@ -9,7 +9,7 @@ import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.Checksums.Status;
 import io.mirrorctl.core.array.Checksums.Verify;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.integrity.Verifier.WrongData;
+import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.member.IoTask;
@@ -48,11 +48,11 @@ import java.util.stream.IntStream;
  * the array with either of them invalidates the checksums, which are then recomputed.
  *
  * <p>Threading: any thread. Checksums are turned on and off while holding the permit to copy and a
- * lock on the whole array. Other nodes {@linkplain #follow apply the change} while their I/O is
- * paused.
+ * lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while their
+ * I/O is paused.
  */
 public final class ArrayChecksums implements ChecksumControl {
-  private static final SectorRange EVERYTHING = new SectorRange(0, Long.MAX_VALUE);
+  private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
 
   private final ArrayAccess access;
   private final UUID uuid;
@@ -67,13 +67,13 @@ public final class ArrayChecksums implements ChecksumControl {
   private final Consumer<ArrayEvent> events;
   private final ClusterPort cluster;
   private final Env env;
-  private final KeptChecksumsFactory factory;
+  private final ActiveChecksumsFactory factory;
   private final Superblocks superblocks;
-  private final WrongData wrongData;
+  private final CorruptionReporter wrongData;
   private final DamageLog damage;
   private final Reconciler reconciler;
-  private final ChecksumWork work;
-  private volatile Optional<KeptChecksums> kept = Optional.empty();
+  private final ChecksumMaintenance work;
+  private volatile Optional<ActiveChecksums> kept = Optional.empty();
   private volatile Verify verify = Verify.CACHED;
 
   /** Whether another node has proposed a change, so that the label has to be read again. */
@@ -95,7 +95,7 @@ public final class ArrayChecksums implements ChecksumControl {
       ClusterPort cluster,
       Env env,
       DamageStorage damageStorage,
-      KeptChecksumsFactory factory) {
+      ActiveChecksumsFactory factory) {
     this.access = access;
     this.uuid = uuid;
     this.kind = kind;
@@ -119,11 +119,11 @@ public final class ArrayChecksums implements ChecksumControl {
             () -> SectorRange.coveringBytes(0, kept.isPresent() ? arrayBytes() : 0),
             env);
     this.reconciler = new Reconciler(bitmap, damage, cluster.isShared());
-    this.wrongData = new WrongData(access.name(), events, env.ticker(), damage);
-    this.work = new ChecksumWork(bitmap, cluster, this);
+    this.wrongData = new CorruptionReporter(access.name(), events, env.ticker(), damage);
+    this.work = new ChecksumMaintenance(bitmap, cluster, this);
   }
 
-  public Optional<KeptChecksums> kept() {
+  public Optional<ActiveChecksums> kept() {
     return kept;
   }
 
@@ -135,7 +135,7 @@ public final class ArrayChecksums implements ChecksumControl {
     return reconciler;
   }
 
-  public WrongData wrongData() {
+  public CorruptionReporter wrongData() {
     return wrongData;
   }
 
@@ -144,7 +144,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /** Implements {@link Checksums#work}. */
-  public ChecksumWork work() {
+  public ChecksumMaintenance work() {
     return work;
   }
 
@@ -172,7 +172,7 @@ public final class ArrayChecksums implements ChecksumControl {
     return ChecksumStorage.labels(uuid, slots(), members.current()).stream().findFirst();
   }
 
-  private KeptChecksums keep(ChecksumArea area) {
+  private ActiveChecksums createComponents(ChecksumArea area) {
     return factory.create(area, wrongData);
   }
 
@@ -210,13 +210,14 @@ public final class ArrayChecksums implements ChecksumControl {
     boolean isAlone = cluster.otherSlots().isEmpty();
     if (label.isPresent() && count) {
       verify = verifyOf(label.get());
-      load(keep(label.get().area()), isAlone);
+      load(createComponents(label.get().area()), isAlone);
       return List.of();
     }
     if (access.isReadOnly() || !isAlone || (label.isEmpty() && !expected)) {
       return List.of();
     }
-    String reason = label.isPresent() ? renew(label.get()) : explainMissingLabel(count);
+    String reason =
+        label.isPresent() ? recomputeIfPossible(label.get()) : explainMissingLabel(count);
     events.accept(new ArrayEvent.ChecksumsVoid(reason));
     return List.of(reason);
   }
@@ -224,15 +225,15 @@ public final class ArrayChecksums implements ChecksumControl {
   private String explainMissingLabel(boolean wereMaintained) {
     if (kind == BitmapKind.NONE) {
       return "checksums are off, because another program removed the write-intent bitmap; after mirrorctl grow %s --bitmap internal, %s"
-          .formatted(access.name(), howToTurnOn());
+          .formatted(access.name(), enableHint());
     }
     return wereMaintained
-        ? "checksums are off, because no disk has a readable checksum label; " + howToTurnOn()
+        ? "checksums are off, because no disk has a readable checksum label; " + enableHint()
         : "checksums are off, because another program resized or changed the array, or a resize was interrupted; "
-            + howToTurnOn();
+            + enableHint();
   }
 
-  private void load(KeptChecksums on, boolean isAlone) throws IOException {
+  private void load(ActiveChecksums on, boolean isAlone) throws IOException {
     List<Integer> adopted = isAlone ? otherSlots() : List.of();
     on.keeper().load(cluster.slot());
     for (int slot : adopted) {
@@ -255,39 +256,39 @@ public final class ArrayChecksums implements ChecksumControl {
    * stay off unless all in-sync members have the label, so that a disk that was offline or a spare
    * when they were turned off does not turn them on again.
    */
-  private String renew(Label label) throws IOException {
+  private String recomputeIfPossible(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
     if (ChecksumStorage.labels(uuid, slots(), members.current()).size()
         < members.current().inSync().size()) {
-      keep(label.area()).storage().writeLabel(Optional.empty());
-      return "checksums are off, because only some disks had them; " + howToTurnOn();
+      createComponents(label.area()).storage().writeLabel(Optional.empty());
+      return "checksums are off, because only some disks had them; " + enableHint();
     }
     try {
-      checkRoom(label.area());
+      checkSpace(label.area());
       cluster.keepsChecksums(true);
       enable(label.area(), verifyOf(label));
       return "checksums are being recomputed, because " + why;
     } catch (ArrayException e) {
       return "checksums are off, because %s and they cannot be recomputed: %s; %s"
-          .formatted(why, e.getMessage(), howToTurnOn());
+          .formatted(why, e.getMessage(), enableHint());
     }
   }
 
-  private String howToTurnOn() {
+  private String enableHint() {
     return "mirrorctl grow %s --checksums on enables them again".formatted(access.name());
   }
 
   /** Implements {@link Checksums#turnOn}. */
   public void turnOn(Verify reads) throws IOException {
-    turnOn(reads, MOST_VALUES);
+    turnOn(reads, MAX_VALUES_PER_PAGE);
   }
 
   /** Implements {@link Checksums#turnOn}. */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
-    alone(() -> {
+    runExclusively(() -> {
       checkOn(valuesPerPage);
       if (kept.isPresent()) {
-        KeptChecksums on = kept.get();
+        ActiveChecksums on = kept.get();
         cluster.changeChecksums(
             0,
             () -> {
@@ -306,7 +307,7 @@ public final class ArrayChecksums implements ChecksumControl {
 
   /** Implements {@link Checksums#checkOn}. */
   public void checkOn() throws IOException {
-    checkOn(MOST_VALUES);
+    checkOn(MAX_VALUES_PER_PAGE);
   }
 
   private void checkOn(int valuesPerPage) throws IOException {
@@ -321,7 +322,7 @@ public final class ArrayChecksums implements ChecksumControl {
       throw ArrayException.failed("checksums need an array size between 4K and 1000T");
     }
     if (kept.isEmpty()) {
-      checkRoom(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
+      checkSpace(new ChecksumArea(arrayBytes(), slots(), valuesPerPage));
     }
   }
 
@@ -329,9 +330,12 @@ public final class ArrayChecksums implements ChecksumControl {
     return members.current().sizeSectors() * SectorRange.SECTOR_BYTES;
   }
 
-  private void checkRoom(ChecksumArea area) throws IOException {
+  private void checkSpace(ChecksumArea area) throws IOException {
     for (Leg leg : members.current().legs()) {
-      long room = leg.isFaulty() ? area.end() : leg.member().measure() * SectorRange.SECTOR_BYTES;
+      long room =
+          leg.isFaulty()
+              ? area.end()
+              : leg.member().measureDataSectors() * SectorRange.SECTOR_BYTES;
       if (room < area.end()) {
         throw ArrayException.failed(
             ("checksums need %dK after the array's data on each disk, and %s has %dK; enlarge"
@@ -358,11 +362,11 @@ public final class ArrayChecksums implements ChecksumControl {
 
   private void enable(ChecksumArea area, Verify reads) throws IOException {
     damage.refresh(); // Sectors that are known to be damaged must not get new checksums.
-    KeptChecksums on = keep(area);
+    ActiveChecksums on = createComponents(area);
     on.table().forget(SectorRange.coveringBytes(0, area.arrayBytes()));
     on.keeper().replace(otherSlots());
     on.storage().writeLabel(Optional.of(new Label(area, reads == Verify.ALL)));
-    try (var _ = ranges.acquire(EVERYTHING)) {
+    try (var _ = ranges.acquire(WHOLE_ARRAY)) {
       verify = reads;
       kept = Optional.of(on);
     }
@@ -373,7 +377,7 @@ public final class ArrayChecksums implements ChecksumControl {
   /** Implements {@link Checksums#turnOff}. */
   public void turnOff() throws IOException {
     access.checkWritable();
-    alone(this::end);
+    runExclusively(this::end);
   }
 
   /**
@@ -382,7 +386,7 @@ public final class ArrayChecksums implements ChecksumControl {
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
-        kept.map(KeptChecksums::area).or(() -> findLabel().map(Label::area));
+        kept.map(ActiveChecksums::area).or(() -> findLabel().map(Label::area));
     if (area.isPresent()) {
       cluster.changeChecksums(0, () -> disable(area.get()));
     }
@@ -392,25 +396,25 @@ public final class ArrayChecksums implements ChecksumControl {
     try {
       superblocks.keepsChecksums(Optional.empty());
       members.change(set -> set);
-      Optional<KeptChecksums> was = kept;
-      try (var _ = ranges.acquire(EVERYTHING)) {
+      Optional<ActiveChecksums> was = kept;
+      try (var _ = ranges.acquire(WHOLE_ARRAY)) {
         kept = Optional.empty();
       }
       gate.hold();
       was.ifPresent(on -> on.storage().close());
       gate.resume();
-      keep(area).storage().writeLabel(Optional.empty());
+      createComponents(area).storage().writeLabel(Optional.empty());
     } finally {
-      superblocks.keepsChecksums(kept.map(KeptChecksums::area));
+      superblocks.keepsChecksums(kept.map(ActiveChecksums::area));
     }
   }
 
   /**
    * Runs a change while no data is being copied and no operator command can add or remove a disk.
    */
-  private void alone(IoTask change) throws IOException {
+  private void runExclusively(IoTask change) throws IOException {
     commands.run(() ->
-        syncGate.whileNobodyCopies(() -> {
+        syncGate.runWhileNotCopying(() -> {
           cluster.exclusively(() -> {}); // This completes a change that a dead node had begun.
           change.run();
         }));
@@ -420,7 +424,7 @@ public final class ArrayChecksums implements ChecksumControl {
    * Grows the array and moves its checksums, if it has any. The caller holds the permit to copy.
    */
   public void whileGrowing(long sectors, IoTask grow) throws IOException {
-    KeptChecksums on = kept.orElse(null);
+    ActiveChecksums on = kept.orElse(null);
     if (on == null) {
       grow.run();
       return;
@@ -479,7 +483,7 @@ public final class ArrayChecksums implements ChecksumControl {
    * with its checksums if they are enabled.
    */
   public long largestArray(long roomSectors) {
-    return kept.map(KeptChecksums::area)
+    return kept.map(ActiveChecksums::area)
         .map(area ->
             ChecksumArea.largestArray(
                     roomSectors * SectorRange.SECTOR_BYTES, area.slots(), area.valuesPerPage())
@@ -497,7 +501,7 @@ public final class ArrayChecksums implements ChecksumControl {
    * Rejects a change of the bitmap while checksums are enabled, because the layout of the checksum
    * area depends on the bitmap's slots.
    */
-  public void checkNone() throws ArrayException {
+  public void checkDisabled() throws ArrayException {
     if (kept.isPresent()) {
       throw ArrayException.failed(
           "the checksums depend on this bitmap; run mirrorctl grow %s --checksums off first"
@@ -532,7 +536,7 @@ public final class ArrayChecksums implements ChecksumControl {
   public OptionalInt prepareChange(long neededSectors) throws IOException {
     labelMayChange = true;
     for (Leg leg : members.current().notFaulty()) {
-      if (neededSectors > 0 && leg.member().measure() < neededSectors) {
+      if (neededSectors > 0 && leg.member().measureDataSectors() < neededSectors) {
         return OptionalInt.of(leg.member().devNumber());
       }
     }
@@ -545,7 +549,7 @@ public final class ArrayChecksums implements ChecksumControl {
    *
    * @param enabled whether the superblocks state that checksums are maintained
    */
-  public void follow(boolean enabled, MemberSet next) throws IOException {
+  public void applyPeerChange(boolean enabled, MemberSet next) throws IOException {
     if (!enabled) {
       kept.ifPresent(on -> on.storage().close());
       kept = Optional.empty();
@@ -571,11 +575,11 @@ public final class ArrayChecksums implements ChecksumControl {
           on.table().grow(on.area().resized(bytes), false);
           on.coverage().markedByPeer(firstNewPage);
         });
-    superblocks.keepsChecksums(kept.map(KeptChecksums::area));
+    superblocks.keepsChecksums(kept.map(ActiveChecksums::area));
   }
 
   private void beginMarking(ChecksumArea area) {
-    KeptChecksums on = keep(area);
+    ActiveChecksums on = createComponents(area);
     on.coverage().markedByPeer(0);
     kept = Optional.of(on);
     // Writes that wait at the gate were prepared without checksums.
@@ -584,7 +588,7 @@ public final class ArrayChecksums implements ChecksumControl {
 
   /** Takes over the marks of a slot whose node can no longer write. */
   public void adopt(int slot) throws IOException {
-    KeptChecksums on = kept.orElse(null);
+    ActiveChecksums on = kept.orElse(null);
     if (on != null) {
       on.keeper().load(slot);
       on.keeper().replace(List.of(slot));
@@ -596,7 +600,7 @@ public final class ArrayChecksums implements ChecksumControl {
    * Adopts any marks in unused slots and rescans the coverage. The dead node may have been running
    * a {@link ChecksumMove} that overwrote pages and the marks of unused slots.
    */
-  private void recoverFromMove(KeptChecksums on) throws IOException {
+  private void recoverFromMove(ActiveChecksums on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
     for (int unused : otherSlots()) {
       if (!inUse.contains(unused) && !on.storage().readMarks(unused).isEmpty()) {
@@ -609,10 +613,10 @@ public final class ArrayChecksums implements ChecksumControl {
 
   /**
    * Copies the next checksum pages to the members that are being rebuilt, as {@link
-   * ChecksumKeeper#copyFrom} does, and writes the label last.
+   * ChecksumWriter#copyFrom} does, and writes the label last.
    */
   public int copyFrom(int page) throws IOException {
-    KeptChecksums on = kept.orElse(null);
+    ActiveChecksums on = kept.orElse(null);
     if (on == null) {
       return -1;
     }
@@ -628,7 +632,7 @@ public final class ArrayChecksums implements ChecksumControl {
    * clearing of bitmap bits.
    */
   public void writeMarks() throws IOException {
-    KeptChecksums on = kept.orElse(null);
+    ActiveChecksums on = kept.orElse(null);
     if (on != null) {
       on.keeper().writeMarks();
     }

@@ -94,7 +94,7 @@ final class ChecksumCoverage {
     if (rescanRequested.getAndSet(false)) {
       nextPage = 0;
     }
-    int count = Math.min(ChecksumStorage.MOST_BLOCKS, table.area().pages() - nextPage);
+    int count = Math.min(ChecksumStorage.MAX_BLOCKS, table.area().pages() - nextPage);
     count = Math.min(count, MARKS_PER_BLOCK - nextPage % MARKS_PER_BLOCK);
     if (count == 0) {
       return;
@@ -104,7 +104,7 @@ final class ChecksumCoverage {
     }
     // A page that is filled during the read would look as if it had no values.
     BitSet unknown = table.unknown();
-    for (ChecksumStorage.Found found : storage.readPages(nextPage, count)) {
+    for (ChecksumStorage.StoredPage found : storage.readPages(nextPage, count)) {
       if (!unknown.get(nextPage) && !isMarkedByPeer(nextPage)) {
         table.invalidateGaps(nextPage, found.newest());
       }

@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapGeometry;
@@ -24,8 +24,8 @@ import java.util.stream.LongStream;
 
 /**
  * Looks up the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to obtain,
- * but a mismatch with them only suggests corruption. {@linkplain #proven Authoritative} checksums
- * are read again from all members, and may be used to repair data.
+ * but a mismatch with them only suggests corruption. {@linkplain #authoritative Authoritative}
+ * checksums are read again from all members, and may be used to repair data.
  *
  * <p>Threading: any thread, outside the I/O gate. On a shared array the caller holds the permit to
  * copy, and the cache was cleared when the permit was acquired.
@@ -75,8 +75,8 @@ public final class ChecksumLookup {
    * Returns the cached checksums of a range, or empty if one of its pages is not in the cache. Does
    * not block.
    */
-  Optional<BlockValues> cached(SectorRange range) {
-    return table.cached(range).map(values -> counting(range, values));
+  Optional<BlockChecksums> cached(SectorRange range) {
+    return table.cached(range).map(values -> retainValid(range, values));
   }
 
   /**
@@ -92,7 +92,7 @@ public final class ChecksumLookup {
   }
 
   /** Returns the checksums of a range, from the cache if possible. */
-  public BlockValues expected(SectorRange range) throws IOException {
+  public BlockChecksums expected(SectorRange range) throws IOException {
     return expected(range, false);
   }
 
@@ -102,8 +102,8 @@ public final class ChecksumLookup {
    *
    * @param forClient whether to skip slow members
    */
-  BlockValues expected(SectorRange range, boolean forClient) throws IOException {
-    Optional<BlockValues> cached = cached(range);
+  BlockChecksums expected(SectorRange range, boolean forClient) throws IOException {
+    Optional<BlockChecksums> cached = cached(range);
     if (cached.isPresent()) {
       return cached.get();
     }
@@ -111,7 +111,7 @@ public final class ChecksumLookup {
     Map<Integer, Page> pages =
         read(range, isFollowed(range) ? PageReadThrottle.READ_AHEAD : 1, forClient);
     pages.replaceAll(table::cacheIfAbsent);
-    BlockValues values = counting(range, table.valuesOf(range, pages));
+    BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
     throttle.end(began);
     return values;
   }
@@ -123,14 +123,14 @@ public final class ChecksumLookup {
    * @param isFinal whether to exclude blocks that other nodes have written. This requires a cluster
    *     lock, and must be done before a copy is declared incorrect
    */
-  BlockValues proven(SectorRange range, boolean isFinal) throws IOException {
-    List<SectorRange> written = isFinal ? peers.in(inside(range)) : List.of();
+  BlockChecksums authoritative(SectorRange range, boolean isFinal) throws IOException {
+    List<SectorRange> written = isFinal ? peers.in(clampToArray(range)) : List.of();
 
     readingPages.lock();
     try {
       Map<Integer, Page> pages = read(range, 1, false);
       pages.forEach(table::cache);
-      BlockValues values = counting(range, table.valuesOf(range, pages));
+      BlockChecksums values = retainValid(range, table.valuesOf(range, pages));
       written.forEach(values::drop);
       return values;
     } finally {
@@ -141,12 +141,12 @@ public final class ChecksumLookup {
   /** Implements {@link ChecksumControl#writtenBlocks}. */
   BitSet writtenBlocks(long first, int count) {
     SectorRange range = SectorRange.coveringBytes(first * BLOCK_BYTES, (long) count * BLOCK_BYTES);
-    BlockValues valid = BlockValues.none(range);
-    LongStream.range(first, first + count).forEach(block -> valid.set(block, ~BlockValues.NONE));
-    var _ = counting(range, valid);
+    BlockChecksums valid = BlockChecksums.none(range);
+    LongStream.range(first, first + count).forEach(block -> valid.set(block, ~BlockChecksums.NONE));
+    var _ = retainValid(range, valid);
     var written = new BitSet();
     for (int i = 0; i < count; i++) {
-      written.set(i, valid.get(first + i) == BlockValues.NONE || table.isWritten(first + i));
+      written.set(i, valid.get(first + i) == BlockChecksums.NONE || table.isWritten(first + i));
     }
     return written;
   }
@@ -158,8 +158,8 @@ public final class ChecksumLookup {
         Math.min(table.area().pages(), Math.max(table.area().endPage(range), first + atLeast));
     Map<Integer, Page> pages = new TreeMap<>();
     for (int page = first; page < end; ) {
-      int count = Math.min(ChecksumStorage.MOST_BLOCKS, end - page);
-      for (ChecksumStorage.Found found : storage.readPages(page, count, quickly)) {
+      int count = Math.min(ChecksumStorage.MAX_BLOCKS, end - page);
+      for (ChecksumStorage.StoredPage found : storage.readPages(page, count, quickly)) {
         pages.put(page, found.newest());
         if (found.isDamaged() && members.current().isComplete()) {
           table.rewrite(page, cluster.isShared());
@@ -176,8 +176,8 @@ public final class ChecksumLookup {
    * after the checksums are obtained, because copying a chunk discards its checksums before it
    * clears the chunk's need for a resync.
    */
-  BlockValues counting(SectorRange range, BlockValues values) {
-    SectorRange inside = inside(range);
+  BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
+    SectorRange inside = clampToArray(range);
     if (writes.isDoubtful()) {
       values.drop(range);
     } else if (bitmap.hasUntrackedWrites(inside)) {
@@ -185,7 +185,7 @@ public final class ChecksumLookup {
       long last = (inside.end() - 1) / geometry.chunkSectors();
       for (long chunk = inside.start() / geometry.chunkSectors(); chunk <= last; chunk++) {
         var all = SectorRange.ofLength(chunk * geometry.chunkSectors(), geometry.chunkSectors());
-        if (bitmap.hasUntrackedWrites(inside(all))) {
+        if (bitmap.hasUntrackedWrites(clampToArray(all))) {
           values.drop(all);
         }
       }
@@ -193,7 +193,7 @@ public final class ChecksumLookup {
     return values;
   }
 
-  private SectorRange inside(SectorRange range) {
+  private SectorRange clampToArray(SectorRange range) {
     return range.intersection(SectorRange.coveringBytes(0, table.area().arrayBytes()));
   }
 }

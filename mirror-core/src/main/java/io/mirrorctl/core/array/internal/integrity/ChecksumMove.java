@@ -4,7 +4,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 
 import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -62,7 +62,7 @@ final class ChecksumMove implements Superblocks.ResizeListener {
    * @param label the label of the new area
    */
   ChecksumMove(
-      KeptChecksums kept,
+      ActiveChecksums kept,
       Executor io,
       MemberChanges members,
       MemberWrites writes,
@@ -92,11 +92,11 @@ final class ChecksumMove implements Superblocks.ResizeListener {
    */
   void copyPages() throws IOException {
     ChecksumStorage target = storage.at(to);
-    for (int end = from.pages(); end > 0; end -= ChecksumStorage.MOST_BLOCKS) {
-      int first = Math.max(0, end - ChecksumStorage.MOST_BLOCKS);
+    for (int end = from.pages(); end > 0; end -= ChecksumStorage.MAX_BLOCKS) {
+      int first = Math.max(0, end - ChecksumStorage.MAX_BLOCKS);
       List<Page> pages =
           storage.readPages(first, end - first).stream()
-              .map(ChecksumStorage.Found::newest)
+              .map(ChecksumStorage.StoredPage::newest)
               .toList();
       long events;
       long losses;
@@ -117,17 +117,17 @@ final class ChecksumMove implements Superblocks.ResizeListener {
 
   /** Writes the marks and the label of the new area. */
   @Override
-  public List<Legs.Failure> resizing(MemberSet set) {
+  public List<LegIo.Failure> resizing(MemberSet set) {
 
     if (!areMarksRead) {
       // What one member cannot read is taken from the others, or else counts as marked.
       set.inSync()
           .forEach(leg -> {
-            var _ = Legs.attempt(leg, one -> readMarks(one.member()));
+            var _ = LegIo.attempt(leg, one -> readMarks(one.member()));
           });
       areMarksRead = true;
     }
-    return Legs.run(set.receiving(), leg -> writeMarks(leg.member()), io);
+    return LegIo.run(set.receiving(), leg -> writeMarks(leg.member()), io);
   }
 
   private void readMarks(Member member) throws IOException {

@@ -7,10 +7,10 @@ import io.mirrorctl.core.array.internal.io.AlignedRequests;
 import io.mirrorctl.core.array.internal.io.DataVerifier;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.member.Legs;
-import io.mirrorctl.core.array.internal.member.Pieces;
+import io.mirrorctl.core.array.internal.member.AlignedPieces;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import java.io.Closeable;
 import java.io.IOException;
 import java.io.InterruptedIOException;
@@ -51,13 +51,13 @@ public final class ChecksumRequests implements DataVerifier {
    *     the write
    */
   public Runnable writing(long offset, ByteBuffer data) {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return () -> {};
     }
     return cluster.isShared()
         ? marking(kept, SectorRange.coveringBytes(offset, data.remaining()))
-        : noting(kept, BlockValues.of(offset, data));
+        : noting(kept, BlockChecksums.of(offset, data));
   }
 
   /**
@@ -65,7 +65,7 @@ public final class ChecksumRequests implements DataVerifier {
    * unpins the bytes when the write has completed.
    */
   @Override
-  public Runnable writing(Legs.Write write) {
+  public Runnable writing(LegIo.Write write) {
     if (!cluster.isShared() && checksums.kept().isPresent()) {
       write.bytes().pin();
     }
@@ -75,19 +75,19 @@ public final class ChecksumRequests implements DataVerifier {
   /** Prepares for a write of zeroes; see {@link #writing(long, ByteBuffer)}. */
   @Override
   public Runnable zeroing(SectorRange range) {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return () -> {};
     }
-    return cluster.isShared() ? marking(kept, range) : noting(kept, BlockValues.ofZeroes(range));
+    return cluster.isShared() ? marking(kept, range) : noting(kept, BlockChecksums.ofZeroes(range));
   }
 
-  private static Runnable marking(KeptChecksums kept, SectorRange range) {
+  private static Runnable marking(ActiveChecksums kept, SectorRange range) {
     kept.table().invalidate(range);
     return () -> {};
   }
 
-  private static Runnable noting(KeptChecksums kept, BlockValues values) {
+  private static Runnable noting(ActiveChecksums kept, BlockChecksums values) {
     return () -> kept.table().note(values);
   }
 
@@ -109,30 +109,30 @@ public final class ChecksumRequests implements DataVerifier {
    */
   @Override
   public boolean waitsFor(long offset, int length) {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return false;
     }
     SectorRange range = SectorRange.coveringBytes(offset, length);
-    return needsMore(offset, length)
+    return coversPartialBlock(offset, length)
         || (cluster.isShared()
             ? kept.sharedReads().needsPages(range, checksums.verifiesAll())
             : !kept.table().isCached(range) && readsPages(kept, range));
   }
 
   /** Returns whether the read covers only part of a block that must be verified. */
-  private boolean needsMore(long offset, int length) {
+  private boolean coversPartialBlock(long offset, int length) {
     return checksums.verifiesAll() && ((offset | length) & (BLOCK_BYTES - 1)) != 0;
   }
 
-  private boolean readsPages(KeptChecksums kept, SectorRange range) {
+  private boolean readsPages(ActiveChecksums kept, SectorRange range) {
     return checksums.verifiesAll() || kept.lookup().isCheap(range);
   }
 
   /** Returns whether this data may be returned to a client without calling {@link #verify}. */
   @Override
   public boolean passes(long offset, ByteBuffer data) {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null) {
       return true;
     }
@@ -141,7 +141,7 @@ public final class ChecksumRequests implements DataVerifier {
       return kept.sharedReads().suspects(offset, data).isEmpty()
           && !kept.sharedReads().needsPages(range, checksums.verifiesAll());
     }
-    Optional<BlockValues> values =
+    Optional<BlockChecksums> values =
         kept.lookup().cached(SectorRange.coveringBytes(offset, data.remaining()));
     return values.isPresent()
         ? !values.get().contradicts(offset, data)
@@ -156,7 +156,7 @@ public final class ChecksumRequests implements DataVerifier {
    */
   @Override
   public void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null || (rangeHeld && cluster.isShared())) {
       return;
     }
@@ -181,7 +181,7 @@ public final class ChecksumRequests implements DataVerifier {
    */
   @Override
   public boolean verifyHeld(RangeLock.Hold hold, long offset, ByteBuffer data) throws IOException {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null || !cluster.isShared()) {
       return false;
     }
@@ -195,7 +195,7 @@ public final class ChecksumRequests implements DataVerifier {
                 .disputed(at, piece, checksums.verifiesAll())
                 .ifPresent(disputed::add));
     for (SectorRange blocks : disputed) {
-      hold.releaseDuring(() -> decide(kept, blocks, offset, data));
+      hold.releaseDuring(() -> resolveDisputed(kept, blocks, offset, data));
     }
     return !disputed.isEmpty();
   }
@@ -205,8 +205,8 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   private static void inReadUnits(
-      KeptChecksums kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
-    Pieces.forEach(
+      ActiveChecksums kept, long offset, ByteBuffer data, PieceCheck check) throws IOException {
+    AlignedPieces.forEach(
         offset,
         Math.min(offset + data.remaining(), kept.area().blocks() * BLOCK_BYTES),
         ReadSelection.UNIT_BYTES,
@@ -214,17 +214,17 @@ public final class ChecksumRequests implements DataVerifier {
             check.run(at, data.slice(data.position() + (int) (at - offset), (int) length)));
   }
 
-  private void verifyShared(KeptChecksums kept, long offset, ByteBuffer data) throws IOException {
+  private void verifyShared(ActiveChecksums kept, long offset, ByteBuffer data) throws IOException {
     Optional<SectorRange> disputed =
         kept.sharedReads().disputed(offset, data, checksums.verifiesAll());
     if (disputed.isPresent()) {
-      decide(kept, disputed.get(), offset, data);
+      resolveDisputed(kept, disputed.get(), offset, data);
     }
   }
 
   /** Reads disputed blocks again while no node writes them, and repairs the incorrect copies. */
-  private void decide(KeptChecksums kept, SectorRange disputed, long offset, ByteBuffer data)
-      throws IOException {
+  private void resolveDisputed(
+      ActiveChecksums kept, SectorRange disputed, long offset, ByteBuffer data) throws IOException {
     try (ClusterPort.Permit permit = cluster.beginRepair();
         Closeable _ = () -> permit.announce(List.of())) {
       permit.announce(List.of(ClusterPort.Window.of(disputed)));
@@ -244,17 +244,17 @@ public final class ChecksumRequests implements DataVerifier {
    * Returns whether the data requires a full verification. A mismatch alone does not prove
    * corruption, because a write may have intervened.
    */
-  private boolean isSuspect(KeptChecksums kept, long offset, ByteBuffer data) throws IOException {
+  private boolean isSuspect(ActiveChecksums kept, long offset, ByteBuffer data) throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, data.remaining());
-    BlockValues values =
+    BlockChecksums values =
         readsPages(kept, range)
             ? kept.lookup().expected(range, true)
-            : kept.lookup().cached(range).orElse(BlockValues.EMPTY);
+            : kept.lookup().cached(range).orElse(BlockChecksums.EMPTY);
     return values.contradicts(offset, data)
-        || (needsMore(offset, data.remaining()) && !values.isEmpty());
+        || (coversPartialBlock(offset, data.remaining()) && !values.isEmpty());
   }
 
-  private void correct(KeptChecksums kept, long offset, ByteBuffer data, boolean rangeHeld)
+  private void correct(ActiveChecksums kept, long offset, ByteBuffer data, boolean rangeHeld)
       throws IOException {
     SectorRange blocks = toHold(offset, data.remaining());
     try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {

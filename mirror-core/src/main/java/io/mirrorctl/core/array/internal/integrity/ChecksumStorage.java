@@ -6,7 +6,7 @@ import static io.mirrorctl.core.format.ChecksumArea.MARKS_PER_BLOCK;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
@@ -49,7 +49,7 @@ import java.util.function.Supplier;
  */
 final class ChecksumStorage {
   /** The maximum number of blocks in one read or write. */
-  static final int MOST_BLOCKS = 256;
+  static final int MAX_BLOCKS = 256;
 
   private final MemberChanges members;
   private final IoGate gate;
@@ -112,7 +112,7 @@ final class ChecksumStorage {
     return set.inSync().stream()
         .filter(leg ->
             leg.member().superblock().dataSize() * SectorRange.SECTOR_BYTES > at + BLOCK_BYTES)
-        .filter(leg -> Legs.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
+        .filter(leg -> LegIo.attempt(leg, _ -> leg.member().read(at, block.duplicate())).isEmpty())
         .flatMap(_ -> ChecksumCodec.label(block, uuid, bytes, slots).stream())
         .toList();
   }
@@ -136,10 +136,10 @@ final class ChecksumStorage {
    *
    * @param isDamaged whether some member lacks that copy
    */
-  record Found(Page newest, boolean isDamaged) {}
+  record StoredPage(Page newest, boolean isDamaged) {}
 
-  /** Reads at most {@link #MOST_BLOCKS} pages. */
-  List<Found> readPages(int first, int count) throws IOException {
+  /** Reads at most {@link #MAX_BLOCKS} pages. */
+  List<StoredPage> readPages(int first, int count) throws IOException {
     return readPages(first, count, false);
   }
 
@@ -148,13 +148,13 @@ final class ChecksumStorage {
    *
    * @param quickly whether slow members may be skipped, in which case the pages may be outdated
    */
-  List<Found> readPages(int first, int count, boolean quickly) throws IOException {
+  List<StoredPage> readPages(int first, int count, boolean quickly) throws IOException {
     return read(
         _ -> area().pageAt(first),
         count,
         quickly,
         images -> {
-          List<Found> found = new ArrayList<>();
+          List<StoredPage> found = new ArrayList<>();
           for (int i = 0; i < count; i++) {
             found.add(newest(first + i, blocksAt(images, i)));
           }
@@ -162,7 +162,7 @@ final class ChecksumStorage {
         });
   }
 
-  private Found newest(int index, List<Optional<ByteBuffer>> copies) {
+  private StoredPage newest(int index, List<Optional<ByteBuffer>> copies) {
     boolean areEqual = copies.stream().allMatch(copy -> copy.equals(copies.getFirst()));
     Page newest =
         copies.stream()
@@ -170,12 +170,12 @@ final class ChecksumStorage {
             .flatMap(copy -> copy.flatMap(block -> ChecksumCodec.page(block, uuid, index)).stream())
             .max(Comparator.comparingLong(Page::number))
             .orElse(Page.EMPTY);
-    return new Found(newest, !areEqual);
+    return new StoredPage(newest, !areEqual);
   }
 
   /**
-   * Writes at most {@link #MOST_BLOCKS} pages to the receiving members that {@code to} selects.
-   * Does not flush.
+   * Writes at most {@link #MAX_BLOCKS} pages to the receiving members that {@code to} selects. Does
+   * not flush.
    */
   void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
     write(
@@ -239,7 +239,7 @@ final class ChecksumStorage {
     for (int from = 0, count; from < indexes.size(); from += count) {
       int first = indexes.get(from);
       count = 1;
-      while (count < MOST_BLOCKS && blocks.containsKey(first + count)) {
+      while (count < MAX_BLOCKS && blocks.containsKey(first + count)) {
         count++;
       }
       write(
@@ -308,13 +308,13 @@ final class ChecksumStorage {
     try {
       List<Optional<ByteBuffer>> copies = new ArrayList<>();
       Optional<IOException> gone = Optional.empty();
-      List<Legs.Failure> failures = readInto(images, place, count, quickly);
+      List<LegIo.Failure> failures = readInto(images, place, count, quickly);
       for (Leg leg : images.keySet()) {
-        Legs.Failure failure =
+        LegIo.Failure failure =
             failures.stream().filter(one -> one.leg().equals(leg)).findFirst().orElse(null);
         if (failure == null) {
           copies.add(Optional.of(images.get(leg)));
-        } else if (!(failure.cause() instanceof LateException) && failure.isOfMedium()) {
+        } else if (!(failure.cause() instanceof LateException) && failure.isMediumError()) {
           copies.add(Optional.empty());
         } else if (!(failure.cause() instanceof LateException) && !writes.lose(failure)) {
           gone = Optional.of(failure.cause());
@@ -332,7 +332,7 @@ final class ChecksumStorage {
     return read(place, count, false, use);
   }
 
-  private List<Legs.Failure> readInto(
+  private List<LegIo.Failure> readInto(
       Map<Leg, ByteBuffer> images, Function<Member, Long> place, int count, boolean quickly)
       throws IOException {
     gate.enter();
@@ -345,7 +345,7 @@ final class ChecksumStorage {
         }
       }
       boolean inTime = quickly && images.size() > 1;
-      return Legs.run(
+      return LegIo.run(
           List.copyOf(images.keySet()),
           leg -> leg.member().read(place.apply(leg.member()), images.get(leg).duplicate(), inTime),
           env.io());

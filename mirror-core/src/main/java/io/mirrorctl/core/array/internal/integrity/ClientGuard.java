@@ -4,12 +4,12 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.internal.io.AlignedRequests;
 import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.io.ReadSelection;
-import io.mirrorctl.core.array.internal.io.ReaderChoice;
 import io.mirrorctl.core.array.internal.io.ResyncGuard;
+import io.mirrorctl.core.array.internal.member.AlignedPieces;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Pieces;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
@@ -39,17 +39,17 @@ import java.util.stream.LongStream;
  * @param checksums supplies nothing if the array has no checksums or is shared
  */
 public record ClientGuard(
-    Supplier<Optional<KeptChecksums>> checksums,
+    Supplier<Optional<ActiveChecksums>> checksums,
     Reconciler reconciler,
     MemberChanges members,
-    ReaderChoice readers,
+    ReadMemberSelector readers,
     RangeLock ranges,
     WriteIntentBitmap bitmap)
     implements ResyncGuard {
   /** Returns whether a read has to hold its range and call {@link #reconcile}. */
   @Override
   public boolean awaitsResync(SectorRange range) {
-    KeptChecksums kept = checksums.get().orElse(null);
+    ActiveChecksums kept = checksums.get().orElse(null);
     return kept != null
         && bitmap.hasUntrackedWrites(range)
         && !reconciler.isBlank(kept, range)
@@ -72,7 +72,7 @@ public record ClientGuard(
   /** Replaces what was read with the data that the resync keeps. The caller holds whole blocks. */
   @Override
   public void reconcile(long offset, ByteBuffer data) throws IOException {
-    Pieces.forEach(
+    AlignedPieces.forEach(
         offset,
         offset + data.remaining(),
         ReadSelection.UNIT_BYTES,
@@ -86,13 +86,13 @@ public record ClientGuard(
                               / BadBlocks.PIECE_SECTORS
                               * BadBlocks.PIECE_SECTORS));
           if (awaitsResync(blocks)) {
-            for (SectorRange part : members.current().alike(BadBlockLog.of(blocks))) {
+            for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(blocks))) {
               reconciler.reconcile(
                   checksums.get().orElseThrow(),
                   part,
                   this::reader,
                   true,
-                  (start, chosen) -> Blocks.copyOverlap(start, chosen, offset, data));
+                  (start, chosen) -> ChecksumBlocks.copyOverlap(start, chosen, offset, data));
             }
             members.awaitSettled();
           }
@@ -110,7 +110,7 @@ public record ClientGuard(
   /** Returns the blocks that a write covers in part and whose checksums are cheap to verify. */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {
-    KeptChecksums kept = checksums.get().orElse(null);
+    ActiveChecksums kept = checksums.get().orElse(null);
     if (kept == null || length == 0 || (offset | length) % BLOCK_BYTES == 0) {
       return List.of();
     }
@@ -119,7 +119,7 @@ public record ClientGuard(
         .map(edge -> edge / BLOCK_BYTES)
         .filter(block -> block < kept.area().blocks())
         .distinct()
-        .mapToObj(Blocks::sectorsOf)
+        .mapToObj(ChecksumBlocks::sectorsOf)
         .filter(block ->
             kept.lookup()
                 .cached(block)
@@ -133,7 +133,7 @@ public record ClientGuard(
   public void verifyBeforeWrite(long offset, long length) throws IOException {
     for (SectorRange block : partialBlocks(offset, length)) {
       try (var _ = ranges.acquire(block)) {
-        Optional<KeptChecksums> kept = checksums.get();
+        Optional<ActiveChecksums> kept = checksums.get();
         if (kept.isPresent()) {
           kept.get().verifier().mend(block);
         }

@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
@@ -34,14 +34,14 @@ public record DamageStorage(
   /** Returns the newest record on the in-sync members. Fails only if none of them can be read. */
   Stored read() throws IOException {
     List<Stored> found = new ArrayList<>();
-    List<Legs.Failure> failures = new ArrayList<>();
+    List<LegIo.Failure> failures = new ArrayList<>();
     gate.enter();
     try {
       for (Leg leg : members.readable()) {
         areas
             .apply(leg.member())
             .flatMap(
-                area -> Legs.attempt(leg, _ -> found.add(area.read(leg.member().device(), array))))
+                area -> LegIo.attempt(leg, _ -> found.add(area.read(leg.member().device(), array))))
             .ifPresent(failures::add);
       }
     } finally {

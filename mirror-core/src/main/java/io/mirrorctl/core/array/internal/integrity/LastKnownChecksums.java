@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.ChecksumCodec.Page;
 import java.io.IOException;
@@ -16,15 +16,15 @@ import java.util.stream.IntStream;
  * @param pages the stored pages by index, whether marked or not
  * @param unmarked the checksums of the blocks for which this node knows of no later write
  */
-record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockValues unmarked) {
+record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChecksums unmarked) {
   /** Reads the pages of a range from the members. */
-  static LastKnownChecksums read(KeptChecksums kept, SectorRange range) throws IOException {
+  static LastKnownChecksums read(ActiveChecksums kept, SectorRange range) throws IOException {
     ChecksumArea area = kept.area();
     Map<Integer, Page> pages = new TreeMap<>();
     int end = area.endPage(range);
     for (int page = area.firstPage(range); page < end; ) {
-      for (ChecksumStorage.Found found :
-          kept.storage().readPages(page, Math.min(ChecksumStorage.MOST_BLOCKS, end - page))) {
+      for (ChecksumStorage.StoredPage found :
+          kept.storage().readPages(page, Math.min(ChecksumStorage.MAX_BLOCKS, end - page))) {
         pages.put(page++, found.newest());
       }
     }
@@ -33,7 +33,7 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockValu
 
   int get(long block) {
     int value = unmarked.get(block);
-    return value != BlockValues.NONE ? value : pageOf(block).value(indexOf(block));
+    return value != BlockChecksums.NONE ? value : pageOf(block).value(indexOf(block));
   }
 
   /** Returns whether none of the pages has ever been stored. */
@@ -48,7 +48,7 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockValu
   boolean wasCovered(long block) {
     Page page = pageOf(block);
     return IntStream.range(indexOf(block), page.values().length())
-        .anyMatch(index -> page.value(index) != BlockValues.NONE);
+        .anyMatch(index -> page.value(index) != BlockChecksums.NONE);
   }
 
   private Page pageOf(long block) {

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.block.SectorRange;
@@ -44,7 +44,7 @@ final class MemberComparison {
       List<ByteBuffer> copies =
           legs.stream().map(_ -> ByteBuffer.allocate((int) range.lengthBytes())).toList();
       boolean allRead =
-          Legs.run(
+          LegIo.run(
                   legs,
                   leg ->
                       leg.member()

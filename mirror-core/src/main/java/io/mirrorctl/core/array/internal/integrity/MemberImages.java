@@ -5,12 +5,12 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import com.google.common.collect.Maps;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.ArrayList;
@@ -53,7 +53,7 @@ public final class MemberImages implements AutoCloseable {
       var copies = new MemberImages(range);
       boolean read = false;
       try {
-        for (Legs.Failure failure : readAll(copies, skipsHole)) {
+        for (LegIo.Failure failure : readAll(copies, skipsHole)) {
           repair.readInWindow(
               failure, range.startBytes(), copies.images.get(failure.leg()).duplicate());
         }
@@ -66,7 +66,7 @@ public final class MemberImages implements AutoCloseable {
       }
     }
 
-    private List<Legs.Failure> readAll(MemberImages copies, boolean skipsHole) throws IOException {
+    private List<LegIo.Failure> readAll(MemberImages copies, boolean skipsHole) throws IOException {
       SectorRange range = copies.range;
       int length = (int) range.lengthBytes();
       gate.enter();
@@ -76,14 +76,14 @@ public final class MemberImages implements AutoCloseable {
                 .filter(leg -> leg.member().canRead(range.startBytes(), length))
                 .toList();
         copies.isHole =
-            skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> Legs.isHole(leg, range));
+            skipsHole && !legs.isEmpty() && legs.stream().allMatch(leg -> LegIo.isHole(leg, range));
         if (copies.isHole) {
           return List.of(); // Holes are identical and contain no unreadable sectors.
         }
         for (Leg leg : legs) {
           copies.images.put(leg, copies.buffers.acquire(length));
         }
-        return Legs.run(
+        return LegIo.run(
             legs,
             leg -> leg.member().read(range.startBytes(), copies.images.get(leg).duplicate()),
             io);
@@ -147,7 +147,7 @@ public final class MemberImages implements AutoCloseable {
 
   /** Returns the ranges in which a member does not hold the given blocks. */
   List<SectorRange> deviations(Leg leg, Map<Long, ByteBuffer> data) {
-    return Blocks.where(
+    return ChecksumBlocks.where(
             range,
             block -> data.containsKey(block) && !data.get(block).equals(blocks(leg, block, 1)))
         .ranges();
@@ -159,15 +159,16 @@ public final class MemberImages implements AutoCloseable {
   }
 
   /** Returns the checksums of the whole blocks that are identical on all members. */
-  public BlockValues common() {
+  public BlockChecksums common() {
     if (images.isEmpty()) {
-      return isHole ? BlockValues.ofZeroes(range) : BlockValues.none(range);
+      return isHole ? BlockChecksums.ofZeroes(range) : BlockChecksums.none(range);
     }
-    BlockValues values = BlockValues.of(range.startBytes(), images.values().iterator().next());
+    BlockChecksums values =
+        BlockChecksums.of(range.startBytes(), images.values().iterator().next());
     if (!areEqual()) {
       for (long block = values.first(); block < values.end(); block++) {
-        if (values.get(block) != BlockValues.NONE && !areEqualAt(block)) {
-          values.set(block, BlockValues.NONE);
+        if (values.get(block) != BlockChecksums.NONE && !areEqualAt(block)) {
+          values.set(block, BlockChecksums.NONE);
         }
       }
     }
@@ -175,13 +176,13 @@ public final class MemberImages implements AutoCloseable {
   }
 
   /** Returns, for each block, the members whose data does not match the given checksums. */
-  public SortedMap<Long, List<Leg>> contradicting(BlockValues values) {
+  public SortedMap<Long, List<Leg>> mismatches(BlockChecksums values) {
     SortedMap<Long, List<Leg>> wrong = new TreeMap<>();
     if (values.isEmpty()) {
       return wrong;
     }
     images.forEach((leg, image) -> {
-      BlockValues own = BlockValues.of(range.startBytes(), image);
+      BlockChecksums own = BlockChecksums.of(range.startBytes(), image);
       for (long block = own.first(); block < own.end(); block++) {
         if (values.contradicts(own, block)) {
           wrong.computeIfAbsent(block, _ -> new ArrayList<>()).add(leg);

@@ -1,9 +1,9 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.io.MisreadCheck;
-import io.mirrorctl.core.array.internal.io.ReaderChoice;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
@@ -22,9 +22,9 @@ import java.util.function.Supplier;
  *     block
  */
 public record MisreadDetector(
-    Supplier<Optional<KeptChecksums>> checksums,
+    Supplier<Optional<ActiveChecksums>> checksums,
     ChecksumRequests requests,
-    Verifier.WrongData wrongData)
+    ChecksumVerifier.CorruptionReporter wrongData)
     implements MisreadCheck {
   /** Notes a completed write whose range is still held. */
   public void written(SectorRange range) {
@@ -42,7 +42,11 @@ public record MisreadDetector(
   /** Calls {@link ChecksumRequests#verify}, and attributes misread blocks to their sources. */
   @Override
   public void verify(
-      long offset, ByteBuffer data, boolean rangeHeld, List<ReaderChoice.Part> sources, long stamp)
+      long offset,
+      ByteBuffer data,
+      boolean rangeHeld,
+      List<ReadMemberSelector.Part> sources,
+      long stamp)
       throws IOException {
     if (checksums.get().isEmpty()) {
       requests.verify(offset, data, rangeHeld);
@@ -51,14 +55,14 @@ public record MisreadDetector(
     if (!requests.waitsFor(offset, data.remaining()) && requests.passes(offset, data)) {
       return;
     }
-    BlockValues first = BlockValues.of(offset, data);
+    BlockChecksums first = BlockChecksums.of(offset, data);
     requests.verify(offset, data, rangeHeld);
     if (stamp(SectorRange.coveringBytes(offset, data.remaining())) != stamp) {
       return;
     }
-    BlockValues verified = BlockValues.of(offset, data);
-    for (ReaderChoice.Part part : sources) {
-      Blocks.where(
+    BlockChecksums verified = BlockChecksums.of(offset, data);
+    for (ReadMemberSelector.Part part : sources) {
+      ChecksumBlocks.where(
               SectorRange.coveringBytes(part.offset(), part.length()),
               block -> first.contradicts(verified, block))
           .ranges()

@@ -7,7 +7,7 @@ import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BadBlockLog;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -54,12 +54,12 @@ public final class Reconciler {
   }
 
   /** Returns whether the range is known never to have had checksums. Does not block. */
-  synchronized boolean isBlank(KeptChecksums kept, SectorRange range) {
+  synchronized boolean isBlank(ActiveChecksums kept, SectorRange range) {
     return IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
         .allMatch(blankPages::get);
   }
 
-  public synchronized void setBlank(KeptChecksums kept, SectorRange range, boolean blank) {
+  public synchronized void setBlank(ActiveChecksums kept, SectorRange range, boolean blank) {
     IntStream.range(kept.area().firstPage(range), kept.area().endPage(range))
         .forEach(page -> blankPages.set(page, blank));
   }
@@ -71,7 +71,7 @@ public final class Reconciler {
    * @param equalizes whether in-sync members are made equal even without proof
    */
   public void reconcile(
-      KeptChecksums kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
+      ActiveChecksums kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
       throws IOException {
     boolean untracked = bitmap.hasUntrackedWrites(range);
     if (untracked && isBlank(kept, range)) {
@@ -82,13 +82,13 @@ public final class Reconciler {
       setBlank(kept, range, true);
       return;
     }
-    Verifier verifier = kept.verifier();
+    ChecksumVerifier verifier = kept.verifier();
     try (MemberImages copies = verifier.read(range)) {
       if (copies.images().isEmpty()) {
         return;
       }
       Leg source = copies.legOf(reader.of(range));
-      Verifier.Judgement judgement = verifier.judge(copies);
+      ChecksumVerifier.Evaluation judgement = verifier.judge(copies);
       verifier.mend(copies, judgement);
       if (!copies.areEqual()) {
         chooseWithoutProof(verifier, copies, source, lastKnown, equalizes);
@@ -106,8 +106,8 @@ public final class Reconciler {
         throw e;
       }
       if (range.lengthBytes() > BLOCK_BYTES) {
-        for (long block : Blocks.within(range)) {
-          reconcile(kept, Blocks.sectorsOf(block), reader, equalizes, outcome);
+        for (long block : ChecksumBlocks.within(range)) {
+          reconcile(kept, ChecksumBlocks.sectorsOf(block), reader, equalizes, outcome);
         }
       }
     }
@@ -115,16 +115,17 @@ public final class Reconciler {
 
   /** A block that matches the checksum which it once failed is no longer damaged. */
   private void unlistRestored(MemberImages copies, Leg source, LastKnownChecksums lastKnown) {
-    BlockValues actual = BlockValues.of(copies.range().startBytes(), copies.images().get(source));
+    BlockChecksums actual =
+        BlockChecksums.of(copies.range().startBytes(), copies.images().get(source));
     damage.compared(
         BadBlockLog.EMPTY,
-        Blocks.where(copies.range(), block -> actual.get(block) == lastKnown.get(block)),
+        ChecksumBlocks.where(copies.range(), block -> actual.get(block) == lastKnown.get(block)),
         BadBlockLog.EMPTY,
         BadBlockLog.EMPTY);
   }
 
   private void chooseWithoutProof(
-      Verifier verifier,
+      ChecksumVerifier verifier,
       MemberImages copies,
       Leg reader,
       LastKnownChecksums lastKnown,
@@ -134,7 +135,7 @@ public final class Reconciler {
     // With write-behind, Linux acknowledges writes that only the reader has, so it must win too.
     boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
     Map<Long, ByteBuffer> chosen = new HashMap<>();
-    for (long block : Blocks.within(copies.range())) {
+    for (long block : ChecksumBlocks.within(copies.range())) {
       if (!copies.areEqualAt(block) && lastKnown.wasCovered(block)) {
         Map<Leg, ByteBuffer> candidates = copies.copiesOf(block);
         chosen.put(
@@ -144,7 +145,7 @@ public final class Reconciler {
                     candidates, reader, lastKnown.get(block), mayHaveBeenRead)));
       }
     }
-    damage.uncertain(Blocks.where(copies.range(), chosen::containsKey));
+    damage.uncertain(ChecksumBlocks.where(copies.range(), chosen::containsKey));
     for (Leg leg : copies.images().keySet()) {
       for (SectorRange run : copies.deviations(leg, chosen)) {
         damage
@@ -161,14 +162,14 @@ public final class Reconciler {
    * Lists the blocks in which only a returning member matches the checksum. Either the in-sync copy
    * is corrupt, or it was written just before a restart, so the returning copy must not win.
    */
-  private void listReturningCopies(Verifier verifier, MemberImages copies, BlockValues unmarked)
-      throws IOException {
+  private void listReturningCopies(
+      ChecksumVerifier verifier, MemberImages copies, BlockChecksums unmarked) throws IOException {
     List<SectorRange> listed = new ArrayList<>();
-    for (long block : copies.contradicting(unmarked).keySet()) {
+    for (long block : copies.mismatches(unmarked).keySet()) {
       Map<Leg, ByteBuffer> returning = verifier.readRecovering(block);
       SourceChoice.matching(returning, unmarked.get(block))
           .ifPresent(leg -> {
-            listed.add(Blocks.sectorsOf(block));
+            listed.add(ChecksumBlocks.sectorsOf(block));
             damage
                 .discarded()
                 .add(

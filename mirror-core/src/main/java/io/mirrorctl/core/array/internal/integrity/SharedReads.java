@@ -4,7 +4,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 
 import io.mirrorctl.core.array.internal.io.AlignedRequests;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.checksum.ReadHints;
 import io.mirrorctl.core.format.ChecksumArea;
@@ -21,7 +21,7 @@ import java.util.Optional;
  *   <li>Data that matches its {@linkplain ReadHints hint}, or has none, is returned.
  *   <li>Otherwise the members are compared. If they agree, another node has written the block.
  *   <li>If they differ twice, the block is <em>disputed</em>. Only then does the read take cluster
- *       locks: it stops all writes to the block and lets the {@link Verifier} decide.
+ *       locks: it stops all writes to the block and lets the {@link ChecksumVerifier} decide.
  * </ol>
  *
  * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
@@ -78,7 +78,7 @@ final class SharedReads {
       end++;
     }
     long began = throttle.begin();
-    for (ChecksumStorage.Found found : storage.readPages(page, end - page, true)) {
+    for (ChecksumStorage.StoredPage found : storage.readPages(page, end - page, true)) {
       hints.put(page++, found.newest());
     }
     throttle.end(began);
@@ -86,11 +86,11 @@ final class SharedReads {
 
   /** Performs step 1, and returns the blocks that fail it. It does not block. */
   List<Long> suspects(long offset, ByteBuffer data) {
-    BlockValues expected = hints.of(SectorRange.coveringBytes(offset, data.remaining()));
+    BlockChecksums expected = hints.of(SectorRange.coveringBytes(offset, data.remaining()));
     if (expected.isEmpty() || !comparison.isPossible()) {
       return List.of();
     }
-    BlockValues actual = BlockValues.of(offset, data);
+    BlockChecksums actual = BlockChecksums.of(offset, data);
     List<Long> suspects = new ArrayList<>(0);
     for (long block = actual.first(); block < actual.end(); block++) {
       if (expected.contradicts(actual, block) && !table.isWritten(block)) {

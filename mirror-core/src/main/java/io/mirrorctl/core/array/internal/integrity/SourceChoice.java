@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import java.nio.ByteBuffer;
 import java.util.Collections;
 import java.util.Map;
@@ -32,7 +32,7 @@ final class SourceChoice {
    */
   static Optional<Leg> matching(Map<Leg, ByteBuffer> copies, int checksum) {
     return copies.keySet().stream()
-        .filter(leg -> BlockValues.of(0, copies.get(leg)).get(0) == checksum)
+        .filter(leg -> BlockChecksums.of(0, copies.get(leg)).get(0) == checksum)
         .findFirst();
   }
 

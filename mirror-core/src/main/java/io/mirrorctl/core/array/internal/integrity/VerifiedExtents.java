@@ -1,14 +1,14 @@
 package io.mirrorctl.core.array.internal.integrity;
 
 import io.mirrorctl.core.array.internal.io.ExtentReader;
-import io.mirrorctl.core.array.internal.io.ReaderChoice;
+import io.mirrorctl.core.array.internal.io.ReadMemberSelector;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.block.BlockDevice.Extent;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.util.ArrayList;
@@ -27,7 +27,7 @@ import java.util.function.Supplier;
 public record VerifiedExtents(
     MemberChanges members,
     IoGate gate,
-    Supplier<Optional<KeptChecksums>> checksums,
+    Supplier<Optional<ActiveChecksums>> checksums,
     boolean isShared)
     implements ExtentReader {
   /** Limits the checksums that one request reads. Clients ask again for the rest. */
@@ -35,8 +35,8 @@ public record VerifiedExtents(
 
   /** Returns the extents at the start of a part, at least one. */
   @Override
-  public List<Extent> of(ReaderChoice.Part part) throws IOException {
-    KeptChecksums kept = checksums.get().orElse(null);
+  public List<Extent> of(ReadMemberSelector.Part part) throws IOException {
+    ActiveChecksums kept = checksums.get().orElse(null);
     if (kept == null) {
       return query(part.leg(), part.offset(), part.length());
     }
@@ -53,7 +53,7 @@ public record VerifiedExtents(
     return verified;
   }
 
-  private boolean isConfirmed(KeptChecksums kept, Leg reporter, long offset, long length)
+  private boolean isConfirmed(ActiveChecksums kept, Leg reporter, long offset, long length)
       throws IOException {
     SectorRange range = SectorRange.coveringBytes(offset, length);
     List<Leg> others;
@@ -61,7 +61,7 @@ public record VerifiedExtents(
     try {
       others =
           members.readable().stream().filter(leg -> leg.member() != reporter.member()).toList();
-      if (!others.isEmpty() && others.stream().allMatch(leg -> Legs.isHole(leg, range))) {
+      if (!others.isEmpty() && others.stream().allMatch(leg -> LegIo.isHole(leg, range))) {
         return true;
       }
     } finally {
@@ -72,8 +72,8 @@ public record VerifiedExtents(
       return others.isEmpty()
           && !LastKnownChecksums.read(kept, range).unmarked().contradictsZeroes();
     }
-    BlockValues values = kept.lookup().expected(range, true);
-    return !values.contradictsZeroes() && (others.isEmpty() || Blocks.areAllKnown(values));
+    BlockChecksums values = kept.lookup().expected(range, true);
+    return !values.contradictsZeroes() && (others.isEmpty() || ChecksumBlocks.areAllKnown(values));
   }
 
   /** A member that cannot report its extents is assumed to hold data everywhere. */

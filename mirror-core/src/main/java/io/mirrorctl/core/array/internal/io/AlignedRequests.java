@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
+import io.mirrorctl.core.array.internal.member.AlignedPieces;
 import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Pieces;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
@@ -22,7 +22,7 @@ import java.util.Set;
  */
 public final class AlignedRequests {
   /** The size of the pieces in which unaligned requests are copied. */
-  private static final long COPIED_BYTES = 4L << 20;
+  private static final long COPY_PIECE_BYTES = 4L << 20;
 
   private final ArrayData data;
   private final RangeLock ranges;
@@ -53,10 +53,10 @@ public final class AlignedRequests {
       data.read(offset, into, rangeHeld);
       return;
     }
-    Pieces.forEach(
+    AlignedPieces.forEach(
         offset,
         offset + into.remaining(),
-        COPIED_BYTES,
+        COPY_PIECE_BYTES,
         (at, piece) -> {
           long start = data.alignDown(at);
           int skip = (int) (at - start);
@@ -86,17 +86,17 @@ public final class AlignedRequests {
       return;
     }
     int start = from.position();
-    Pieces.forEach(
+    AlignedPieces.forEach(
         offset,
         offset + length,
-        COPIED_BYTES,
+        COPY_PIECE_BYTES,
         (at, piece) ->
-            writeAround(at, from.slice(start + (int) (at - offset), (int) piece), durability));
+            readModifyWrite(at, from.slice(start + (int) (at - offset), (int) piece), durability));
     from.position(from.limit());
   }
 
   /** Reads the partially written sectors first, so that only whole sectors are written. */
-  private void writeAround(long offset, ByteBuffer from, Set<WriteOption> durability)
+  private void readModifyWrite(long offset, ByteBuffer from, Set<WriteOption> durability)
       throws IOException {
     boolean _ =
         rewrite(
@@ -119,11 +119,11 @@ public final class AlignedRequests {
   }
 
   private static long blockDown(long offset) {
-    return offset & -LargestSector.MOST_BYTES;
+    return offset & -LargestSector.MAX_BYTES;
   }
 
   private static long blockUp(long offset) {
-    return blockDown(offset + LargestSector.MOST_BYTES - 1);
+    return blockDown(offset + LargestSector.MAX_BYTES - 1);
   }
 
   /** Performs an update on all sectors that the range touches; see {@link BlockDevice#update}. */

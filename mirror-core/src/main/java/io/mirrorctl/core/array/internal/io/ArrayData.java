@@ -1,10 +1,10 @@
 package io.mirrorctl.core.array.internal.io;
 
+import io.mirrorctl.core.array.internal.member.AlignedPieces;
 import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
 import io.mirrorctl.core.array.internal.member.LargestSector;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.Pieces;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -29,7 +29,7 @@ import java.util.concurrent.atomic.LongAdder;
  * The data path for client requests. A write is ordered among overlapping writes, waits until its
  * bitmap bits are durable, goes to all receiving members in parallel, and is acknowledged once
  * every member failure that it encountered has been recorded. A read goes to the member that {@link
- * ReaderChoice} selects.
+ * ReadMemberSelector} selects.
  *
  * <p>Offsets and lengths are in bytes of the array. Reads and writes cover whole sectors of the
  * members, which {@link AlignedRequests} ensures.
@@ -46,7 +46,7 @@ public final class ArrayData {
   private final MemberWrites writes;
   private final ReadRepair repair;
   private final DataVerifier verifier;
-  private final ReaderChoice readers;
+  private final ReadMemberSelector readers;
   private final ResyncGuard guard;
   private final MisreadCheck misreads;
   private final ExtentReader extents;
@@ -71,7 +71,7 @@ public final class ArrayData {
       WriteIntentBitmap bitmap,
       LargestSector unit,
       CountedWrite.Account account,
-      ReaderChoice readers,
+      ReadMemberSelector readers,
       ReadRepair repair,
       DataVerifier verifier,
       ResyncGuard guard,
@@ -106,12 +106,12 @@ public final class ArrayData {
    * Limits clients to the given size. From then on, no client read sees a partially completed
    * write.
    */
-  public void endAt(long bytes) {
+  public void limitClientSize(long bytes) {
     clientBytes = bytes;
   }
 
   /** Gives clients access to the whole array again. */
-  public void endWithMembers() {
+  public void clearClientSizeLimit() {
     clientBytes = Long.MAX_VALUE;
   }
 
@@ -210,8 +210,8 @@ public final class ArrayData {
   }
 
   /**
-   * Reads from the members that {@link ReaderChoice} selects, falling back to other members on
-   * errors, and verifies the data.
+   * Reads from the members that {@link ReadMemberSelector} selects, falling back to other members
+   * on errors, and verifies the data.
    *
    * @param rangeHeld whether the caller already holds the {@linkplain DataVerifier#toHold range}
    */
@@ -221,7 +221,7 @@ public final class ArrayData {
     long failedBefore = failedWrites();
     long stamp = misreads.stamp(range);
     if (!guard.awaitsResync(range)) {
-      List<ReaderChoice.Part> sources = readParts(offset, into, rangeHeld);
+      List<ReadMemberSelector.Part> sources = readParts(offset, into, rangeHeld);
       if (rangeHeld || !mayHaveSeenWrite(range, failedBefore)) {
         misreads.verify(offset, all, rangeHeld, sources, stamp);
         return;
@@ -261,15 +261,15 @@ public final class ArrayData {
   }
 
   /** Reads the range, and returns the parts that were read without an error, with their members. */
-  private List<ReaderChoice.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
+  private List<ReadMemberSelector.Part> readParts(long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
-    List<ReaderChoice.Part> sources = new ArrayList<>(1);
+    List<ReadMemberSelector.Part> sources = new ArrayList<>(1);
     long at = offset;
     int end = into.limit();
     boolean raced = false;
     while (into.hasRemaining()) {
-      Legs.Failure failure = null;
-      ReaderChoice.Part part;
+      LegIo.Failure failure = null;
+      ReadMemberSelector.Part part;
       boolean owed = false;
       int start = into.position();
       gate.enter();
@@ -280,7 +280,7 @@ public final class ArrayData {
         int from = into.position();
         into.limit(from + (int) part.length());
         try {
-          part.leg().member().read(at, into, !raced && readers.isElsewhere(set, part));
+          part.leg().member().read(at, into, !raced && readers.hasAlternative(set, part));
           raced = !raced && isRaced(set, part, failedBefore);
           if (raced) {
             into.position(from).limit(end);
@@ -294,7 +294,7 @@ public final class ArrayData {
           continue;
         } catch (IOException e) {
           into.position(from);
-          failure = new Legs.Failure(part.leg(), e);
+          failure = new LegIo.Failure(part.leg(), e);
         }
         into.limit(end);
       } finally {
@@ -320,11 +320,12 @@ public final class ArrayData {
    * Returns whether a write started or failed while the part was being read from a member that a
    * resync would not copy from.
    */
-  boolean isRaced(MemberSet set, ReaderChoice.Part part, long failedBefore) throws IOException {
+  boolean isRaced(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
+      throws IOException {
     if (readers.isSettled(set, part.offset(), part.length()) && failedWrites() == failedBefore) {
       return false;
     }
-    ReaderChoice.Part unsettled =
+    ReadMemberSelector.Part unsettled =
         readers.parts(set, part.offset(), part.length(), 1, true).getFirst();
     return unsettled.leg().member() != part.leg().member() || unsettled.length() < part.length();
   }
@@ -338,9 +339,9 @@ public final class ArrayData {
    * While the members may differ, the bad-block logs on disk are left unchanged, because readers
    * and the resync rely on them.
    */
-  private void recordMended() throws IOException {
-    if (members.current().isAnyMended() && bitmap.neededChunks() == 0) {
-      members.recordMended();
+  private void recordRepairedSectors() throws IOException {
+    if (members.current().hasRepairedSectors() && bitmap.neededChunks() == 0) {
+      members.recordRepairedSectors();
     }
   }
 
@@ -350,7 +351,7 @@ public final class ArrayData {
    */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     List<BlockDevice.Extent> all = new ArrayList<>();
-    List<ReaderChoice.Part> parts;
+    List<ReadMemberSelector.Part> parts;
     try {
       parts = readers.parts(members.current(), offset, length, MAX_EXTENTS, false);
     } catch (DeviceException e) {
@@ -359,7 +360,7 @@ public final class ArrayData {
       }
       return List.of(new BlockDevice.Extent(length, false, false)); // A read will report the error.
     }
-    for (ReaderChoice.Part part : parts) {
+    for (ReadMemberSelector.Part part : parts) {
       all.addAll(extents.of(part));
       long covered = all.stream().mapToLong(BlockDevice.Extent::length).sum();
       if (covered < part.offset() + part.length() - offset || all.size() > MAX_EXTENTS) {
@@ -388,7 +389,7 @@ public final class ArrayData {
   /** Writes for a caller that already holds the range. */
   void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     boolean durable = durability.contains(WriteOption.DURABLE);
-    var write = new Legs.Write(offset, from, durable);
+    var write = new LegIo.Write(offset, from, durable);
     try {
       change(offset, from.remaining(), durability, verifier.writing(write), write);
     } finally {
@@ -401,17 +402,17 @@ public final class ArrayData {
    * end of the client nor a stop of the array prevents the change from completing. The caller must
    * hold the range.
    */
-  public void goOnWriting(long offset, ByteBuffer from) throws IOException {
-    goOnWriting(offset, from, true);
+  public void continueWrite(long offset, ByteBuffer from) throws IOException {
+    continueWrite(offset, from, true);
   }
 
   /**
    * Writes data that belongs to a change in progress, durably only if requested. The caller must
    * hold the range.
    */
-  void goOnWriting(long offset, ByteBuffer from, boolean durable) throws IOException {
+  void continueWrite(long offset, ByteBuffer from, boolean durable) throws IOException {
     SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
-    var write = new Legs.Write(offset, from, durable);
+    var write = new LegIo.Write(offset, from, durable);
     try {
       change(range, MemberWrite.Durable.of(durable), verifier.writing(write), write);
     } finally {
@@ -436,7 +437,7 @@ public final class ArrayData {
     checkNotInterrupted();
     writes.flush();
     bitmap.flushed();
-    recordMended();
+    recordRepairedSectors();
   }
 
   /** Returns how often acknowledged writes may have been lost; see {@link MemberWrites#losses}. */
@@ -455,7 +456,7 @@ public final class ArrayData {
 
   private void zero(long start, long end, Set<WriteOption> options, Zeroing how)
       throws IOException {
-    Pieces.forEach(
+    AlignedPieces.forEach(
         start,
         end,
         PIECE_BYTES,
@@ -474,7 +475,7 @@ public final class ArrayData {
       long length,
       Set<WriteOption> options,
       Runnable note,
-      Legs.LegOperation operation)
+      LegIo.LegOperation operation)
       throws IOException {
     checkNotStopping();
     change(
@@ -485,15 +486,17 @@ public final class ArrayData {
   }
 
   private void change(
-      SectorRange range, MemberWrite.Durable durable, Runnable note, Legs.LegOperation operation)
+      SectorRange range, MemberWrite.Durable durable, Runnable note, LegIo.LegOperation operation)
       throws IOException {
     CountedWrite write = CountedWrite.start(range, note, bitmap, account);
     try {
       ClientLease.check();
-      writes.write(write.range(), durable, () -> write.end(false), operation).toAcknowledge();
-      recordMended();
+      writes
+          .write(write.range(), durable, () -> write.end(false), operation)
+          .runUntilAcknowledgeable();
+      recordRepairedSectors();
       write.done();
-    } catch (ClientLease.OverException e) {
+    } catch (ClientLease.ExpiredException e) {
       write.end(true);
       throw e;
     } catch (InterruptedIOException e) {
@@ -510,7 +513,7 @@ public final class ArrayData {
    * Returns a write to be counted in the bitmap, or an empty result if the write must not start.
    * The caller must hold its range.
    */
-  Optional<CountedWrite> toCount(Legs.Write write) {
+  Optional<CountedWrite> toCount(LegIo.Write write) {
     long offset = write.offset();
     int length = write.bytes().length();
     try {

@@ -31,9 +31,9 @@ public final class ArrayDevice implements BlockDevice {
   private final String name;
   private final ArrayData data;
   private final AlignedRequests requests;
-  private final StartedRequests started;
+  private final AsyncRequests started;
   private final AtomicWriter atomic;
-  private final List<ReadOverlay> cutOff;
+  private final List<ReadOverlay> overlays;
   private final BlockSizes sizes;
   private final boolean readOnly;
 
@@ -50,7 +50,7 @@ public final class ArrayDevice implements BlockDevice {
       ClusterPort cluster,
       ArrayData data,
       AlignedRequests requests,
-      StartedRequests started,
+      AsyncRequests started,
       AtomicWriter atomic,
       List<? extends ReadOverlay> cutOff,
       int alignment) {
@@ -60,7 +60,7 @@ public final class ArrayDevice implements BlockDevice {
     this.name = access.name();
     this.data = data;
     this.atomic = atomic;
-    this.cutOff = List.copyOf(cutOff);
+    this.overlays = List.copyOf(cutOff);
     this.requests = requests;
     this.started = started;
     this.sizes = new BlockSizes(minimum, Math.max(unitBytes, PREFERRED_BYTES), MAX_REQUEST_BYTES);
@@ -105,10 +105,10 @@ public final class ArrayDevice implements BlockDevice {
   @Override
   public void read(long offset, ByteBuffer into) throws IOException {
     checkLength(into.remaining(), MAX_REQUEST_BYTES);
-    checkWhole(offset, into.remaining());
+    checkAligned(offset, into.remaining());
     int start = into.position();
     requests.read(offset, into);
-    for (ReadOverlay one : cutOff) {
+    for (ReadOverlay one : overlays) {
       one.showIn(offset, into.duplicate().flip().position(start));
     }
   }
@@ -117,7 +117,7 @@ public final class ArrayDevice implements BlockDevice {
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     checkWritable();
     checkLength(from.remaining(), MAX_REQUEST_BYTES);
-    checkWhole(offset, from.remaining());
+    checkAligned(offset, from.remaining());
     requests.write(offset, from, options);
   }
 
@@ -125,7 +125,7 @@ public final class ArrayDevice implements BlockDevice {
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
     int length = buffer.remaining();
     return !(readOnly && transfer.isWrite())
-        && cutOff.isEmpty()
+        && overlays.isEmpty()
         && length <= MAX_REQUEST_BYTES
         && ((offset | length) & (sizes.minimum() - 1)) == 0
         && started.start(batch, offset, buffer, transfer);
@@ -134,7 +134,7 @@ public final class ArrayDevice implements BlockDevice {
   @Override
   public void writeAtomically(long offset, ByteBuffer from) throws IOException {
     checkWritable();
-    checkWhole(offset, from.remaining());
+    checkAligned(offset, from.remaining());
     atomic.write(offset, from);
   }
 
@@ -143,7 +143,7 @@ public final class ArrayDevice implements BlockDevice {
       throws IOException {
     checkWritable();
     checkLength(length, MAX_REQUEST_BYTES / 2);
-    checkWhole(offset, length);
+    checkAligned(offset, length);
     return requests.update(offset, length, update, options);
   }
 
@@ -162,20 +162,20 @@ public final class ArrayDevice implements BlockDevice {
   @Override
   public void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     checkWritable();
-    checkWhole(offset, length);
+    checkAligned(offset, length);
     requests.discard(offset, length, options);
   }
 
   @Override
   public void writeZeroes(long offset, long length, Set<WriteOption> options) throws IOException {
     checkWritable();
-    checkWhole(offset, length);
+    checkAligned(offset, length);
     requests.writeZeroes(offset, length, options);
   }
 
   @Override
   public List<Extent> extents(long offset, long length) throws IOException {
-    return cutOff.isEmpty()
+    return overlays.isEmpty()
         ? requests.extents(offset, length)
         : List.of(new Extent(length, false, false)); // A hole may be reported as data.
   }
@@ -190,7 +190,7 @@ public final class ArrayDevice implements BlockDevice {
    * Refuses an unaligned request, because a read-modify-write of a sector would undo another node's
    * write to it.
    */
-  private void checkWhole(long offset, long length) throws DeviceException {
+  private void checkAligned(long offset, long length) throws DeviceException {
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {
       throw new DeviceException(
           IoFailure.INVALID,

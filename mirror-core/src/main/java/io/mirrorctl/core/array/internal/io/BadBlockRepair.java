@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
@@ -28,7 +28,7 @@ public final class BadBlockRepair {
    * The maximum number of failed pieces per member. A failing disk takes seconds for each, and
    * writes to the range wait in the meantime.
    */
-  private static final int MOST_FAILURES = 8;
+  private static final int MAX_FAILURES = 8;
 
   private final MemberChanges members;
   private final IoGate gate;
@@ -51,9 +51,9 @@ public final class BadBlockRepair {
       Member member = leg.member();
       BadBlockLog bad = bad(member, BadBlockLog.of(range));
       BadBlockLog good = bad.isEmpty() ? bad : rewrite(leg, bad, word);
-      if (member.logsLacks()) {
+      if (member.logsMissingData()) {
         member.onDevice(good).ranges().forEach(member.badBlocks()::written);
-        members.recordMended();
+        members.recordRepairedSectors();
       } else {
         members.unlog(Map.of(member, good));
       }
@@ -65,11 +65,11 @@ public final class BadBlockRepair {
     BadBlockLog good = BadBlockLog.EMPTY;
     int failures = 0;
     for (SectorRange range : bad.ranges()) {
-      for (long at = range.start(); at < range.end() && failures < MOST_FAILURES; ) {
+      for (long at = range.start(); at < range.end() && failures < MAX_FAILURES; ) {
         long end =
             Math.min(range.end(), (at / BadBlocks.PIECE_SECTORS + 1) * BadBlocks.PIECE_SECTORS);
         var piece = new SectorRange(at, end);
-        if (isKept(leg, piece, word)) {
+        if (tryRewrite(leg, piece, word)) {
           good = good.with(BadBlockLog.of(piece));
         } else {
           failures++;
@@ -80,7 +80,7 @@ public final class BadBlockRepair {
     return good;
   }
 
-  private boolean isKept(Leg leg, SectorRange piece, String word) throws IOException {
+  private boolean tryRewrite(Leg leg, SectorRange piece, String word) throws IOException {
     ByteBuffer data = ByteBuffer.allocate((int) piece.lengthBytes());
     try {
       read(piece, data, word);
@@ -88,7 +88,7 @@ public final class BadBlockRepair {
       gate.enter();
       try {
         return members.readable(leg.member()).isPresent()
-            && Legs.attempt(leg, _ -> rewrite(leg.member(), piece, data)).isEmpty();
+            && LegIo.attempt(leg, _ -> rewrite(leg.member(), piece, data)).isEmpty();
       } finally {
         gate.exit();
       }
@@ -101,7 +101,7 @@ public final class BadBlockRepair {
   }
 
   private static BadBlockLog bad(Member member, BadBlockLog sectors) {
-    return member.logsLacks() ? member.lackedAmong(sectors) : member.badAmong(sectors);
+    return member.logsMissingData() ? member.loggedAmong(sectors) : member.badAmong(sectors);
   }
 
   /**
@@ -135,6 +135,6 @@ public final class BadBlockRepair {
   private static void rewrite(Member member, SectorRange piece, ByteBuffer data)
       throws IOException {
     member.overwrite(piece.startBytes(), data.duplicate(), WriteOption.ONLY_DURABLE);
-    ReadRepair.checkKept(member, piece, data);
+    ReadRepair.verifyWritten(member, piece, data);
   }
 }

@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.io;
 
 import io.mirrorctl.core.array.ArrayEvent;
-import io.mirrorctl.core.bitmap.FirstWrite;
+import io.mirrorctl.core.bitmap.BitmapWaiter;
 import io.mirrorctl.core.bitmap.WriteIntentBitmap;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.SectorRange;
@@ -67,7 +67,7 @@ public final class CountedWrite {
    * Registers the write while the bits of its range are not yet durable; see {@link
    * WriteIntentBitmap#startFirstWrite}.
    */
-  boolean startFirst(Batch batch, FirstWrite hearer) {
+  boolean startFirst(Batch batch, BitmapWaiter hearer) {
     return bits.startFirstWrite(range, batch, hearer);
   }
 

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.io;
 
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.block.SectorRange;
 import java.io.IOException;
 import java.nio.ByteBuffer;
@@ -15,7 +15,7 @@ import java.nio.ByteBuffer;
  */
 public interface DataVerifier {
   /** Announces a write, and returns the action to run after it has succeeded on the members. */
-  Runnable writing(Legs.Write write);
+  Runnable writing(LegIo.Write write);
 
   /** Announces that a range is zeroed, and returns the action to run after that has succeeded. */
   Runnable zeroing(SectorRange range);

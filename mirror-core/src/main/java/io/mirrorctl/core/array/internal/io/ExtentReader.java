@@ -7,5 +7,5 @@ import java.util.List;
 /** Reports which parts of an array are holes. */
 public interface ExtentReader {
   /** Returns the extents at the start of a part, at least one. */
-  List<BlockDevice.Extent> of(ReaderChoice.Part part) throws IOException;
+  List<BlockDevice.Extent> of(ReadMemberSelector.Part part) throws IOException;
 }

@@ -4,7 +4,7 @@ import static com.google.common.collect.ImmutableList.toImmutableList;
 
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.PartialWrite.BadSectors;
 import io.mirrorctl.core.array.internal.membership.IoGate;
@@ -30,7 +30,7 @@ import java.util.Set;
  */
 public final class MemberWrite {
   /** The members to which the write goes, and the gates that must admit it. */
-  public record Way(MemberChanges members, IoGate gate, SuspendList suspended, Env env) {}
+  public record Context(MemberChanges members, IoGate gate, SuspendList suspended, Env env) {}
 
   /** The durability that an operation guarantees. */
   public enum Durable {
@@ -77,7 +77,7 @@ public final class MemberWrite {
   private final SectorRange range;
   private final Durable durable;
   private final Runnable failed;
-  private final Legs.LegOperation operation;
+  private final LegIo.LegOperation operation;
 
   /** The members that have completed the operation. */
   private final Set<Member> done = new HashSet<>(4);
@@ -97,11 +97,11 @@ public final class MemberWrite {
    */
   MemberWrite(
       MemberWrites writes,
-      Way way,
+      Context way,
       SectorRange range,
       Durable durable,
       Runnable failed,
-      Legs.LegOperation operation) {
+      LegIo.LegOperation operation) {
     this.writes = writes;
     this.members = way.members;
     this.gate = way.gate;
@@ -117,15 +117,15 @@ public final class MemberWrite {
    * Runs the operation. Returns when every receiving member has completed it and the loss of any
    * failed member has been recorded, so that it may be acknowledged.
    */
-  public void toAcknowledge() throws IOException {
+  public void runUntilAcknowledgeable() throws IOException {
     settle(attempt());
   }
 
   /**
-   * Runs the operation like {@link #toAcknowledge}, but does not wait until the loss of failed
-   * members has been recorded.
+   * Runs the operation like {@link #runUntilAcknowledgeable}, but does not wait until the loss of
+   * failed members has been recorded.
    */
-  void toReceivers() throws IOException {
+  void runOnReceivers() throws IOException {
     Outcome outcome = Outcome.FAILED;
     while (outcome == Outcome.FAILED) {
       outcome = attempt();
@@ -148,19 +148,19 @@ public final class MemberWrite {
       members.unlog(overwritten);
       if (!members.current().lost(BadBlockLog.of(range), null).isEmpty()) {
         failed.run();
-        throw isLogged();
+        throw badBlocksError();
       }
     }
   }
 
-  private DeviceException isLogged() {
+  private DeviceException badBlocksError() {
     return new DeviceException(
         IoFailure.MEDIUM,
         "some of sectors %s are in the bad-block logs of all in-sync members".formatted(range));
   }
 
   /**
-   * Runs the operation like {@link #toAcknowledge}, but starts it with the next {@link
+   * Runs the operation like {@link #runUntilAcknowledgeable}, but starts it with the next {@link
    * Batch#submit}, provided that it need not wait for anything. The caller must not block before it
    * submits the batch.
    *
@@ -179,7 +179,7 @@ public final class MemberWrite {
     try {
       if (isPlain()) {
         List<Leg> targets = members.current().receiving();
-        Legs.start(targets, operation, batch, env, failures -> ended(targets, failures, then));
+        LegIo.start(targets, operation, batch, env, failures -> ended(targets, failures, then));
         started = true;
       }
     } finally {
@@ -195,11 +195,11 @@ public final class MemberWrite {
    * further work.
    */
   private boolean isPlain() {
-    return !members.isUnsettled() && !isAnyBad() && !members.current().isAnyMended();
+    return !members.isUnsettled() && !isAnyBad() && !members.current().hasRepairedSectors();
   }
 
   /** Handles the completion of a started operation, which is still inside the gate. */
-  private void ended(List<Leg> targets, List<Legs.Failure> failures, Acknowledgement then) {
+  private void ended(List<Leg> targets, List<LegIo.Failure> failures, Acknowledgement then) {
     if (failures.isEmpty() && isPlain()) {
       exit();
       then.done();
@@ -222,7 +222,7 @@ public final class MemberWrite {
   /** Sends the operation to the receiving members that have not completed it. */
   private Outcome attempt() throws IOException {
     List<Leg> targets;
-    List<Legs.Failure> failures;
+    List<LegIo.Failure> failures;
     boolean tried = false;
     enter();
     try {
@@ -230,7 +230,7 @@ public final class MemberWrite {
       if (targets.isEmpty()) {
         return withoutFailure();
       }
-      failures = Legs.run(targets, operation, env.io());
+      failures = LegIo.run(targets, operation, env.io());
       tried = true;
     } finally {
       if (!tried) {
@@ -241,7 +241,7 @@ public final class MemberWrite {
   }
 
   /** Evaluates the result of an attempt, and leaves the gate. */
-  private Outcome judge(List<Leg> targets, List<Legs.Failure> failures) throws IOException {
+  private Outcome judge(List<Leg> targets, List<LegIo.Failure> failures) throws IOException {
     boolean nowhere = false;
     Outcome withoutFailure;
     try {
@@ -256,7 +256,7 @@ public final class MemberWrite {
       if (!failures.isEmpty() || isAnyBad()) {
         noteOverwritten(targets);
         boolean isLoss =
-            !failures.isEmpty() && failures.stream().allMatch(Legs.Failure::isLossOnly);
+            !failures.isEmpty() && failures.stream().allMatch(LegIo.Failure::isCacheLoss);
         nowhere = !isDone(failures) && !isLoss;
         if (nowhere) {
           failed.run();
@@ -266,7 +266,7 @@ public final class MemberWrite {
       exit();
     }
     if (failures.isEmpty() && nowhere) {
-      throw isLogged();
+      throw badBlocksError();
     }
     if (failures.isEmpty()) {
       return withoutFailure;
@@ -276,8 +276,8 @@ public final class MemberWrite {
       members.allFailed();
       throw failures.getFirst().cause();
     }
-    for (Legs.Failure failure : failures) {
-      if (!writes.lose(failure) && !failure.isLossOnly()) {
+    for (LegIo.Failure failure : failures) {
+      if (!writes.lose(failure) && !failure.isCacheLoss()) {
         writes.doubt(failure, durable);
       }
     }
@@ -320,7 +320,7 @@ public final class MemberWrite {
    *
    * @param failures the failures, which may include members that completed a part
    */
-  private boolean isDone(List<Legs.Failure> failures) {
+  private boolean isDone(List<LegIo.Failure> failures) {
     BadBlockLog missing = BadBlockLog.of(range);
     boolean somewhere = false;
     for (Leg leg : members.current().inSync()) {

@@ -4,7 +4,7 @@ import com.google.errorprone.annotations.CanIgnoreReturnValue;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.internal.io.MemberWrite.Durable;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.Member.FailedFlush;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
@@ -25,11 +25,11 @@ import java.util.function.Consumer;
  */
 public final class MemberWrites {
   /** The range of an operation that no resync window can block. */
-  private static final SectorRange NOWHERE = new SectorRange(0, 0);
+  private static final SectorRange EMPTY_RANGE = new SectorRange(0, 0);
 
   private static final long OUT_OF_SPACE_MILLIS = 10_000;
 
-  private final MemberWrite.Way way;
+  private final MemberWrite.Context way;
   private final MemberChanges members;
   private final Consumer<ArrayEvent> events;
   private volatile Runnable afterLoss = () -> {};
@@ -43,7 +43,7 @@ public final class MemberWrites {
   private volatile String lastLoss = "";
 
   /** The number of losses that a flush has reported. */
-  private volatile long told;
+  private volatile long reportedLosses;
 
   /**
    * How often the storage has lost writes. The next field holds the count at the start of the last
@@ -58,7 +58,7 @@ public final class MemberWrites {
   /** When all in-sync members last refused a write for lack of space. */
   private volatile OptionalLong outOfSpaceAt = OptionalLong.empty();
 
-  public MemberWrites(MemberWrite.Way way, Consumer<ArrayEvent> events) {
+  public MemberWrites(MemberWrite.Context way, Consumer<ArrayEvent> events) {
     this.way = way;
     this.members = way.members();
     this.events = events;
@@ -79,9 +79,9 @@ public final class MemberWrites {
    */
   void flush() throws IOException {
     long restarted = restarts.get();
-    long known = told;
+    long known = reportedLosses;
     try {
-      write(NOWHERE, Durable.EVERYTHING, () -> {}, new Legs.Flush()).toAcknowledge();
+      write(EMPTY_RANGE, Durable.EVERYTHING, () -> {}, new LegIo.Flush()).runUntilAcknowledgeable();
     } catch (InterruptedIOException e) {
       throw e;
     } catch (IOException e) {
@@ -89,12 +89,12 @@ public final class MemberWrites {
         throw e; // For example, the node is halting. A later flush reports any losses.
       }
       long now = losses.get();
-      told = now;
+      reportedLosses = now;
       throw now > known ? asLoss(e) : e;
     }
     long now = losses.get();
     if (now > known) {
-      told = now;
+      reportedLosses = now;
       throw new DeviceException(
           IoFailure.OTHER, lastLoss + ": writes since the previous flush may be lost");
     }
@@ -136,14 +136,14 @@ public final class MemberWrites {
     return outOfSpaceAt.stream().anyMatch(time -> way.env().millis() - time < OUT_OF_SPACE_MILLIS);
   }
 
-  private void toTell(String loss) {
+  private void recordLoss(String loss) {
     lastLoss = loss;
     losses.incrementAndGet();
   }
 
   /** Flushes every receiving member on behalf of the array itself. */
   public void flushReceivers() throws IOException {
-    toReceivers(Durable.EVERYTHING, new Legs.Flush());
+    toReceivers(Durable.EVERYTHING, new LegIo.Flush());
   }
 
   /**
@@ -160,7 +160,7 @@ public final class MemberWrites {
    * may therefore not become durable. A durable write may also have failed for a reason that
    * concerns only that write, and its caller then receives the error.
    */
-  public void doubt(Legs.Failure failure, Durable asked) {
+  public void doubt(LegIo.Failure failure, Durable asked) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {
       outOfSpaceAt = OptionalLong.of(way.env().millis());
     }
@@ -177,7 +177,7 @@ public final class MemberWrites {
     if (durable == Durable.ITSELF) {
       return;
     }
-    toTell(
+    recordLoss(
         "%s: a flush failed (%s)".formatted(failure.leg().member(), failure.cause().getMessage()));
   }
 
@@ -189,17 +189,17 @@ public final class MemberWrites {
    *     was waiting for the operation to end
    */
   public MemberWrite write(
-      SectorRange range, Durable durable, Runnable failed, Legs.LegOperation operation) {
+      SectorRange range, Durable durable, Runnable failed, LegIo.LegOperation operation) {
     return new MemberWrite(this, way, range, durable, failed, operation);
   }
 
   /** Sends an internal operation of the array to every receiving member. */
-  public void toReceivers(Legs.LegOperation operation) throws IOException {
+  public void toReceivers(LegIo.LegOperation operation) throws IOException {
     toReceivers(Durable.NOTHING, operation);
   }
 
-  private void toReceivers(Durable durable, Legs.LegOperation operation) throws IOException {
-    write(NOWHERE, durable, () -> {}, operation).toReceivers();
+  private void toReceivers(Durable durable, LegIo.LegOperation operation) throws IOException {
+    write(EMPTY_RANGE, durable, () -> {}, operation).runOnReceivers();
   }
 
   /**
@@ -209,21 +209,21 @@ public final class MemberWrites {
    * @return false if the member is the last in-sync member, which remains in use
    */
   @CanIgnoreReturnValue
-  public boolean lose(Legs.Failure failure) {
+  public boolean lose(LegIo.Failure failure) {
     Member member = failure.leg().member();
-    boolean restarted = failure.isLossOnly();
+    boolean restarted = failure.isCacheLoss();
     if (restarted) {
       events.accept(new ArrayEvent.UnflushedWritesLost(member.disk()));
     }
     boolean hadAlone = restarted && members.current().isOnlyHolder(failure.leg());
     boolean condemned = members.condemn(failure);
     if (hadAlone && condemned) {
-      toTell(
+      recordLoss(
           "the storage of %s was restarted, and it held the only copy of sectors where other members have bad blocks"
               .formatted(member));
     }
     if (restarted && !condemned) {
-      toTell("the storage of the last in-sync member was restarted");
+      recordLoss("the storage of the last in-sync member was restarted");
       afterLoss.run();
       member.device().acknowledgeLoss();
     }

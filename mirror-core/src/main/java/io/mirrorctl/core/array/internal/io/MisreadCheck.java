@@ -15,6 +15,10 @@ public interface MisreadCheck {
 
   /** Does what {@link DataVerifier#verify} does, and reports the sources of wrong data. */
   void verify(
-      long offset, ByteBuffer data, boolean rangeHeld, List<ReaderChoice.Part> sources, long stamp)
+      long offset,
+      ByteBuffer data,
+      boolean rangeHeld,
+      List<ReadMemberSelector.Part> sources,
+      long stamp)
       throws IOException;
 }

@@ -118,7 +118,7 @@ public final class RangeLock {
   Optional<Hold> tryAcquire(SectorRange range) {
     lock.lock();
     try {
-      if (!isFreeHeld(range)) {
+      if (!isFreeLocked(range)) {
         return Optional.empty();
       }
       Hold mine = new Hold(range, NONE);
@@ -200,14 +200,14 @@ public final class RangeLock {
     }
     lock.lock();
     try {
-      return isFreeHeld(range);
+      return isFreeLocked(range);
     } finally {
       lock.unlock();
     }
   }
 
   /** Returns whether the range is free. The caller must hold the lock. */
-  private boolean isFreeHeld(SectorRange range) {
+  private boolean isFreeLocked(SectorRange range) {
     for (Hold hold : queue) {
       if (hold.overlaps(range)) {
         return false;

@@ -6,7 +6,7 @@ import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.LargestSector;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
@@ -82,7 +82,7 @@ public final class ReadRepair {
    * @param rangeHeld whether the caller already holds the range; on a clustered array nothing is
    *     repaired in that case, because another node may be copying there
    */
-  void read(Legs.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
+  void read(LegIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
     if (rangeHeld) {
       readHeld(failure, offset, into, failure.leg().member(), !cluster.isShared());
@@ -111,7 +111,7 @@ public final class ReadRepair {
    * Fills the buffer from a member that can be read, for a caller that holds the range and a window
    * in which no other node copies or writes.
    */
-  public void readInWindow(Legs.Failure failure, long offset, ByteBuffer into) throws IOException {
+  public void readInWindow(LegIo.Failure failure, long offset, ByteBuffer into) throws IOException {
     readHeld(failure, offset, into, failure.leg().member(), true);
   }
 
@@ -123,20 +123,20 @@ public final class ReadRepair {
    * @param first the failure of the member from which the piece was first requested, if any
    * @return the sectors that no member can read
    */
-  public BadBlockLog salvage(Optional<Legs.Failure> first, long offset, ByteBuffer into)
+  public BadBlockLog salvage(Optional<LegIo.Failure> first, long offset, ByteBuffer into)
       throws IOException {
     var errors = new Errors();
     if (first.isPresent()) {
       count(first.get(), errors);
     }
     Member asked = first.map(failure -> failure.leg().member()).orElse(null);
-    if (isRead(offset, into.duplicate(), errors, asked)) {
+    if (tryRead(offset, into.duplicate(), errors, asked)) {
       return BadBlockLog.EMPTY;
     }
     BadBlockLog lost = BadBlockLog.EMPTY;
     int step = unit.bytes();
     for (int at = 0; at < into.remaining(); at += step) {
-      if (!isRead(offset + at, into.slice(into.position() + at, step), errors, asked)) {
+      if (!tryRead(offset + at, into.slice(into.position() + at, step), errors, asked)) {
         lost = lost.with(BadBlockLog.of(SectorRange.coveringBytes(offset + at, step)));
       }
     }
@@ -162,14 +162,14 @@ public final class ReadRepair {
         || current.get().verifyReplacement(offset, data, unreadable);
   }
 
-  private boolean isRead(long offset, ByteBuffer into, Errors errors, Member asked)
+  private boolean tryRead(long offset, ByteBuffer into, Errors errors, Member asked)
       throws IOException {
     try {
       readPiece(offset, into, errors, asked, true);
       return true;
-    } catch (NobodyReads e) {
-      if (errors.others || (e.last != null && !answers(e.last.leg().member()))) {
-        throw told(e);
+    } catch (UnreadableException e) {
+      if (errors.others || (e.last != null && !isResponsive(e.last.leg().member()))) {
+        throw toCallerError(e);
       }
       return false;
     }
@@ -179,7 +179,7 @@ public final class ReadRepair {
    * Returns whether the disk can be read at another location. If not, an error may be unrelated to
    * the sectors that were requested.
    */
-  private boolean answers(Member member) throws IOException {
+  private boolean isResponsive(Member member) throws IOException {
     ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
     gate.enter();
     try {
@@ -195,16 +195,16 @@ public final class ReadRepair {
   }
 
   private void readHeld(
-      Legs.Failure first, long offset, ByteBuffer into, Member asked, boolean mends)
+      LegIo.Failure first, long offset, ByteBuffer into, Member asked, boolean mends)
       throws IOException {
     var errors = new Errors();
     count(first, errors);
     readPieces(offset, into, errors, asked, mends);
   }
 
-  private void count(Legs.Failure failure, Errors errors) throws IOException {
+  private void count(LegIo.Failure failure, Errors errors) throws IOException {
     errors.add(failure);
-    if (!failure.isOfMedium()) {
+    if (!failure.isMediumError()) {
       writes.lose(failure);
       members.awaitSettled();
     }
@@ -217,22 +217,22 @@ public final class ReadRepair {
     /** Whether an error occurred that was not a medium error. */
     private boolean others;
 
-    void add(Legs.Failure failure) {
+    void add(LegIo.Failure failure) {
       others |= DeviceException.kindOf(failure.cause()) != IoFailure.MEDIUM;
-      if (failure.isOfMedium() && counted.add(failure.leg().member())) {
+      if (failure.isMediumError() && counted.add(failure.leg().member())) {
         failure.leg().member().readErrors().incrementAndGet();
       }
     }
   }
 
   /** Signals that no member is left from which the data could be read. */
-  private static final class NobodyReads extends IOException {
+  private static final class UnreadableException extends IOException {
     private static final long serialVersionUID = 1L;
 
     private final transient SectorRange range;
-    private final transient Legs.@Nullable Failure last;
+    private final transient LegIo.@Nullable Failure last;
 
-    NobodyReads(SectorRange range, Legs.@Nullable Failure last) {
+    UnreadableException(SectorRange range, LegIo.@Nullable Failure last) {
       this.range = range;
       this.last = last;
     }
@@ -262,8 +262,8 @@ public final class ReadRepair {
           (int) Math.min(BadBlocks.PIECE_BYTES - at % BadBlocks.PIECE_BYTES, end - into.position());
       try {
         readPiece(at, into.slice(into.position(), piece), errors, asked, mends);
-      } catch (NobodyReads e) {
-        throw told(e);
+      } catch (UnreadableException e) {
+        throw toCallerError(e);
       }
       into.position(into.position() + piece);
     }
@@ -272,25 +272,25 @@ public final class ReadRepair {
   private void readPiece(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
       throws IOException {
     Set<Member> unreadable = new LinkedHashSet<>();
-    Legs.Failure failure = readOther(offset, into.duplicate(), unreadable, asked, null);
+    LegIo.Failure failure = readOther(offset, into.duplicate(), unreadable, asked, null);
     while (failure != null) {
       Member bad = failure.leg().member();
       unreadable.add(bad);
       count(failure, errors);
-      if (failure.isLossOnly()) {
+      if (failure.isCacheLoss()) {
         unreadable.remove(bad);
       }
       failure = readOther(offset, into.duplicate(), unreadable, asked, failure);
     }
     if (mends && !options.readOnly() && isVerified(offset, into, unreadable)) {
-      mendAll(unreadable, offset, into.duplicate());
+      repairAll(unreadable, offset, into.duplicate());
     }
     members.awaitSettled();
   }
 
   /** Reads from another member. Returns the next failure, or null once the buffer is filled. */
-  private Legs.Failure readOther(
-      long offset, ByteBuffer into, Set<Member> failed, Member asked, Legs.Failure last)
+  private LegIo.Failure readOther(
+      long offset, ByteBuffer into, Set<Member> failed, Member asked, LegIo.Failure last)
       throws IOException {
     gate.enter();
     try {
@@ -311,9 +311,9 @@ public final class ReadRepair {
               .or(() -> policy.choose(set, unit, false, good))
               .or(() -> policy.choose(set, unit, false, readable));
       if (other.isEmpty()) {
-        throw new NobodyReads(SectorRange.coveringBytes(offset, into.remaining()), last);
+        throw new UnreadableException(SectorRange.coveringBytes(offset, into.remaining()), last);
       }
-      return Legs.attempt(other.get(), leg -> leg.member().read(offset, into.duplicate()))
+      return LegIo.attempt(other.get(), leg -> leg.member().read(offset, into.duplicate()))
           .orElse(null);
     } finally {
       gate.exit();
@@ -321,23 +321,23 @@ public final class ReadRepair {
   }
 
   /** Returns the error to report to the caller of the read. */
-  private IOException told(NobodyReads e) {
-    Legs.Failure last = e.last;
+  private IOException toCallerError(UnreadableException e) {
+    LegIo.Failure last = e.last;
     if (last == null) {
       return new DeviceException(
           IoFailure.MEDIUM, "sectors " + e.range + " cannot be read from any in-sync member");
     }
     events.accept(
         new ArrayEvent.ReadFailed(last.leg().member().disk(), e.range, last.cause().getMessage()));
-    return last.isOfMedium()
+    return last.isMediumError()
         ? new DeviceException(IoFailure.MEDIUM, last.cause().getMessage(), last.cause())
         : last.cause();
   }
 
-  private void mendAll(Set<Member> failed, long offset, ByteBuffer good) throws IOException {
+  private void repairAll(Set<Member> failed, long offset, ByteBuffer good) throws IOException {
     for (Member member : failed) {
       gate.enter();
-      Legs.Failure failure;
+      LegIo.Failure failure;
       try {
         failure = members.readable(member).map(leg -> mend(leg, offset, good)).orElse(null);
       } finally {
@@ -351,23 +351,24 @@ public final class ReadRepair {
     }
   }
 
-  private Legs.Failure mend(Leg leg, long offset, ByteBuffer good) {
+  private LegIo.Failure mend(Leg leg, long offset, ByteBuffer good) {
     Member member = leg.member();
     SectorRange range = SectorRange.coveringBytes(offset, good.remaining());
     int count = member.readErrors().get();
     if (count > options.maxReadErrors()) {
-      return new Legs.Failure(
+      return new LegIo.Failure(
           leg,
           new DeviceException(
               IoFailure.MEDIUM,
               "%s: more than %d read errors, the last at sectors %s"
                   .formatted(member, options.maxReadErrors(), range)));
     }
-    return Legs.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count)).orElse(null);
+    return LegIo.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count)).orElse(null);
   }
 
   /** Reads back data that was written, and throws if it differs. */
-  static void checkKept(Member member, SectorRange range, ByteBuffer written) throws IOException {
+  static void verifyWritten(Member member, SectorRange range, ByteBuffer written)
+      throws IOException {
     ByteBuffer again = ByteBuffer.allocate(written.remaining());
     try {
       member.read(range.startBytes(), again);
@@ -397,6 +398,6 @@ public final class ReadRepair {
   public static void overwrite(Member member, SectorRange range, ByteBuffer good)
       throws IOException {
     member.write(range.startBytes(), good.duplicate(), WriteOption.ONLY_DURABLE);
-    checkKept(member, range, good);
+    verifyWritten(member, range, good);
   }
 }

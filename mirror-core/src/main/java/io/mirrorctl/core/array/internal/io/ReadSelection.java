@@ -32,7 +32,7 @@ public enum ReadSelection {
     }
 
     @Override
-    boolean asksWhatIsSettled() {
+    boolean dependsOnSettled() {
       return false;
     }
   };
@@ -65,7 +65,7 @@ public enum ReadSelection {
    * Returns whether the choice depends on whether the members hold the same data. If not, the
    * caller need not determine that.
    */
-  boolean asksWhatIsSettled() {
+  boolean dependsOnSettled() {
     return true;
   }
 

@@ -6,7 +6,7 @@ import io.mirrorctl.core.array.LateEffects;
 import io.mirrorctl.core.array.internal.assembly.Assembly;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.array.internal.metadata.SlotStorage;
@@ -67,7 +67,7 @@ public final class ArrayStart {
     boolean saysWritten = assembly.plan().freshest().resyncOffset() == 0;
     superblocks.resyncOffset(0);
     if (assembly.isAnyOlder()) {
-      recordFilling();
+      recordRebuildingMembers();
     }
     if (options
         .force()) { // Erase other content only now, because it shows which disks must be rebuilt.
@@ -104,15 +104,15 @@ public final class ArrayStart {
    * until something is written to them. An absent member may record a different state with the
    * current event count.
    */
-  private void recordFilling() throws IOException {
+  private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
     // An internal bitmap is valid only if it has the event count of the superblocks, and it is
     // written later.
     boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
     MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
-    List<Legs.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
+    List<LegIo.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
     failures.addAll(superblocks.write(set, told, false));
-    for (Legs.Failure failure : failures) {
+    for (LegIo.Failure failure : failures) {
       if (!members.condemn(failure)) {
         throw failure.cause();
       }

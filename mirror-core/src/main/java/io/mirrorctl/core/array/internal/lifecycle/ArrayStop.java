@@ -8,7 +8,7 @@ import io.mirrorctl.core.array.internal.atomic.RedoReservation;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
 import io.mirrorctl.core.array.internal.io.ArrayData;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.DiskFit;
+import io.mirrorctl.core.array.internal.member.DiskCompatibility;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.ArrayAccess;
@@ -142,13 +142,13 @@ public final class ArrayStop {
   public void checkLogicalBlockSize(int bytes) throws IOException {
     access.checkWritable();
     for (Leg leg : members.current().notFaulty()) {
-      DiskFit.checkLogicalBlockSize(leg.member().device(), bytes);
+      DiskCompatibility.checkLogicalBlockSize(leg.member().device(), bytes);
     }
   }
 
   private BitmapChange planBitmap(NextBitmap next) throws IOException {
     access.checkWritable();
-    checksums.checkNone();
+    checksums.checkDisabled();
     MemberSet set = members.current();
     if (bitmap.neededChunks() > 0 || !set.recovering().isEmpty()) {
       throw ArrayException.failed(
@@ -165,7 +165,7 @@ public final class ArrayStop {
   void run() throws IOException {
     members.vacant().end();
     data.refuseWrites();
-    redo.tidy();
+    redo.zeroIfLastUser();
     checksums.work().stop();
     checksums.damage().close();
     writes.flushReceivers();

@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
 final class BitmapDaemon implements AutoCloseable {
   private static final System.Logger LOG = System.getLogger(BitmapDaemon.class.getName());
 
-  private final Runnable look;
+  private final Runnable diskCheck;
   private final WriteIntentBitmap bitmap;
   private final IoTask checksums;
   private final Env env;
@@ -26,7 +26,7 @@ final class BitmapDaemon implements AutoCloseable {
   private boolean closed;
 
   BitmapDaemon(Runnable look, WriteIntentBitmap bitmap, IoTask checksums, Env env) {
-    this.look = look;
+    this.diskCheck = look;
     this.bitmap = bitmap;
     this.checksums = checksums;
     this.env = env;
@@ -43,7 +43,7 @@ final class BitmapDaemon implements AutoCloseable {
     }
     try {
       if (!closed) {
-        look.run();
+        diskCheck.run();
         bitmap.sweep();
         storeChecksums();
       }

@@ -296,7 +296,9 @@ public final class AutomaticReAdd {
   }
 
   private static boolean isIdleAndConnected(MemberDevice device) {
-    return device.isConnected() && device.stillOut().isEmpty() && device.trouble().isEmpty();
+    return device.isConnected()
+        && device.pendingWritesError().isEmpty()
+        && device.trouble().isEmpty();
   }
 
   /**
@@ -310,7 +312,7 @@ public final class AutomaticReAdd {
   private boolean hasSource() {
     return members.readable().stream()
         .map(leg -> leg.member().device())
-        .anyMatch(device -> device.isConnected() && !device.isGivenUp());
+        .anyMatch(device -> device.isConnected() && !device.isAbandoned());
   }
 
   private boolean isAllowed(DiskHistory history) {

@@ -5,11 +5,11 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
-import io.mirrorctl.core.array.internal.assembly.Traces;
+import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.member.Candidate;
-import io.mirrorctl.core.array.internal.member.DiskFit;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskCompatibility;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.LargestSector;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
@@ -29,17 +29,17 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.BadBlockPlaces;
+import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapHeader;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
 import io.mirrorctl.core.format.content.ForeignData;
-import io.mirrorctl.core.format.content.LaterOwner;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -63,7 +63,7 @@ public final class DiskPreparation {
   private final WriteIntentBitmap bitmap;
   private final SlotStorage storage;
   private final MetadataAreas areas;
-  private final DiskWatch watch;
+  private final DiskWatchdog watch;
   private final ExpectedDisks expected;
   private final ClusterPort cluster;
   private final Env env;
@@ -80,7 +80,7 @@ public final class DiskPreparation {
       WriteIntentBitmap bitmap,
       SlotStorage storage,
       MetadataAreas areas,
-      DiskWatch watch,
+      DiskWatchdog watch,
       ExpectedDisks expected,
       ClusterPort cluster,
       Env env,
@@ -129,7 +129,8 @@ public final class DiskPreparation {
    * it was adding the disk.
    */
   private boolean isAnnouncement(BlockDevice device) throws IOException {
-    return MemberMetadata.read(device).superblock() instanceof SuperblockRead.Valid(Superblock s)
+    return MemberMetadata.read(device).superblock()
+            instanceof SuperblockReadResult.Valid(Superblock s)
         && Superblocks.isAnnouncement(s)
         && s.setUuid().equals(uuid);
   }
@@ -146,13 +147,13 @@ public final class DiskPreparation {
     Superblock like = set.superblock();
     long room = checkRoom(device, like.dataOffset());
     if (force) { // Linux would use an older superblock at the end of the disk, which the array's
-                 // data might never overwrite.
-      LaterOwner.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
+      // data might never overwrite.
+      DiskReuseDetector.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
     boolean logged =
         kind != BitmapKind.CLUSTERED
-            || (BadBlockPlaces.areOn(like)
-                && !BadBlockPlaces.isTemporary(like, bitmap.header().slots()));
+            || (BadBlockLogLayout.hasClusteredLog(like)
+                && !BadBlockLogLayout.isTemporary(like, bitmap.header().slots()));
     Superblock own =
         like.toBuilder()
             .without(Feature.BAD_BLOCKS)
@@ -181,7 +182,7 @@ public final class DiskPreparation {
           WriteOption.NONE);
     }
     device.flush();
-    return IncomingDisk.hidden(member);
+    return IncomingDisk.unannounced(member);
   }
 
   /** Rejects a disk that is too small or whose sectors are too large. */
@@ -205,12 +206,12 @@ public final class DiskPreparation {
                   + " data beyond the new size is lost, and then run mirrorctl grow %s --size %dM"
                   + " --force")
               .formatted(
-                  DiskFit.tooSmall(device, size, dataOffset, room),
+                  DiskCompatibility.tooSmall(device, size, dataOffset, room),
                   name,
                   (checksums.largestArray(room) * SectorRange.SECTOR_BYTES) >> 20));
     }
     int unitBytes = unit.bytes();
-    return DiskFit.checkRoom(
+    return DiskCompatibility.checkCapacity(
         device, dataOffset, size, alone ? Math.max(sector, unitBytes) : unitBytes);
   }
 
@@ -280,7 +281,7 @@ public final class DiskPreparation {
    *     array
    * @param byBitmap whether the bitmap covers the writes that the disk has missed
    */
-  Member returning(Candidate candidate, Member attached, boolean byBitmap) throws IOException {
+  Member returning(CandidateDisk candidate, Member attached, boolean byBitmap) throws IOException {
     checkRoom(candidate.device(), candidate.superblock().dataOffset());
     Member found = Member.of(candidate, watch);
     expected.add(found);
@@ -298,9 +299,9 @@ public final class DiskPreparation {
     }
     if (!cluster
         .isShared()) { // In a shared array, each node writes its own slot when the change is
-                       // applied.
+      // applied.
       if (!byBitmap) {
-        lacksAll(candidate);
+        markForFullRebuild(candidate);
       }
       writeSlots(found);
       found.device().flush();
@@ -338,7 +339,8 @@ public final class DiskPreparation {
    *
    * @param traces the traces that the disk had when it returned
    */
-  public boolean isKnownToBitmap(Candidate candidate, Traces traces) throws IOException {
+  public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
+      throws IOException {
     Superblock left = candidate.superblock();
     boolean wasInSync =
         left.isActive()
@@ -351,7 +353,7 @@ public final class DiskPreparation {
   }
 
   /** Returns the sector at which the interrupted full rebuild of a returning disk can resume. */
-  long resumeOffset(Candidate candidate, Traces traces) throws IOException {
+  long resumeOffset(CandidateDisk candidate, RollbackDetection traces) throws IOException {
     long checkpoint = checkpoint(candidate.superblock());
     return checkpoint > 0 && areMissedWritesKnown(candidate, traces) ? checkpoint : 0;
   }
@@ -365,18 +367,19 @@ public final class DiskPreparation {
         : 0;
   }
 
-  private boolean areMissedWritesKnown(Candidate candidate, Traces traces) throws IOException {
-    List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
+  private boolean areMissedWritesKnown(CandidateDisk candidate, RollbackDetection traces)
+      throws IOException {
+    List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
     boolean own =
         !headers.isEmpty()
-            && headers.getFirst() instanceof BitmapHeaderRead.Valid valid
+            && headers.getFirst() instanceof BitmapHeaderReadResult.Valid valid
             && valid.header().geometry().equals(bitmap.geometry());
     return kind != BitmapKind.NONE
         && own
         && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
         && traces.isCoveredNow( // The disk may be an older snapshot of the one that dropped out.
-            candidate, Candidate.read(members.current().inSync().getFirst().member().device()));
+            candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
   /** Returns the highest event count at which any node has cleared a bit. */
@@ -390,7 +393,7 @@ public final class DiskPreparation {
    * slots are written, because afterwards the slots no longer reveal that the disk is an older
    * snapshot, which matters if the re-add does not complete.
    */
-  static void lacksAll(Candidate candidate) throws IOException {
+  static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own = candidate.superblock().toBuilder().without(Feature.RECOVERY_BITMAP);
     Superblocks.store(
         candidate.device(), own.with(Feature.RECOVERY_OFFSET).recoveryOffset(0).build());
@@ -400,11 +403,11 @@ public final class DiskPreparation {
    * Merges the disk's bits into the bitmap, so that the writes that were in flight when it dropped
    * out are also copied.
    */
-  private void adoptBits(Candidate candidate) throws IOException {
-    List<BitmapHeaderRead> headers = candidate.metadata().bitmapHeaders();
+  private void adoptBits(CandidateDisk candidate) throws IOException {
+    List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
     try {
       for (int slot = 0; slot < headers.size(); slot++) {
-        if (headers.get(slot) instanceof BitmapHeaderRead.Valid) {
+        if (headers.get(slot) instanceof BitmapHeaderReadResult.Valid) {
           SlotStorage.loadSlot(candidate, slot, bitmap, true);
         }
       }

@@ -5,9 +5,9 @@ import static java.util.stream.Collectors.toSet;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.assembly.Halves;
-import io.mirrorctl.core.array.internal.assembly.Traces;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.assembly.RollbackDetection;
+import io.mirrorctl.core.array.internal.assembly.SplitBrainDetection;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
@@ -45,11 +45,11 @@ public final class DiskReturn {
    * @param attached the faulty member that corresponds to the disk, or null if the disk has been
    *     removed from the array
    */
-  public MemberChanges.Step step(Candidate candidate, Member attached, ReturnGuard guard)
+  public MemberChanges.Step step(CandidateDisk candidate, Member attached, ReAddGuard guard)
       throws IOException {
     int role = checkReturn(candidate, attached);
     // Read the traces first, because they are overwritten below.
-    Traces traces = Traces.read(List.of(candidate));
+    RollbackDetection traces = RollbackDetection.read(List.of(candidate));
     boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
     guard.inspect(candidate, byBitmap);
     boolean resumes = preparation.resumeOffset(candidate, traces) > 0;
@@ -77,7 +77,7 @@ public final class DiskReturn {
         member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
         // Until now, another node may have been using the disk.
         if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
-          DiskPreparation.lacksAll(candidate);
+          DiskPreparation.markForFullRebuild(candidate);
         }
       }
 
@@ -86,7 +86,7 @@ public final class DiskReturn {
   }
 
   /** Rejects a disk that cannot be re-added, and otherwise returns the role that it would have. */
-  public int checkReturn(Candidate candidate, Member attached) throws IOException {
+  public int checkReturn(CandidateDisk candidate, Member attached) throws IOException {
     Optional<String> owner =
         candidate.laterOwner(
             attached != null // A disk that is still attached has never left the array's control.
@@ -103,7 +103,8 @@ public final class DiskReturn {
     MemberSet set = members.current();
     Set<Integer> roles = set.inSync().stream().map(Leg::role).collect(toSet());
     boolean leftByThisArray = attached != null && attached.isOwn(own);
-    if (!leftByThisArray && (own.events() > set.events() || Halves.wentOnWithout(own, roles))) {
+    if (!leftByThisArray
+        && (own.events() > set.events() || SplitBrainDetection.mayHaveDiverged(own, roles))) {
       throw ArrayException.refused(
           candidate.disk()
               + " was used without this array's members and may hold newer data; to save that"
@@ -121,9 +122,9 @@ public final class DiskReturn {
     return role;
   }
 
-  private static boolean isAsBefore(Candidate candidate) throws IOException {
+  private static boolean isAsBefore(CandidateDisk candidate) throws IOException {
     Superblock before = candidate.superblock();
-    Superblock now = Candidate.read(candidate.device()).superblock();
+    Superblock now = CandidateDisk.read(candidate.device()).superblock();
     return now.events() == before.events()
         && now.setUuid().equals(before.setUuid())
         && now.deviceUuid().equals(before.deviceUuid());
@@ -148,10 +149,10 @@ public final class DiskReturn {
   }
 
   /** Returns the disk's metadata if the disk is a former member of this array. */
-  public Optional<Candidate> formerMember(BlockDevice device) throws IOException {
-    Candidate candidate;
+  public Optional<CandidateDisk> formerMember(BlockDevice device) throws IOException {
+    CandidateDisk candidate;
     try {
-      candidate = Candidate.read(device);
+      candidate = CandidateDisk.read(device);
     } catch (ArrayException notAMember) {
       return Optional.empty();
     }
@@ -164,11 +165,11 @@ public final class DiskReturn {
    * Returns the disk's metadata like {@link #formerMember}, but throws an exception if the disk is
    * not a former member.
    */
-  public Candidate checkFormerMember(BlockDevice device) throws IOException {
-    Optional<Candidate> former = formerMember(device);
+  public CandidateDisk checkFormerMember(BlockDevice device) throws IOException {
+    Optional<CandidateDisk> former = formerMember(device);
     if (former
         .isEmpty()) { // The superblock may be missing, or may describe more space than the disk
-                      // has.
+      // has.
       throw ArrayException.failed(
           "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
               .formatted(device.name(), ForeignData.find(device).orElse("no data")));

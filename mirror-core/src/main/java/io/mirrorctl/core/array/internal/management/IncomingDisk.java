@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.management;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.metadata.Superblocks;
 import io.mirrorctl.core.block.SectorRange;
@@ -29,7 +29,7 @@ public final class IncomingDisk {
    * Returns an incoming disk that no other node has to find, and that therefore needs no
    * announcement.
    */
-  static IncomingDisk hidden(Member member) {
+  static IncomingDisk unannounced(Member member) {
     return new IncomingDisk(member, new byte[0]);
   }
 
@@ -41,7 +41,7 @@ public final class IncomingDisk {
    */
   static IncomingDisk show(Member member, boolean again) throws IOException {
     byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];
-    member.device().read(place(member), ByteBuffer.wrap(before));
+    member.device().read(superblockOffset(member), ByteBuffer.wrap(before));
     var announced = new IncomingDisk(member, again ? new byte[before.length] : before);
     announced.show();
     return announced;
@@ -54,14 +54,14 @@ public final class IncomingDisk {
   /** Changes the device number, and updates the announcement if there is one. */
   void number(int next) throws IOException {
     member.superblock(member.superblock().toBuilder().devNumber(next).build());
-    if (isShown()) {
+    if (isAnnounced()) {
       show();
     }
   }
 
   /** Rejects the disk if another program has overwritten the announcement. */
   void check() throws IOException {
-    if (isShown() && !isThere()) {
+    if (isAnnounced() && !isAnnouncementIntact()) {
       throw ArrayException.failed(
           member + " was modified by another process while it was being announced");
     }
@@ -71,20 +71,22 @@ public final class IncomingDisk {
    * Restores the block that the announcement replaced, unless another program has overwritten it
    * since.
    */
-  public void takeBack() throws IOException {
-    if (isShown() && isThere()) {
-      member.device().write(place(member), ByteBuffer.wrap(before), WriteOption.ONLY_DURABLE);
+  public void withdrawAnnouncement() throws IOException {
+    if (isAnnounced() && isAnnouncementIntact()) {
+      member
+          .device()
+          .write(superblockOffset(member), ByteBuffer.wrap(before), WriteOption.ONLY_DURABLE);
     }
   }
 
-  private boolean isShown() {
+  private boolean isAnnounced() {
     return before.length > 0;
   }
 
-  private boolean isThere() throws IOException {
+  private boolean isAnnouncementIntact() throws IOException {
     Superblock own;
     try {
-      own = Candidate.read(member.device()).superblock();
+      own = CandidateDisk.read(member.device()).superblock();
     } catch (ArrayException another) {
       return false;
     }
@@ -97,7 +99,7 @@ public final class IncomingDisk {
     Superblocks.store(member.device(), member.superblock());
   }
 
-  private static long place(Member member) {
+  private static long superblockOffset(Member member) {
     return member.superblock().superOffset() * SectorRange.SECTOR_BYTES;
   }
 }

@@ -3,9 +3,9 @@ package io.mirrorctl.core.array.internal.management;
 import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.internal.io.RangeLock;
-import io.mirrorctl.core.array.internal.member.Candidate;
-import io.mirrorctl.core.array.internal.member.DiskFit;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskCompatibility;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -35,9 +35,9 @@ public final class ProposedChange {
    * The time to wait for writes beyond the new end. It is shorter than the time that other nodes
    * wait for a response.
    */
-  private static final long WRITES_END_NANOS = TimeUnit.SECONDS.toNanos(2);
+  private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
-  private final DiskWatch watch;
+  private final DiskWatchdog watch;
   private final Env env;
   private final List<Member> incoming = new ArrayList<>();
   private final Set<Integer> leaving = new HashSet<>();
@@ -47,7 +47,7 @@ public final class ProposedChange {
 
   private boolean closed;
 
-  public ProposedChange(DiskWatch watch, Env env) {
+  public ProposedChange(DiskWatchdog watch, Env env) {
     this.watch = watch;
     this.env = env;
   }
@@ -61,14 +61,14 @@ public final class ProposedChange {
    */
   public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {
-    Candidate candidate = Candidate.read(disk);
+    CandidateDisk candidate = CandidateDisk.read(disk);
     Superblock own = candidate.superblock();
     Superblock any = set.legs().getFirst().member().superblock();
     if (!own.setUuid().equals(any.setUuid()) || !own.deviceUuid().equals(device)) {
       throw ArrayException.failed(disk.name() + " is not the disk that was announced");
     }
-    DiskFit.checkBlocks(disk, any.logicalBlockSize());
-    DiskFit.checkRoom(disk, own.dataOffset(), set.sizeSectors(), unit);
+    DiskCompatibility.checkBlocks(disk, any.logicalBlockSize());
+    DiskCompatibility.checkCapacity(disk, own.dataOffset(), set.sizeSectors(), unit);
     boolean taken =
         set.legs().stream().anyMatch(leg -> leg.member().devNumber() == number && leg.receives());
     if (taken) {
@@ -125,7 +125,7 @@ public final class ProposedChange {
     release();
     RangeLock.Hold hold =
         ranges
-            .acquire(behind, WRITES_END_NANOS, env)
+            .acquire(behind, WRITE_DRAIN_TIMEOUT_NANOS, env)
             .orElseThrow(() ->
                 ArrayException.failed(
                     "writes beyond sector %d did not complete in time".formatted(behind.start())));
@@ -151,7 +151,7 @@ public final class ProposedChange {
   /**
    * Called when the change has been applied. Closes the incoming disks that did not become members.
    */
-  public void made(MemberSet set) {
+  public void applied(MemberSet set) {
     List<Member> left;
     synchronized (this) {
       incoming.removeIf(member -> set.find(member).isPresent());

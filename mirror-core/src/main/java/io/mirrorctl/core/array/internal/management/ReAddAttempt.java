@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.management;
 
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.format.Feature;
@@ -17,7 +17,7 @@ import java.util.function.Predicate;
  * One automatic re-add of a disk. It makes the same checks as the {@code re-add} command, and also
  * refuses a disk that is not exactly as its recorded failure left it.
  */
-final class ReAddAttempt implements ReturnGuard {
+final class ReAddAttempt implements ReAddGuard {
   private final DiskHistory history;
   private final MemberChanges members;
   private final ClusterPort cluster;
@@ -38,7 +38,7 @@ final class ReAddAttempt implements ReturnGuard {
   }
 
   @Override
-  public void inspect(Candidate disk, boolean coveredByBitmap) throws IOException {
+  public void inspect(CandidateDisk disk, boolean coveredByBitmap) throws IOException {
     Superblock own = disk.superblock();
     if (!own.deviceUuid().equals(history.disk().uuid())
         || !history.failure().explains(own.events())) {
@@ -57,7 +57,7 @@ final class ReAddAttempt implements ReturnGuard {
     }
   }
 
-  private void checkSpace(Candidate disk) throws IOException {
+  private void checkSpace(CandidateDisk disk) throws IOException {
     cluster.exclusively(() -> {
       confirm();
       TrialWrite.run(disk.device(), disk.superblock());

@@ -14,7 +14,7 @@ import java.util.concurrent.atomic.AtomicReference;
  * log. A member that cannot complete a write is failed.
  *
  * <p>On a clustered array, the log also lists the sectors that the member cannot write; see {@link
- * io.mirrorctl.core.format.BadBlockPlaces} for which members have a log. The log changes only as
+ * io.mirrorctl.core.format.BadBlockLogLayout} for which members have a log. The log changes only as
  * part of a membership change, while I/O is paused on all nodes. A write to logged sectors removes
  * them through such a change before the write is acknowledged. However, as in Linux, a node that
  * has seen a write error on the member skips the logged sectors until a repair has fixed them. A
@@ -157,7 +157,7 @@ public final class BadBlocks {
   /**
    * Commits the log at the end of a membership change, and returns whether the change modified it.
    */
-  public boolean settle() {
+  public boolean commit() {
     BadBlockLog before = agreed;
     agreed = log.get();
     return !agreed.equals(before);

@@ -21,26 +21,26 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One request to a disk. {@link #submit} sends the request, and {@link #carryOut} sends it and
+ * One request to a disk. {@link #submit} sends the request, and {@link #execute} sends it and
  * waits. The request joins a batch if the disk can start it without blocking, and otherwise runs on
  * a thread of {@link Env#io}.
  *
- * <p>For the caller, the request ends when the disk completes it or when it is {@linkplain #leave
+ * <p>For the caller, the request ends when the disk completes it or when it is {@linkplain #abandon
  * abandoned}. An abandoned request may still access its buffer, so a request uses a copy of the
  * caller's buffer. If there is no memory for a copy, the request is <em>bound</em> to its caller
  * and cannot be abandoned.
  */
-public abstract class DiskRequest extends HangDetector.Sent implements Runnable {
+public abstract class DiskRequest extends HangDetector.TrackedRequest implements Runnable {
   private static final System.Logger LOG = System.getLogger(DiskRequest.class.getName());
 
   /** The delay before retrying when no thread could be started. */
-  private static final long NO_THREAD_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
+  private static final long THREAD_RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
   /** The lateness threshold for a request whose caller has no alternative to waiting. */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
   /** A callback that is invoked once when a request ends, on a thread that must not block. */
-  public interface End {
+  public interface CompletionListener {
     /**
      * Reports that the request has ended.
      *
@@ -51,7 +51,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
 
   final MemberDevice disk;
   private final boolean isBound;
-  private Runnable over = () -> {};
+  private Runnable onEnd = () -> {};
   private @Nullable Throwable failure;
 
   /** Whether the request was abandoned before it completed. */
@@ -90,8 +90,8 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
    * @param waits whether the caller will wait for completion; if so, the caller executes the
    *     request itself when no thread is available
    */
-  public final void submit(@Nullable Batch batch, boolean waits, End end) {
-    over = () -> end.ended(finish());
+  public final void submit(@Nullable Batch batch, boolean waits, CompletionListener end) {
+    onEnd = () -> end.ended(finish());
     disk.submit(this, batch, waits);
   }
 
@@ -100,16 +100,16 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
    *
    * @param batch an empty batch that belongs to the calling thread, or null
    */
-  final void carryOut(@Nullable Batch batch) throws IOException {
+  final void execute(@Nullable Batch batch) throws IOException {
     if (Thread.currentThread().isInterrupted()) {
       release();
       throw new InterruptedIOException("interrupted before a request to " + disk);
     }
     var ended = new CountDownLatch(1);
-    over = ended::countDown;
+    onEnd = ended::countDown;
     disk.submit(this, batch, true);
     if (batch != null) {
-      batch.submitAndTell();
+      batch.submitAndDeliver();
     }
     Uninterruptibles.awaitUninterruptibly(ended);
     // This runs here because the caller's buffer may be confined to its thread.
@@ -172,10 +172,10 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     } catch (
         OutOfMemoryError
             noThread) { // The disk is not at fault, and other requests will free their threads
-                        // soon.
+      // soon.
       threads.decrementAndGet();
       Future<?> _ =
-          env.timer().schedule(() -> onThread(task), NO_THREAD_NANOS, TimeUnit.NANOSECONDS);
+          env.timer().schedule(() -> onThread(task), THREAD_RETRY_NANOS, TimeUnit.NANOSECONDS);
     } catch (RejectedExecutionException e) {
       threads.decrementAndGet();
       var stopping = new DeviceException(IoFailure.OTHER, disk + ": the node is stopping", e);
@@ -191,7 +191,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
   final void ended(boolean awaited, @Nullable Throwable thrown) {
     if (awaited) {
       failure = thrown;
-      over.run();
+      onEnd.run();
     } else {
       release();
       LOG.log(Level.DEBUG, "{0}: an abandoned request has completed", disk);
@@ -201,11 +201,11 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
   /**
    * Abandons the request, so that a caller that is still waiting continues with the given failure.
    */
-  final void leave(IOException why) {
+  final void abandon(IOException why) {
     if (!isBound && disk.left(this)) {
       left = true;
       failure = why;
-      over.run();
+      onEnd.run();
     }
   }
 
@@ -213,7 +213,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
    * The transfer that represents this request in a batch. It is not started if the request has been
    * abandoned.
    */
-  private final class Started extends Transfer.Passed {
+  private final class Started extends Transfer.Forwarded {
     private static final Transfer READ = Transfer.read(_ -> {});
     private static final Transfer WRITE = Transfer.write(false, _ -> {});
     private static final Transfer DURABLE_WRITE = Transfer.write(true, _ -> {});
@@ -235,11 +235,12 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
       } else if (outcome instanceof Failed(DeviceException cause)) {
         DiskRequest.this.ended(disk.answered(DiskRequest.this), cause);
       } else {
-        onThread(() -> goOn(outcome instanceof Unsure(Result result) ? result.await() : outcome));
+        onThread(
+            () -> resume(outcome instanceof Deferred(Result result) ? result.await() : outcome));
       }
     }
 
-    private void goOn(Outcome outcome) throws IOException {
+    private void resume(Outcome outcome) throws IOException {
       if (outcome instanceof Failed(DeviceException cause)) {
         throw cause;
       }
@@ -299,7 +300,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
   /** A write whose buffer may be shared with requests to other members. */
   static final class Write extends DiskRequest {
     private final long offset;
-    private final SentBytes bytes;
+    private final SharedWriteBuffer bytes;
     private final @Nullable ByteBuffer copy;
     private final Set<WriteOption> options;
     private final Runnable done;
@@ -307,15 +308,15 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     /**
      * Creates a write request.
      *
-     * @param copy the buffer {@linkplain SentBytes#take acquired} for this request, or null if
-     *     there is no memory for one
+     * @param copy the buffer {@linkplain SharedWriteBuffer#acquire acquired} for this request, or
+     *     null if there is no memory for one
      * @param done called before the caller is notified, if the write succeeded and was not
      *     abandoned
      */
     Write(
         MemberDevice disk,
         long offset,
-        SentBytes bytes,
+        SharedWriteBuffer bytes,
         @Nullable ByteBuffer copy,
         Set<WriteOption> options,
         Runnable done) {
@@ -346,7 +347,7 @@ public abstract class DiskRequest extends HangDetector.Sent implements Runnable 
     @Override
     void release() {
       if (copy != null) {
-        bytes.giveBack();
+        bytes.release();
       }
     }
   }

@@ -19,18 +19,18 @@ import java.util.function.Predicate;
  * <p>A disk that is slow under a burst of requests keeps completing them, whereas a hung disk does
  * not. The detector therefore measures how long the disk has completed no request of a kind for
  * which a caller is waiting. Reads and writes are tracked separately, because a disk may serve
- * reads but not writes. A single request that other requests overtake is allowed {@link #OVERTAKEN}
- * times the timeout.
+ * reads but not writes. A single request that other requests overtake is allowed {@link
+ * #OVERTAKEN_TIMEOUT_FACTOR} times the timeout.
  *
- * <p>Time advances only through {@link #pass} and not by a clock, so no time elapses while this
- * process is paused. Each interval starts at the first step after an event, so a timeout never
+ * <p>Time advances only through {@link #advanceTime} and not by a clock, so no time elapses while
+ * this process is paused. Each interval starts at the first step after an event, so a timeout never
  * expires early.
  *
  * <p>Threading: any thread. The class uses no lock, because every disk request passes through it.
  * Only one thread at a time may advance the time.
  */
 final class HangDetector {
-  static final int OVERTAKEN = 4;
+  static final int OVERTAKEN_TIMEOUT_FACTOR = 4;
 
   /** The value of an interval that starts at the next step. */
   private static final long NOT_YET = -1;
@@ -38,7 +38,7 @@ final class HangDetector {
   private static final AtomicLong NUMBERS = new AtomicLong();
 
   /** A request in flight. */
-  static class Sent {
+  static class TrackedRequest {
     private final long number = NUMBERS.incrementAndGet();
     private final boolean change;
     private final long late;
@@ -51,26 +51,26 @@ final class HangDetector {
      * @param change true for any kind of write or a flush, false for a read
      * @param late the time after which the caller prefers an alternative to waiting
      */
-    Sent(boolean change, long late) {
+    TrackedRequest(boolean change, long late) {
       this.change = change;
       this.late = late;
     }
   }
 
-  private final Set<Sent> out = ConcurrentHashMap.newKeySet();
+  private final Set<TrackedRequest> inFlight = ConcurrentHashMap.newKeySet();
 
   /** The time without a completion, for reads (index 0) and for writes and flushes (index 1). */
   private final AtomicLongArray silent = new AtomicLongArray(2);
 
   private final AtomicInteger[] awaited = {new AtomicInteger(), new AtomicInteger()};
 
-  private static int kind(Sent request) {
+  private static int kind(TrackedRequest request) {
     return request.change ? 1 : 0;
   }
 
   /** Records that a request has been sent and that a caller is waiting for it. */
-  void sent(Sent request) {
-    out.add(request);
+  void sent(TrackedRequest request) {
+    inFlight.add(request);
     if (awaited[kind(request)].getAndIncrement() == 0) {
       silent.set(kind(request), NOT_YET);
     }
@@ -81,7 +81,7 @@ final class HangDetector {
    *
    * @return whether a caller was waiting for it
    */
-  boolean left(Sent request) {
+  boolean abandoned(TrackedRequest request) {
     boolean first = request.awaited.compareAndSet(true, false);
     if (first) {
       awaited[kind(request)].decrementAndGet();
@@ -92,22 +92,22 @@ final class HangDetector {
   /**
    * Removes a request that was not sent after all, and returns whether a caller is waiting for it.
    */
-  boolean withdrawn(Sent request) {
-    boolean first = left(request);
-    out.remove(request);
+  boolean withdrawn(TrackedRequest request) {
+    boolean first = abandoned(request);
+    inFlight.remove(request);
     return first;
   }
 
   /** Records the completion of a request, and returns whether a caller is waiting for it. */
-  boolean answered(Sent request) {
-    boolean first = left(request);
-    out.remove(request);
+  boolean answered(TrackedRequest request) {
+    boolean first = abandoned(request);
+    inFlight.remove(request);
     silent.set(kind(request), NOT_YET);
     return first;
   }
 
   /** Advances the elapsed time of all requests in flight. */
-  void pass(long nanos) {
+  void advanceTime(long nanos) {
     for (int kind = 0; kind < silent.length(); kind++) {
       long before = silent.get(kind);
       // Time does not advance without waiters, so that a new waiter never finds the timeout
@@ -116,7 +116,7 @@ final class HangDetector {
       // If this fails, the disk has just responded.
       boolean _ = silent.compareAndSet(kind, before, next);
     }
-    out.forEach(request -> request.nanos = later(request.nanos, nanos));
+    inFlight.forEach(request -> request.nanos = later(request.nanos, nanos));
   }
 
   private static long later(long time, long nanos) {
@@ -127,30 +127,31 @@ final class HangDetector {
   void restart() {
     silent.set(0, NOT_YET);
     silent.set(1, NOT_YET);
-    out.forEach(request -> request.nanos = NOT_YET);
+    inFlight.forEach(request -> request.nanos = NOT_YET);
   }
 
   /** Returns whether a caller is waiting and the disk has been unresponsive for the given time. */
   boolean isSilentFor(long nanos) {
     return (awaited[0].get() > 0 && silent.get(0) >= nanos)
         || (awaited[1].get() > 0 && silent.get(1) >= nanos)
-        || out.stream()
-            .anyMatch(request -> request.awaited.get() && request.nanos / OVERTAKEN >= nanos);
+        || inFlight.stream()
+            .anyMatch(request ->
+                request.awaited.get() && request.nanos / OVERTAKEN_TIMEOUT_FACTOR >= nanos);
   }
 
   /** Returns the late requests whose callers are still waiting and have an alternative. */
-  ImmutableList<Sent> late() {
-    return those(request -> request.awaited.get() && request.nanos >= request.late);
+  ImmutableList<TrackedRequest> late() {
+    return matching(request -> request.awaited.get() && request.nanos >= request.late);
   }
 
   /** Returns the requests for which a caller is waiting. */
-  ImmutableList<Sent> awaited() {
-    return those(request -> request.awaited.get());
+  ImmutableList<TrackedRequest> awaited() {
+    return matching(request -> request.awaited.get());
   }
 
   /** Returns the matching requests in the order in which they were sent. */
-  private ImmutableList<Sent> those(Predicate<Sent> wanted) {
-    return out.stream()
+  private ImmutableList<TrackedRequest> matching(Predicate<TrackedRequest> wanted) {
+    return inFlight.stream()
         .filter(wanted)
         .sorted(Comparator.comparingLong(request -> request.number))
         .collect(toImmutableList());
@@ -163,16 +164,16 @@ final class HangDetector {
 
   /** Returns whether an abandoned read is still in flight. */
   boolean isLagging() {
-    return out.stream().anyMatch(request -> !request.awaited.get() && !request.change);
+    return inFlight.stream().anyMatch(request -> !request.awaited.get() && !request.change);
   }
 
   /** Returns the number of requests in flight. */
-  int out() {
-    return out.size();
+  int inFlight() {
+    return inFlight.size();
   }
 
   /** Returns the number of writes and flushes in flight. */
   int changes() {
-    return (int) out.stream().filter(request -> request.change).count();
+    return (int) inFlight.stream().filter(request -> request.change).count();
   }
 }

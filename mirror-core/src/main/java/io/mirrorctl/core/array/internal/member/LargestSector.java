@@ -13,7 +13,7 @@ import io.mirrorctl.core.block.SectorRange;
  */
 public final class LargestSector {
   /** The maximum sector size of a member. Linux md writes its metadata in blocks of this size. */
-  public static final int MOST_BYTES = 4096;
+  public static final int MAX_BYTES = 4096;
 
   private volatile int bytes;
 
@@ -34,9 +34,9 @@ public final class LargestSector {
    * Increases the size. Must be called while no range of the array is locked and no data is being
    * copied.
    */
-  public void riseTo(int next) {
+  public void increaseTo(int next) {
     checkArgument(
-        next >= bytes && next <= MOST_BYTES,
+        next >= bytes && next <= MAX_BYTES,
         "cannot change the largest sector size from %s to %s bytes",
         bytes,
         next);

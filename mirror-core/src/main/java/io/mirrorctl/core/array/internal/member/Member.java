@@ -13,7 +13,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.BadBlockPlaces;
+import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.Superblock;
@@ -39,7 +39,7 @@ import org.jspecify.annotations.Nullable;
  */
 public final class Member {
   /** The size of the pieces in which a read that is not aligned to sectors is performed. */
-  private static final long AROUND_BYTES = 1 << 20;
+  private static final long UNALIGNED_READ_BYTES = 1 << 20;
 
   private final MemberDevice device;
   private final BadBlocks badBlocks;
@@ -87,7 +87,7 @@ public final class Member {
   }
 
   /** Creates the member that a disk's superblock describes. */
-  public static Member of(Candidate candidate, DiskWatch watch) throws ArrayException {
+  public static Member of(CandidateDisk candidate, DiskWatchdog watch) throws ArrayException {
     Superblock own = candidate.superblock();
     // No node has acted on a membership change that did not complete.
     Superblock stayed = own.isSettled() ? own : own.toBuilder().recoveryOffset(0).build();
@@ -194,7 +194,7 @@ public final class Member {
   }
 
   /** Records the superblock that is about to be written to the disk. */
-  public void sends(Superblock next) {
+  public void recordSent(Superblock next) {
     sent = next;
   }
 
@@ -212,7 +212,7 @@ public final class Member {
   }
 
   /** Returns the number of sectors available for data, based on the current size of the device. */
-  public long measure() throws IOException {
+  public long measureDataSectors() throws IOException {
     return device.remeasure() / SectorRange.SECTOR_BYTES - superblock.dataOffset();
   }
 
@@ -228,7 +228,7 @@ public final class Member {
    * Returns whether write errors are recorded in the bad-block log instead of failing the member.
    */
   public boolean logsBadBlocks() {
-    return BadBlockPlaces.areOn(superblock);
+    return BadBlockLogLayout.hasClusteredLog(superblock);
   }
 
   /** Returns the counter of read errors since assembly. */
@@ -269,13 +269,13 @@ public final class Member {
    */
   public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     int sector = device.blockSizes().minimum();
-    if (((place(offset) | into.remaining()) & (sector - 1)) != 0) {
-      readAround(place(offset), into, sector, inTime);
+    if (((deviceOffset(offset) | into.remaining()) & (sector - 1)) != 0) {
+      readUnaligned(deviceOffset(offset), into, sector, inTime);
       return;
     }
     int end = into.limit();
     int longest = device.blockSizes().maximum();
-    for (long at = place(offset); into.position() < end; at += longest) {
+    for (long at = deviceOffset(offset); into.position() < end; at += longest) {
       device.read(at, into.limit(Math.min(end, into.position() + longest)), inTime);
     }
     into.limit(end);
@@ -285,12 +285,12 @@ public final class Member {
    * Reads a range that is not aligned to sectors. This occurs if the caller aligned its request
    * before a member with larger sectors was added.
    */
-  private void readAround(long start, ByteBuffer into, int sector, boolean inTime)
+  private void readUnaligned(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
-    Pieces.forEach(
+    AlignedPieces.forEach(
         start,
         start + into.remaining(),
-        AROUND_BYTES,
+        UNALIGNED_READ_BYTES,
         (at, length) -> {
           int skip = (int) (at & (sector - 1));
           int whole = (int) (skip + length + sector - 1) & -sector;
@@ -321,35 +321,35 @@ public final class Member {
   }
 
   /** Returns whether a single disk request can read or write the whole range. */
-  public boolean takesWhole(long offset, int length) {
+  public boolean fitsOneRequest(long offset, int length) {
     BlockSizes sizes = device.blockSizes();
     return length > 0
         && length <= sizes.maximum()
-        && ((place(offset) | length) & (sizes.minimum() - 1)) == 0;
+        && ((deviceOffset(offset) | length) & (sizes.minimum() - 1)) == 0;
   }
 
   /**
    * Returns a request that is equivalent to {@link #write}. The range must satisfy {@link
-   * #takesWhole}, and the member must not log bad blocks.
+   * #fitsOneRequest}, and the member must not log bad blocks.
    */
-  DiskRequest writing(long offset, SentBytes bytes, Set<WriteOption> options) {
+  DiskRequest writing(long offset, SharedWriteBuffer bytes, Set<WriteOption> options) {
     SectorRange range = onDevice(offset, bytes.length());
-    return device.writing(place(offset), bytes, options, () -> badBlocks.written(range));
+    return device.writing(deviceOffset(offset), bytes, options, () -> badBlocks.written(range));
   }
 
   /**
    * Returns a request that is equivalent to {@link #read(long, ByteBuffer, boolean)}. The range
-   * must satisfy {@link #takesWhole}.
+   * must satisfy {@link #fitsOneRequest}.
    */
   public DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
-    return device.reading(place(offset), into, inTime);
+    return device.reading(deviceOffset(offset), into, inTime);
   }
 
   /** Writes data without skipping known bad blocks. */
   public void overwrite(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     int end = from.limit();
     int longest = device.blockSizes().maximum();
-    for (long at = place(offset); from.position() < end; at += longest) {
+    for (long at = deviceOffset(offset); from.position() < end; at += longest) {
       device.write(at, from.limit(Math.min(end, from.position() + longest)), options);
     }
   }
@@ -358,7 +358,7 @@ public final class Member {
     change(
         offset,
         length,
-        part -> device.writeZeroes(place(part.startBytes()), part.lengthBytes(), options));
+        part -> device.writeZeroes(deviceOffset(part.startBytes()), part.lengthBytes(), options));
   }
 
   /** Makes the range read as zeroes, and deallocates its storage if the device supports that. */
@@ -370,7 +370,7 @@ public final class Member {
     change(
         offset,
         length,
-        part -> device.discard(place(part.startBytes()), part.lengthBytes(), options));
+        part -> device.discard(deviceOffset(part.startBytes()), part.lengthBytes(), options));
   }
 
   /** Applies a modification to a range. Bad blocks are skipped only if the member logs them. */
@@ -411,7 +411,7 @@ public final class Member {
    * data.
    */
   public BadBlockLog badAmong(BadBlockLog sectors) {
-    return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : lackedAmong(sectors);
+    return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedAmong(sectors);
   }
 
   /**
@@ -445,10 +445,10 @@ public final class Member {
 
   private Optional<Superblock> withLog() {
     Superblock own = superblock;
-    return BadBlockPlaces.areOn(own)
+    return BadBlockLogLayout.hasClusteredLog(own)
         ? Optional.of(own)
         : Optional.ofNullable(logBeside)
-            .flatMap(bitmap -> BadBlockPlaces.withTemporaryLog(own, bitmap));
+            .flatMap(bitmap -> BadBlockLogLayout.withTemporaryLog(own, bitmap));
   }
 
   /**
@@ -462,7 +462,7 @@ public final class Member {
 
   /** Removes an empty temporary log, as part of the membership change in progress. */
   public void dropUnusedLog(int slots) {
-    if (badBlocks.isEmpty() && BadBlockPlaces.isTemporary(superblock, slots)) {
+    if (badBlocks.isEmpty() && BadBlockLogLayout.isTemporary(superblock, slots)) {
       superblock =
           superblock.toBuilder().without(Feature.BAD_BLOCKS).bblogSize(0).bblogOffset(0).build();
     }
@@ -472,7 +472,7 @@ public final class Member {
    * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the
    * sectors whose data is missing from the member, and writes repair them.
    */
-  public boolean logsLacks() {
+  public boolean logsMissingData() {
     return superblock.bblogSize() > 0 && !superblock.has(Feature.CLUSTERED);
   }
 
@@ -480,20 +480,20 @@ public final class Member {
    * Returns whether writes have repaired sectors that the log on disk still lists as bad. Applies
    * only to a non-clustered array.
    */
-  public boolean isMended() {
+  public boolean hasRepairedBadBlocks() {
     return badBlocks.isOutdated()
-        && logsLacks()
+        && logsMissingData()
         && !badBlocks.toStore(superblock).equals(badBlocks.onDisk());
   }
 
   /** Returns those of the given array sectors that are in the bad-block log. */
-  public BadBlockLog lackedAmong(BadBlockLog sectors) {
+  public BadBlockLog loggedAmong(BadBlockLog sectors) {
     return badBlocks.log().and(onDevice(sectors)).moved(-superblock.dataOffset());
   }
 
   /** Returns whether all of the given array sectors are in the bad-block log. */
-  public boolean isKnownToLack(BadBlockLog sectors) {
-    return sectors.without(lackedAmong(sectors)).isEmpty();
+  public boolean isFullyLogged(BadBlockLog sectors) {
+    return sectors.without(loggedAmong(sectors)).isEmpty();
   }
 
   /**
@@ -502,7 +502,7 @@ public final class Member {
    *
    * @return false if the log has no space for them
    */
-  public boolean lacks(BadBlockLog lost) {
+  public boolean logMissing(BadBlockLog lost) {
     return badBlocks.addIfFits(onDevice(lost), superblock);
   }
 
@@ -529,19 +529,19 @@ public final class Member {
   }
 
   public List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
-    return device.extents(place(offset), length);
+    return device.extents(deviceOffset(offset), length);
   }
 
   public boolean discardsToZeroes() {
     return device.features().contains(DeviceFeature.DISCARD_ZEROES);
   }
 
-  private long place(long offset) {
+  private long deviceOffset(long offset) {
     return superblock.dataOffset() * SectorRange.SECTOR_BYTES + offset;
   }
 
   private SectorRange onDevice(long offset, long length) {
-    return SectorRange.coveringBytes(place(offset), length);
+    return SectorRange.coveringBytes(deviceOffset(offset), length);
   }
 
   @Override

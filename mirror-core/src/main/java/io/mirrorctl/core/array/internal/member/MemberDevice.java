@@ -1,8 +1,9 @@
 package io.mirrorctl.core.array.internal.member;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.WritesOutException;
+import io.mirrorctl.core.array.WritesInFlightException;
 import io.mirrorctl.core.array.internal.member.DiskRequest.LateException;
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.AlignedBuffers;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.BlockDevice;
@@ -14,7 +15,6 @@ import io.mirrorctl.core.block.LeasedDevice;
 import io.mirrorctl.core.block.RemoteSessions;
 import io.mirrorctl.core.block.ShutdownListener;
 import io.mirrorctl.core.block.ShutdownListener.Vote;
-import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import java.io.IOException;
@@ -35,9 +35,9 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each
- * call becomes a {@link DiskRequest}. When the disk is {@linkplain #giveUp abandoned}, all callers
+ * call becomes a {@link DiskRequest}. When the disk is {@linkplain #abandon abandoned}, all callers
  * immediately receive an error, and their requests are abandoned as well. Abandoned writes may
- * reach the disk at any later time, so the disk cannot be {@linkplain #takeBack reinstated} until
+ * reach the disk at any later time, so the disk cannot be {@linkplain #reinstate reinstated} until
  * they have completed.
  *
  * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk
@@ -51,7 +51,7 @@ public final class MemberDevice extends DiskWrapper {
   private static final System.Logger LOG = System.getLogger(MemberDevice.class.getName());
 
   /** The time within which a working disk completes its requests. */
-  private static final long SOON_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /** The time within which a disk that is available again completes its queued requests. */
   private static final long BACKLOG_NANOS = TimeUnit.SECONDS.toNanos(5);
@@ -59,7 +59,7 @@ public final class MemberDevice extends DiskWrapper {
   /** The timeout for requests to a disk that is about to be removed. */
   private static final long DISMISSED_NANOS = TimeUnit.MILLISECONDS.toNanos(500);
 
-  private final DiskWatch watch;
+  private final DiskWatchdog watch;
   private final Env env;
   private final HangDetector detector = new HangDetector();
   private final ReentrantLock lock = new ReentrantLock();
@@ -69,7 +69,7 @@ public final class MemberDevice extends DiskWrapper {
   private final AtomicInteger waiting = new AtomicInteger();
 
   /** The reason why the disk was abandoned, or null while it is in use. Changed under the lock. */
-  private volatile String givenUp;
+  private volatile String abandonReason;
 
   private volatile String dismissal;
   private volatile boolean lagging;
@@ -77,7 +77,7 @@ public final class MemberDevice extends DiskWrapper {
   /** Whether the disk's server has announced its shutdown and is still serving. */
   private volatile boolean stopping;
 
-  public MemberDevice(BlockDevice device, DiskWatch watch, Env env) {
+  public MemberDevice(BlockDevice device, DiskWatchdog watch, Env env) {
     super(device);
     this.watch = watch;
     this.env = env;
@@ -93,7 +93,7 @@ public final class MemberDevice extends DiskWrapper {
    */
   DiskRequest reading(long offset, ByteBuffer into, boolean inTime) {
     int length = into.remaining();
-    long late = inTime ? watch.reads().late(length) : DiskRequest.NEVER_LATE;
+    long late = inTime ? watch.reads().lateThresholdNanos(length) : DiskRequest.NEVER_LATE;
     ByteBuffer copy = null;
     try {
       copy = AlignedBuffers.shared().acquire(length);
@@ -108,10 +108,11 @@ public final class MemberDevice extends DiskWrapper {
    *
    * @param done called if the write succeeds, before the caller is notified
    */
-  DiskRequest writing(long offset, SentBytes bytes, Set<WriteOption> options, Runnable done) {
+  DiskRequest writing(
+      long offset, SharedWriteBuffer bytes, Set<WriteOption> options, Runnable done) {
     ByteBuffer copy = null;
     try {
-      copy = bytes.take();
+      copy = bytes.acquire();
     } catch (OutOfMemoryError e) {
       noMemory(bytes.length(), e);
     }
@@ -144,7 +145,7 @@ public final class MemberDevice extends DiskWrapper {
    */
   public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     if (into.hasRemaining()) {
-      reading(offset, into, inTime).carryOut(Submissions.ofThread().orElse(null));
+      reading(offset, into, inTime).execute(AioEngine.ofThread().orElse(null));
       into.position(into.limit());
     }
   }
@@ -152,15 +153,15 @@ public final class MemberDevice extends DiskWrapper {
   @Override
   public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
     if (from.hasRemaining()) {
-      var bytes = new SentBytes(from, AlignedBuffers.shared());
-      writing(offset, bytes, options, () -> {}).carryOut(null);
+      var bytes = new SharedWriteBuffer(from, AlignedBuffers.shared());
+      writing(offset, bytes, options, () -> {}).execute(null);
       from.position(from.limit());
     }
   }
 
   @Override
   public void flush() throws IOException {
-    flushing().carryOut(null);
+    flushing().execute(null);
   }
 
   @Override
@@ -188,7 +189,7 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   private void call(boolean change, IoTask task) throws IOException {
-    new DiskRequest.Other(this, change, task).carryOut(null);
+    new DiskRequest.Other(this, change, task).execute(null);
   }
 
   /**
@@ -213,11 +214,11 @@ public final class MemberDevice extends DiskWrapper {
     // This comes first, so that either the request is abandoned with the disk or the check below
     // fails.
     detector.sent(request);
-    String reason = givenUp;
+    String reason = abandonReason;
     if (reason != null) {
       boolean awaited = detector.withdrawn(request);
       signalReturned();
-      request.ended(awaited, gone(reason));
+      request.ended(awaited, abandonedError(reason));
     } else if (!joins(request, batch, waits)) {
       if (waits) {
         runSoon(request, batch);
@@ -234,7 +235,7 @@ public final class MemberDevice extends DiskWrapper {
   private boolean joins(DiskRequest request, @Nullable Batch batch, boolean waits) {
     try {
       // This comes first, because a request stays in the batch if an exception is thrown later.
-      watch.look(this);
+      watch.monitor(this);
       if (batch != null && request.start(batch)) {
         return true;
       }
@@ -277,7 +278,7 @@ public final class MemberDevice extends DiskWrapper {
     return env;
   }
 
-  /** Returns the counter from {@link DiskWatch#threads}. */
+  /** Returns the counter from {@link DiskWatchdog#threads}. */
   AtomicInteger threads() {
     return watch.threads();
   }
@@ -298,7 +299,7 @@ public final class MemberDevice extends DiskWrapper {
 
   /** Marks a request as abandoned, and returns whether a caller was waiting for it. */
   boolean left(DiskRequest request) {
-    return detector.left(request);
+    return detector.abandoned(request);
   }
 
   private void signalReturned() {
@@ -312,7 +313,7 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  private DeviceException gone(String reason) {
+  private DeviceException abandonedError(String reason) {
     return new DeviceException(IoFailure.TIMEOUT, name() + ": " + reason);
   }
 
@@ -350,7 +351,7 @@ public final class MemberDevice extends DiskWrapper {
 
   /** Returns whether the disk is in use and connected, and no failure or shutdown is known. */
   public boolean isAvailable() {
-    return !isGivenUp() && isConnected() && trouble().isEmpty();
+    return !isAbandoned() && isConnected() && trouble().isEmpty();
   }
 
   /**
@@ -368,14 +369,14 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /** Abandons the disk. Pending requests and all later requests fail immediately. */
-  public void giveUp(String reason) {
+  public void abandon(String reason) {
     lock.lock();
     try {
-      if (givenUp == null) {
-        givenUp = reason;
+      if (abandonReason == null) {
+        abandonReason = reason;
       }
-      for (HangDetector.Sent request : detector.awaited()) {
-        ((DiskRequest) request).leave(gone(reason));
+      for (HangDetector.TrackedRequest request : detector.awaited()) {
+        ((DiskRequest) request).abandon(abandonedError(reason));
       }
       returned.signalAll();
     } finally {
@@ -391,8 +392,8 @@ public final class MemberDevice extends DiskWrapper {
     }
   }
 
-  public boolean isGivenUp() {
-    return givenUp != null;
+  public boolean isAbandoned() {
+    return abandonReason != null;
   }
 
   /**
@@ -400,13 +401,13 @@ public final class MemberDevice extends DiskWrapper {
    *
    * @throws ArrayException if an earlier write may still reach the disk
    */
-  public void takeBack() throws IOException {
+  public void reinstate() throws IOException {
     lock.lock();
     try {
-      if (!returns(detector::changes, SOON_NANOS) || isInDoubt()) {
-        throw writesOut();
+      if (!awaitDrained(detector::changes, DRAIN_TIMEOUT_NANOS) || isInDoubt()) {
+        throw writesInFlightError();
       }
-      givenUp = null;
+      abandonReason = null;
       dismissal = null;
     } finally {
       lock.unlock();
@@ -417,7 +418,7 @@ public final class MemberDevice extends DiskWrapper {
    * Waits up to {@code nanos} for a count of requests in flight to reach zero, and returns whether
    * it did. The caller holds the lock.
    */
-  private boolean returns(IntSupplier out, long nanos) throws InterruptedIOException {
+  private boolean awaitDrained(IntSupplier out, long nanos) throws InterruptedIOException {
     long end = env.ticker().read() + nanos;
     waiting.incrementAndGet();
     try {
@@ -442,11 +443,13 @@ public final class MemberDevice extends DiskWrapper {
    * Returns the error that prevents the disk from being reinstated, if an earlier write may still
    * modify it.
    */
-  public Optional<ArrayException> stillOut() {
-    return detector.changes() > 0 || isInDoubt() ? Optional.of(writesOut()) : Optional.empty();
+  public Optional<ArrayException> pendingWritesError() {
+    return detector.changes() > 0 || isInDoubt()
+        ? Optional.of(writesInFlightError())
+        : Optional.empty();
   }
 
-  private ArrayException writesOut() {
+  private ArrayException writesInFlightError() {
     int changes = detector.changes();
     String what =
         changes == 0
@@ -457,12 +460,12 @@ public final class MemberDevice extends DiskWrapper {
             : ("%s: %d writes that were sent to it before have not returned, and could"
                     + " still modify the disk; try again when the disk has completed them")
                 .formatted(name(), changes);
-    return ArrayException.failed(what, new WritesOutException(name()));
+    return ArrayException.failed(what, new WritesInFlightException(name()));
   }
 
   /** Returns whether any request is still in flight or may still modify the disk. */
-  public boolean owesAnswers() {
-    return detector.out() > 0 || isInDoubt();
+  public boolean hasUnfinishedRequests() {
+    return detector.inFlight() > 0 || isInDoubt();
   }
 
   /**
@@ -477,7 +480,9 @@ public final class MemberDevice extends DiskWrapper {
   private boolean haveReturned() {
     lock.lock();
     try {
-      return givenUp == null && returns(detector::out, BACKLOG_NANOS) && !isInDoubt();
+      return abandonReason == null
+          && awaitDrained(detector::inFlight, BACKLOG_NANOS)
+          && !isInDoubt();
     } catch (InterruptedIOException e) {
       return false;
     } finally {
@@ -486,8 +491,8 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /** Returns whether the disk is in use, connected and responsive. */
-  public boolean isAnswering() {
-    return !isGivenUp() && !isSilent() && isConnected();
+  public boolean isResponsive() {
+    return !isAbandoned() && !isSilent() && isConnected();
   }
 
   /** Returns whether a caller is waiting for the disk and the disk is not responding. */
@@ -526,11 +531,11 @@ public final class MemberDevice extends DiskWrapper {
     lock.lock();
     try {
       waiting.incrementAndGet();
-      while (givenUp == null && detector.changes() > 0) {
+      while (abandonReason == null && detector.changes() > 0) {
         returned.awaitUninterruptibly();
       }
       waiting.decrementAndGet();
-      return returns(detector::out, SOON_NANOS);
+      return awaitDrained(detector::inFlight, DRAIN_TIMEOUT_NANOS);
     } finally {
       lock.unlock();
     }
@@ -546,14 +551,14 @@ public final class MemberDevice extends DiskWrapper {
    * Advances the timers of the requests in flight. Time does not advance while requests are only
    * waiting for the lease and have not been submitted.
    */
-  void pass(long nanos) {
-    if (device instanceof LeasedDevice leased && !leased.isUnderWay()) {
+  void advanceTime(long nanos) {
+    if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {
       return;
     }
-    detector.pass(nanos);
-    for (HangDetector.Sent request : detector.late()) {
+    detector.advanceTime(nanos);
+    for (HangDetector.TrackedRequest request : detector.late()) {
       lagging = true;
-      ((DiskRequest) request).leave(new LateException(name()));
+      ((DiskRequest) request).abandon(new LateException(name()));
     }
   }
 
@@ -564,7 +569,7 @@ public final class MemberDevice extends DiskWrapper {
    */
   Optional<String> overdue(long limit) {
     String dismissed = dismissal;
-    if (!detector.isSilentFor(dismissed == null ? limit : DISMISSED_NANOS) || isGivenUp()) {
+    if (!detector.isSilentFor(dismissed == null ? limit : DISMISSED_NANOS) || isAbandoned()) {
       return Optional.empty();
     }
     String cause =
@@ -588,7 +593,7 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /** Restarts the timeout of a disk that remains in use despite being unresponsive. */
-  void forgive() {
+  void restartTimeout() {
     detector.restart();
   }
 

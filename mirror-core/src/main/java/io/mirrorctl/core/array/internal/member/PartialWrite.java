@@ -22,7 +22,7 @@ public final class PartialWrite {
    * The time limit for locating bad sectors. A failing disk may take seconds for each part, while
    * other requests wait.
    */
-  private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(2);
+  private static final long RETRY_LIMIT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /** Writes one range. */
   @FunctionalInterface
@@ -60,7 +60,7 @@ public final class PartialWrite {
     BadBlockLog all = BadBlockLog.of(range);
     for (SectorRange good : all.without(member.badAmong(all)).ranges()) {
       if (!write.attempt(good)) {
-        write.byParts(good);
+        write.retryInParts(good);
       }
     }
     if (!write.refused.isEmpty()) {
@@ -94,17 +94,17 @@ public final class PartialWrite {
     }
   }
 
-  private void byParts(SectorRange range) throws IOException {
+  private void retryInParts(SectorRange range) throws IOException {
     long length = Math.ceilDiv(Math.ceilDiv(range.length(), PARTS), piece) * piece;
     for (long at = range.start(); at < range.end(); ) {
-      if (ticker.read() - failedAt > PATIENCE_NANOS) {
+      if (ticker.read() - failedAt > RETRY_LIMIT_NANOS) {
         refuse(new SectorRange(at, range.end()));
         return;
       }
       var part = new SectorRange(at, Math.min(range.end(), (at / length + 1) * length));
       if (!attempt(part)) {
         if (part.length() > piece) {
-          byParts(part);
+          retryInParts(part);
         } else {
           refuse(part);
         }
@@ -146,7 +146,7 @@ public final class PartialWrite {
      * Returns the bad sectors that a failed operation reports, or an empty log if the whole
      * operation failed.
      */
-    public static BadBlockLog of(Legs.Failure failure) {
+    public static BadBlockLog of(LegIo.Failure failure) {
       return failure.cause() instanceof BadSectors bad ? bad.sectors : BadBlockLog.EMPTY;
     }
   }

@@ -6,14 +6,14 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.PartialWrite.BadSectors;
-import io.mirrorctl.core.array.internal.membership.Condemned.Losses;
-import io.mirrorctl.core.array.internal.membership.Condemned.Verdict;
-import io.mirrorctl.core.array.internal.membership.Condemned.Verdict.Doubt;
+import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Losses;
+import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Verdict;
+import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Verdict.Doubt;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
@@ -39,12 +39,13 @@ import java.util.function.Supplier;
  * The holder of the current {@link MemberSet}, and the only way to change it (decision 2,
  * invariants I5 and I11).
  *
- * <p>Changes run one at a time. {@link SetCommits} makes each change durable and activates it.
+ * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
+ * it.
  *
  * <p>A member that has failed is <em>condemned</em> immediately: no more requests are sent to it,
  * and no write is acknowledged until a change has recorded its loss. {@link LossRecorder} requests
- * that change. The last in-sync member is never condemned. {@link SilentDisks} decides about disks
- * that are merely unresponsive.
+ * that change. The last in-sync member is never condemned. {@link UnresponsiveDisks} decides about
+ * disks that are merely unresponsive.
  *
  * <p>Threading: safe to call from any thread. A caller that is inside the gate must not wait here.
  */
@@ -68,14 +69,14 @@ public final class MemberChanges {
 
   private final IoGate gate;
   private final ClusterPort cluster;
-  private final SetCommits commits;
+  private final MemberSetCommitter commits;
   private final VacantRoles vacant;
   private final LossRecorder recorder;
   private final Executor changes;
   private final ReentrantLock lock = new ReentrantLock();
 
   /** Guarded by the lock, which also guards against a change of the set. */
-  private final Condemned condemned = new Condemned();
+  private final CondemnedMembers condemned = new CondemnedMembers();
 
   private volatile MemberSet current;
 
@@ -104,7 +105,7 @@ public final class MemberChanges {
     this.agreement = new ReAddAgreement(cluster, failures);
     this.gate = gate;
     this.cluster = cluster;
-    this.commits = new SetCommits(this, gate, cluster);
+    this.commits = new MemberSetCommitter(this, gate, cluster);
     this.changes = MoreExecutors.newSequentialExecutor(env.io());
     this.vacant = new VacantRoles(this, changes, fillsRoles, cluster.isShared());
     this.recorder =
@@ -180,7 +181,7 @@ public final class MemberChanges {
    * Condemns the member of a failed request. A member that logs its bad blocks may lose only those
    * blocks.
    */
-  public boolean condemn(Legs.Failure failure) {
+  public boolean condemn(LegIo.Failure failure) {
     lock.lock();
     try {
       Member member = failure.leg().member();
@@ -189,7 +190,7 @@ public final class MemberChanges {
       BadBlockLog bad = now.isInSync() ? BadSectors.of(failure) : BadBlockLog.EMPTY;
       return condemn(
           member,
-          Verdict.stateAfter(new Legs.Failure(now, failure.cause())),
+          Verdict.stateAfter(new LegIo.Failure(now, failure.cause())),
           bad,
           causeOf(failure));
     } finally {
@@ -202,7 +203,7 @@ public final class MemberChanges {
    * reports the same error as a bad sector, and a truncated file is reported as gone although it
    * has lost data.
    */
-  private static FailureCause causeOf(Legs.Failure failure) {
+  private static FailureCause causeOf(LegIo.Failure failure) {
     Member member = failure.leg().member();
     if (member.isUnplugged()) {
       return FailureCause.UNREACHABLE;
@@ -245,7 +246,7 @@ public final class MemberChanges {
       }
       member.failed(member.device().isDismissed() ? FailureCause.OPERATOR : cause);
       condemned.add(member, verdict);
-      condemned.giveUp();
+      condemned.abandonRequests();
       recorder.unsettle();
       recorder.request();
       return true;
@@ -324,8 +325,8 @@ public final class MemberChanges {
    * Returns when no bad-block log on disk still lists sectors that a write has repaired. Otherwise
    * that write would be lost after a power failure.
    */
-  public void recordMended() throws IOException {
-    if (current.isAnyMended()) {
+  public void recordRepairedSectors() throws IOException {
+    if (current.hasRepairedSectors()) {
       var _ = change(set -> set);
     }
   }
@@ -385,7 +386,7 @@ public final class MemberChanges {
     } catch (ExecutionException e) {
       switch (e.getCause()) {
         case ArrayException known -> throw known;
-        case RefusedElsewhere refused -> throw refused;
+        case RefusedByPeerException refused -> throw refused;
         case IOException io ->
             throw new DeviceException(DeviceException.kindOf(io), io.getMessage(), io);
         case Error error -> throw error;
@@ -408,7 +409,7 @@ public final class MemberChanges {
   }
 
   /** Returns the component that writes the set and adopts the changes of other nodes. */
-  public SetCommits commits() {
+  public MemberSetCommitter commits() {
     return commits;
   }
 
@@ -458,12 +459,12 @@ public final class MemberChanges {
    * @return the set's in-sync members if all of them were abandoned in the meantime, in which case
    *     the set is not activated
    */
-  List<Legs.Failure> use(MemberSet next) {
+  List<LegIo.Failure> use(MemberSet next) {
     lock.lock();
     try {
-      if (next.inSync().stream().allMatch(leg -> leg.member().device().isGivenUp())) {
+      if (next.inSync().stream().allMatch(leg -> leg.member().device().isAbandoned())) {
         var silent = new DeviceException(IoFailure.TIMEOUT, "no answer in time");
-        return next.inSync().stream().map(leg -> new Legs.Failure(leg, silent)).toList();
+        return next.inSync().stream().map(leg -> new LegIo.Failure(leg, silent)).toList();
       }
       current = next;
       return List.of();
@@ -536,7 +537,7 @@ public final class MemberChanges {
   void confirm(Set<Integer> numbers) {
     update(() -> {
       condemned.confirm(numbers);
-      condemned.giveUp();
+      condemned.abandonRequests();
     });
   }
 
@@ -561,7 +562,7 @@ public final class MemberChanges {
   public void condemnNumbers(Set<Integer> numbers) {
     update(() -> {
       condemned.addElsewhere(current, numbers);
-      condemned.giveUp();
+      condemned.abandonRequests();
       if (!condemned.isEmpty()) {
         recorder.unsettle();
       }
@@ -581,7 +582,7 @@ public final class MemberChanges {
    * Condemns a member like {@link #condemn}. A member that was to be kept and fails again becomes
    * faulty.
    */
-  boolean condemnOnceMore(Legs.Failure failure) {
+  boolean condemnAgain(LegIo.Failure failure) {
     Member member = failure.leg().member();
     lock.lock();
     try {

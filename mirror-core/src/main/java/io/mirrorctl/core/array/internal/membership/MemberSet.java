@@ -97,9 +97,9 @@ public final class MemberSet {
   }
 
   /** Returns whether a bad-block log on disk still lists sectors that a write has repaired. */
-  public boolean isAnyMended() {
+  public boolean hasRepairedSectors() {
     for (Leg leg : inSync) {
-      if (leg.member().isMended()) {
+      if (leg.member().hasRepairedBadBlocks()) {
         return true;
       }
     }
@@ -107,7 +107,7 @@ public final class MemberSet {
   }
 
   /** Returns the members that receive every write and did not in the given earlier set. */
-  public List<Leg> receivingFirst(MemberSet before) {
+  public List<Leg> newlyReceiving(MemberSet before) {
     return receiving.stream()
         .filter(leg -> before.find(leg.member()).filter(Leg::receives).isEmpty())
         .toList();
@@ -118,7 +118,7 @@ public final class MemberSet {
    * writes.
    */
   List<Member> incoming(MemberSet before) {
-    List<Leg> first = receivingFirst(before);
+    List<Leg> first = newlyReceiving(before);
     return legs.stream()
         .filter(leg -> !before.has(leg.member().uuid()) || first.contains(leg))
         .map(Leg::member)
@@ -189,7 +189,7 @@ public final class MemberSet {
    * Splits the sectors at the boundaries of bad blocks, so that each part is read from one member
    * and each member holds either all of a part or none of it.
    */
-  public List<SectorRange> alike(BadBlockLog sectors) {
+  public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());
   }
 

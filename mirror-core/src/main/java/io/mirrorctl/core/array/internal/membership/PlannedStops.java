@@ -1,7 +1,7 @@
 package io.mirrorctl.core.array.internal.membership;
 
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
@@ -130,7 +130,7 @@ public final class PlannedStops {
       Optional<Member> copy = completeCopy(members.current(), member);
       if (copy.isPresent()) {
         // Only a request reveals that the other copy's host has just died.
-        var _ = Candidate.read(copy.get().device());
+        var _ = CandidateDisk.read(copy.get().device());
         var _ =
             members.change(
                 set -> without(set, member), () -> !isReleasable(members.current(), member));

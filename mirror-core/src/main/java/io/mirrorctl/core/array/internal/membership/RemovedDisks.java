@@ -22,7 +22,7 @@ public final class RemovedDisks {
   private final List<Member> members = new ArrayList<>();
 
   /** Records that a disk is no longer a member, and closes it. */
-  public void letGo(Member member) throws IOException {
+  public void release(Member member) throws IOException {
     add(member);
     member.close();
   }
@@ -31,7 +31,7 @@ public final class RemovedDisks {
    * Records that a disk is no longer a member, and closes it in the background, for a caller that
    * cannot wait.
    */
-  public void letGoLater(Member member, Executor io) {
+  public void releaseAsync(Member member, Executor io) {
     add(member);
     io.execute(() -> IoTask.closeQuietly(member::close, member.disk()));
   }
@@ -46,9 +46,9 @@ public final class RemovedDisks {
   /**
    * Returns a disk of the given set, or a removed disk, that requests in flight may still modify.
    */
-  public synchronized Optional<Member> stillOut(MemberSet set) {
+  public synchronized Optional<Member> withRequestsInFlight(MemberSet set) {
     return Stream.concat(set.legs().stream().map(Leg::member), members.stream())
-        .filter(member -> member.device().stillOut().isPresent())
+        .filter(member -> member.device().pendingWritesError().isPresent())
         .findFirst();
   }
 
@@ -60,7 +60,7 @@ public final class RemovedDisks {
    */
   public synchronized void check(BlockDevice disk, UUID uuid) throws ArrayException {
     for (Member member : List.copyOf(members)) {
-      Optional<ArrayException> out = member.device().stillOut();
+      Optional<ArrayException> out = member.device().pendingWritesError();
       if (out.isEmpty()) {
         members.remove(member);
       } else if (member.disk().equals(disk.name()) || member.uuid().equals(uuid)) {

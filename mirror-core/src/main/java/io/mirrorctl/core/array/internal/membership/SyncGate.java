@@ -95,7 +95,7 @@ public final class SyncGate {
   }
 
   /** Runs a change while no node is copying. A running resync yields. */
-  public void whileNobodyCopies(IoTask change) throws IOException {
+  public void runWhileNotCopying(IoTask change) throws IOException {
     try (var _ = hold();
         ClusterPort.Permit _ = cluster.beginRepair()) {
       change.run();

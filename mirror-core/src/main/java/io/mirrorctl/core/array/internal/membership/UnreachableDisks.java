@@ -12,7 +12,7 @@ import java.util.stream.Stream;
 
 /**
  * Fails a member of a shared array whose disk server no node can reach, so that a dead host stalls
- * clients for only one session timeout. {@link SilentDisks} handles all other cases later,
+ * clients for only one session timeout. {@link UnresponsiveDisks} handles all other cases later,
  * including a server that is connected but slow.
  *
  * <p>No disk is failed while this node has no lease or no other copy, or shortly afterwards. After
@@ -78,7 +78,8 @@ public final class UnreachableDisks {
               .formatted(
                   cluster.unreachableDiskTimeout().toSeconds(),
                   member.device().trouble().orElse("its disk server is unreachable"));
-      boolean _ = members.condemn(member, Condemned.Verdict.of(new MemberState.Faulty(cause)));
+      boolean _ =
+          members.condemn(member, CondemnedMembers.Verdict.of(new MemberState.Faulty(cause)));
     }
   }
 }

@@ -1,14 +1,14 @@
 package io.mirrorctl.core.array.internal.metadata;
 
 import io.mirrorctl.core.array.ArrayException;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.format.content.ForeignData;
 import java.io.IOException;
 
@@ -27,14 +27,14 @@ public final class DiskProof {
    * @throws ArrayException if the device holds anything else, which is left unchanged, or if the
    *     disk cannot be a member in its current state
    */
-  public static Candidate read(Member member, MemberSet set) throws IOException {
+  public static CandidateDisk read(Member member, MemberSet set) throws IOException {
     BlockDevice device = member.device();
     MemberMetadata metadata = MemberMetadata.read(device);
-    SuperblockRead read = metadata.superblock();
+    SuperblockReadResult read = metadata.superblock();
     boolean isSame =
         read.examinable().filter(found -> isSameDisk(found, member.superblock())).isPresent();
-    if (isSame || read instanceof SuperblockRead.Corrupt) {
-      return Candidate.of(device, metadata);
+    if (isSame || read instanceof SuperblockReadResult.Corrupt) {
+      return CandidateDisk.of(device, metadata);
     }
     throw ArrayException.refused(
         ("%s is not the expected disk: it has %s; if disks were swapped, reconnect the"
@@ -43,7 +43,7 @@ public final class DiskProof {
             .formatted(member.disk(), contents(device, read, set)));
   }
 
-  private static String contents(BlockDevice device, SuperblockRead read, MemberSet set)
+  private static String contents(BlockDevice device, SuperblockReadResult read, MemberSet set)
       throws IOException {
     return read.examinable().isPresent()
         ? describe(read, set)
@@ -53,9 +53,9 @@ public final class DiskProof {
   /**
    * Returns a human-readable description of what a disk holds in place of the expected superblock.
    */
-  static String describe(SuperblockRead read, MemberSet set) {
+  static String describe(SuperblockReadResult read, MemberSet set) {
     if (read.examinable().isEmpty()) {
-      return read instanceof SuperblockRead.Corrupt
+      return read instanceof SuperblockReadResult.Corrupt
           ? "a damaged md superblock"
           : "no md superblock";
     }

@@ -5,12 +5,12 @@ import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
-import io.mirrorctl.core.array.internal.metadata.MemberProof.Stranger;
+import io.mirrorctl.core.array.internal.metadata.MemberVerifier.Mismatch;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -29,10 +29,10 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The disks that an array expects to find behind the devices to which it writes. After a lost
- * connection, the device that responds must {@linkplain MemberProof prove} that it is the expected
- * disk; otherwise the array treats the disk as offline. Local disks have no connection, and are
- * {@linkplain #check checked} periodically, because another file may have been copied over one, or
- * a volume may have been given different storage.
+ * connection, the device that responds must {@linkplain MemberVerifier prove} that it is the
+ * expected disk; otherwise the array treats the disk as offline. Local disks have no connection,
+ * and are {@linkplain #check checked} periodically, because another file may have been copied over
+ * one, or a volume may have been given different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
@@ -40,16 +40,16 @@ public final class ExpectedDisks {
   private static final System.Logger LOG = System.getLogger(ExpectedDisks.class.getName());
 
   /** The minimum interval between brief checks of a local disk. */
-  private static final long LOOK_NANOS = TimeUnit.SECONDS.toNanos(1);
+  private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
    * How long a disk may lack the writes of other nodes. This is longer than a node takes to abandon
    * an array of which it has lost a disk.
    */
-  private static final long PATIENCE_NANOS = TimeUnit.SECONDS.toNanos(60);
+  private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
   /** How thoroughly a disk is checked. */
-  public enum Look {
+  public enum CheckLevel {
     /** Checks what this node has written to the disk, unless the disk was checked a moment ago. */
     BRIEF,
     /**
@@ -62,7 +62,7 @@ public final class ExpectedDisks {
   }
 
   private final MemberChanges members;
-  private final MemberProof proof;
+  private final MemberVerifier proof;
   private final boolean isShared;
   private final Consumer<ArrayEvent> events;
   private final Ticker ticker;
@@ -72,7 +72,7 @@ public final class ExpectedDisks {
 
   public ExpectedDisks(
       MemberChanges members,
-      MemberProof proof,
+      MemberVerifier proof,
       boolean isShared,
       Consumer<ArrayEvent> events,
       Ticker ticker) {
@@ -95,7 +95,7 @@ public final class ExpectedDisks {
       MemberSet set = members.current();
       all.keySet().removeIf(other -> !set.has(other)); // These disks have left the array.
       all.put(uuid, expected);
-      disk.admitBy(expected);
+      disk.setAdmission(expected);
     }
     if (device instanceof MemberDevice member) {
       member.followShutdowns();
@@ -114,9 +114,9 @@ public final class ExpectedDisks {
     if (expected == null || !expected.isRemote) {
       return;
     }
-    Optional<Stranger> other;
+    Optional<Mismatch> other;
     try {
-      other = proof.other(member.device(), member.uuid(), true);
+      other = proof.findMismatch(member.device(), member.uuid(), true);
     } catch (IOException e) {
       return; // The array itself handles a disk that cannot be read.
     }
@@ -143,7 +143,7 @@ public final class ExpectedDisks {
    * write after an idle period.
    */
   public void check(Leg leg) throws DeviceException {
-    check(leg, Look.BRIEF);
+    check(leg, CheckLevel.BRIEF);
   }
 
   /**
@@ -152,12 +152,12 @@ public final class ExpectedDisks {
    *
    * @throws DeviceException if it is a different disk
    */
-  public void check(Leg leg, Look how) throws DeviceException {
+  public void check(Leg leg, CheckLevel how) throws DeviceException {
     Expected expected = all.get(leg.member().uuid());
-    if (expected == null || (expected.isRemote && !(how != Look.BRIEF && isShared))) {
+    if (expected == null || (expected.isRemote && !(how != CheckLevel.BRIEF && isShared))) {
       return;
     }
-    Stranger other = expected.look(leg.member().device(), how).orElse(null);
+    Mismatch other = expected.verify(leg.member().device(), how).orElse(null);
     if (other == null) {
       return;
     }
@@ -167,7 +167,7 @@ public final class ExpectedDisks {
     String reason = "%s has %s".formatted(leg.member(), other.contents());
     if (other.isTaken()) {
       whenTaken.accept(reason);
-    } else if (!members.condemn(new Legs.Failure(leg, cause))) {
+    } else if (!members.condemn(new LegIo.Failure(leg, cause))) {
       whenLastIsLost.accept(reason);
     }
     throw cause;
@@ -213,15 +213,15 @@ public final class ExpectedDisks {
       this.isRemote = isRemote;
     }
 
-    Optional<Stranger> look(BlockDevice disk, Look how) {
+    Optional<Mismatch> verify(BlockDevice disk, CheckLevel how) {
       long begun = ticker.read();
-      if (how == Look.BRIEF && begun - lookedAt < LOOK_NANOS) {
+      if (how == CheckLevel.BRIEF && begun - lookedAt < CHECK_INTERVAL_NANOS) {
         return Optional.empty();
       }
       try {
-        Optional<Stranger> other = proof.other(disk, uuid, how != Look.BRIEF);
+        Optional<Mismatch> other = proof.findMismatch(disk, uuid, how != CheckLevel.BRIEF);
         lookedAt = begun;
-        if (how == Look.PATIENT && isBearable(other, begun)) {
+        if (how == CheckLevel.PATIENT && isWithinGracePeriod(other, begun)) {
           return Optional.empty();
         }
         note(other);
@@ -231,8 +231,8 @@ public final class ExpectedDisks {
       }
     }
 
-    private boolean isBearable(Optional<Stranger> other, long now) {
-      if (other.filter(Stranger::isByOthers).isEmpty()) {
+    private boolean isWithinGracePeriod(Optional<Mismatch> other, long now) {
+      if (other.filter(Mismatch::isByOthers).isEmpty()) {
         laggingSince = null;
         return false;
       }
@@ -240,19 +240,19 @@ public final class ExpectedDisks {
       if (since == null) {
         laggingSince = now;
       }
-      return since == null || now - since < PATIENCE_NANOS;
+      return since == null || now - since < LAG_GRACE_NANOS;
     }
 
     @Override
     public void check(BlockDevice disk) throws IOException {
-      Optional<Stranger> other = proof.other(disk, uuid, true);
+      Optional<Mismatch> other = proof.findMismatch(disk, uuid, true);
       note(other);
       if (other.isPresent()) {
         throw new WrongDiskException("another disk responds, with " + other.get().contents());
       }
     }
 
-    private void note(Optional<Stranger> other) {
+    private void note(Optional<Mismatch> other) {
       Found before = found;
       if (other.isEmpty()) {
         found = null;

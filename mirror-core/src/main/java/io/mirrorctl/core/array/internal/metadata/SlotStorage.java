@@ -1,10 +1,10 @@
 package io.mirrorctl.core.array.internal.metadata;
 
 import io.mirrorctl.core.array.internal.io.MemberWrites;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.IoTask;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -19,7 +19,7 @@ import io.mirrorctl.core.format.BitmapArea;
 import io.mirrorctl.core.format.BitmapGeometry;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.SlotImage;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.Trace;
@@ -43,7 +43,7 @@ public final class SlotStorage implements BitmapStorage {
   private final boolean inMemory;
   private volatile BitmapGeometry geometry;
   private volatile boolean ownsAll;
-  private volatile Legs.LegOperation look = _ -> {};
+  private volatile LegIo.LegOperation diskCheck = _ -> {};
   private volatile IoTask beforeFlush = () -> {};
 
   public SlotStorage(
@@ -60,8 +60,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /** Sets the check that fails if a different disk has taken the place of a member. */
-  public void checkDisksBy(Legs.LegOperation check) {
-    look = check;
+  public void checkDisksBy(LegIo.LegOperation check) {
+    diskCheck = check;
   }
 
   /** Sets the task that writes anything else that must be durable before bits are cleared. */
@@ -83,7 +83,7 @@ public final class SlotStorage implements BitmapStorage {
     if (!inMemory) {
       writes.toReceivers(leg -> {
         // The first write after an idle period passes through here before it writes data.
-        look.on(leg);
+        diskCheck.on(leg);
         Member member = leg.member();
         member.exclusively(() -> writePages(member, pages));
       });
@@ -202,7 +202,7 @@ public final class SlotStorage implements BitmapStorage {
     Arrays.fill(traces, Trace.NONE);
     for (Leg leg : members.readable()) {
       try {
-        Candidate source = Candidate.read(leg.member().device());
+        CandidateDisk source = CandidateDisk.read(leg.member().device());
         for (int number = 0; number < slots; number++) {
           traces[number] = traces[number].max(source.metadata().readTrace(source.device(), number));
         }
@@ -228,7 +228,8 @@ public final class SlotStorage implements BitmapStorage {
         continue;
       }
       member.device().read(area.pageOffsetBytes(number, 0), page.clear());
-      if (BitmapHeaderCodec.decode(page.clear()) instanceof BitmapHeaderRead.Valid(var header)) {
+      if (BitmapHeaderCodec.decode(page.clear())
+          instanceof BitmapHeaderReadResult.Valid(var header)) {
         BitmapHeaderCodec.encodeInto(
             page, header.toBuilder().syncSize(next.syncSizeSectors()).build());
         member.device().write(area.pageOffsetBytes(number, 0), page, WriteOption.NONE);
@@ -276,9 +277,9 @@ public final class SlotStorage implements BitmapStorage {
   public void load(int other, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
     for (Leg leg : members.readable()) {
       try {
-        loadSlot(Candidate.read(leg.member().device()), other, bitmap, tracked);
+        loadSlot(CandidateDisk.read(leg.member().device()), other, bitmap, tracked);
       } catch (IOException e) {
-        writes.lose(new Legs.Failure(leg, e));
+        writes.lose(new LegIo.Failure(leg, e));
         throw new DeviceException(
             DeviceException.kindOf(e),
             "bitmap slot %d cannot be read: %s".formatted(other, e.getMessage()),
@@ -293,7 +294,8 @@ public final class SlotStorage implements BitmapStorage {
    * a resync.
    */
   public static void loadSlot(
-      Candidate candidate, int slot, WriteIntentBitmap bitmap, boolean tracked) throws IOException {
+      CandidateDisk candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
+      throws IOException {
     SlotImage image = candidate.metadata().readSlot(candidate.device(), slot);
     BitmapGeometry then = image.geometry();
     BitmapGeometry now = bitmap.geometry();
@@ -331,7 +333,7 @@ public final class SlotStorage implements BitmapStorage {
   public long eventsClearedByOthers() throws IOException {
     long cleared = 0;
     for (Leg leg : members.readable()) {
-      cleared = Math.max(cleared, Candidate.read(leg.member().device()).eventsCleared());
+      cleared = Math.max(cleared, CandidateDisk.read(leg.member().device()).eventsCleared());
     }
     return cleared;
   }
@@ -357,7 +359,7 @@ public final class SlotStorage implements BitmapStorage {
     Trace last = Trace.NONE;
     for (Leg leg : members.readable()) {
       BlockDevice device = leg.member().device();
-      last = last.max(Candidate.read(device).metadata().readTrace(device, other));
+      last = last.max(CandidateDisk.read(device).metadata().readTrace(device, other));
     }
     return last;
   }

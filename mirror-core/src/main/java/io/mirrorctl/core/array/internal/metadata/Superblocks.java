@@ -6,7 +6,7 @@ import static java.util.stream.Collectors.partitioningBy;
 import com.google.common.primitives.ImmutableIntArray;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.array.internal.member.SectorSize;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -15,7 +15,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.BadBlockPlaces;
+import io.mirrorctl.core.format.BadBlockLogLayout;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.format.Feature;
@@ -41,7 +41,7 @@ public final class Superblocks {
    */
   public interface ResizeListener {
     /** Called before superblocks with another size are written. Returns the members that failed. */
-    List<Legs.Failure> resizing(MemberSet next);
+    List<LegIo.Failure> resizing(MemberSet next);
 
     /** Called when this node has switched to the new size. */
     void resized();
@@ -148,11 +148,11 @@ public final class Superblocks {
    * From the next {@link #write} on, the other superblocks list these members as active, which
    * would otherwise make them look stale.
    */
-  public List<Legs.Failure> catchUp(MemberSet set) {
+  public List<LegIo.Failure> catchUp(MemberSet set) {
     Superblock newest = newest(set);
     List<Leg> behind =
         set.legs().stream().filter(leg -> leg.isRecovering() && isBehind(leg, newest)).toList();
-    return Legs.run(behind, leg -> writeOne(leg, caughtUp(leg, newest)), env.io());
+    return LegIo.run(behind, leg -> writeOne(leg, caughtUp(leg, newest)), env.io());
   }
 
   /**
@@ -168,33 +168,33 @@ public final class Superblocks {
    * @param concludes whether {@link #conclude} follows; in that case the in-sync members only mark
    *     the departing members as leaving, which does not yet allow the array to start without them
    */
-  public List<Legs.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
+  public List<LegIo.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
     ImmutableIntArray roles = roles(before, set);
-    Legs.LegOperation inSync = leg -> writeInSync(leg, compose(leg, set, roles), concludes);
+    LegIo.LegOperation inSync = leg -> writeInSync(leg, compose(leg, set, roles), concludes);
     Superblock newest = newest(set);
     Map<Boolean, List<Leg>> byBehind =
         set.inSync().stream().collect(partitioningBy(leg -> isBehind(leg, newest)));
     List<Leg> behind = requireNonNull(byBehind.get(true));
-    List<Legs.Failure> failures =
+    List<LegIo.Failure> failures =
         behind.size() < 2 ? List.of() : repeat(before, behind, newest.events(), concludes);
     if (failures.isEmpty()) {
-      failures = Legs.run(behind, inSync, env.io());
+      failures = LegIo.run(behind, inSync, env.io());
     }
     if (failures.isEmpty()) {
-      failures = Legs.run(requireNonNull(byBehind.get(false)), inSync, env.io());
+      failures = LegIo.run(requireNonNull(byBehind.get(false)), inSync, env.io());
     }
     List<Leg> others =
         set.legs().stream().filter(leg -> !leg.isFaulty() && !leg.isInSync()).toList();
     return failures.isEmpty()
-        ? Legs.run(others, leg -> writeOne(leg, compose(leg, set, roles)), env.io())
+        ? LegIo.run(others, leg -> writeOne(leg, compose(leg, set, roles)), env.io())
         : failures;
   }
 
   /** Writes to lagging members the set that the other members already record. */
-  private List<Legs.Failure> repeat(
+  private List<LegIo.Failure> repeat(
       MemberSet told, List<Leg> behind, long events, boolean concludes) {
     ImmutableIntArray roles = roles(told, told);
-    return Legs.run(
+    return LegIo.run(
         behind,
         leg -> {
           Leg now = told.find(leg.member()).orElse(leg);
@@ -239,10 +239,10 @@ public final class Superblocks {
   }
 
   /** Records the leaving members as excluded, once all nodes have adopted the set. */
-  List<Legs.Failure> conclude(MemberSet set) {
+  List<LegIo.Failure> conclude(MemberSet set) {
     List<Leg> pending =
         set.inSync().stream().filter(leg -> !leg.member().superblock().isSettled()).toList();
-    return Legs.run(pending, leg -> writeOne(leg, leg.member().superblock().settled()), env.io());
+    return LegIo.run(pending, leg -> writeOne(leg, leg.member().superblock().settled()), env.io());
   }
 
   /**
@@ -271,11 +271,11 @@ public final class Superblocks {
    * Rewrites the current superblocks and bad-block logs, because a late write may have overwritten
    * them with older contents.
    */
-  public List<Legs.Failure> rewrite(MemberSet set) {
+  public List<LegIo.Failure> rewrite(MemberSet set) {
     List<Leg> logged =
         set.receiving().stream().filter(leg -> !leg.member().badBlocks().isEmpty()).toList();
-    List<Legs.Failure> failures =
-        new ArrayList<>(Legs.run(logged, leg -> rewriteBadBlocks(leg.member()), env.io()));
+    List<LegIo.Failure> failures =
+        new ArrayList<>(LegIo.run(logged, leg -> rewriteBadBlocks(leg.member()), env.io()));
     failures.addAll(write(set, set, false));
     return failures;
   }
@@ -304,7 +304,7 @@ public final class Superblocks {
     BadBlockLog log = member.badBlocks().toStore(superblock);
     boolean logged = superblock.bblogSize() != 0 && !log.equals(member.badBlocks().onDisk());
     Superblock next = logged ? writeBadBlocks(member, superblock, log) : superblock;
-    member.sends(next);
+    member.recordSent(next);
     store(member.device(), next);
     member.superblock(next);
     member.badBlocks().stored(log);
@@ -320,8 +320,8 @@ public final class Superblocks {
   private static Superblock writeBadBlocks(Member member, Superblock superblock, BadBlockLog log)
       throws IOException {
     int place =
-        BadBlockPlaces.areOn(superblock)
-            ? BadBlockPlaces.other(superblock.bblogOffset())
+        BadBlockLogLayout.hasClusteredLog(superblock)
+            ? BadBlockLogLayout.other(superblock.bblogOffset())
             : superblock.bblogOffset();
     // The writes that repaired the sectors must be durable before the log stops listing them as
     // bad.
@@ -403,7 +403,7 @@ public final class Superblocks {
     }
     int[] roles = new int[length];
     Arrays.fill(roles, Superblock.ROLE_SPARE);
-    keepSparesAway(before, roles);
+    excludeRemovedSpares(before, roles);
     for (Leg leg : set.legs()) {
       roles[leg.member().devNumber()] =
           switch (leg.state()) {
@@ -420,7 +420,7 @@ public final class Superblocks {
    * marks it as a spare, so it would otherwise rejoin whenever its disk is available. A removed
    * member is recognized by its role, without which the array continued.
    */
-  private static void keepSparesAway(MemberSet before, int[] roles) {
+  private static void excludeRemovedSpares(MemberSet before, int[] roles) {
     Superblock any = before.superblock();
     for (int number = 0; number < roles.length; number++) {
       if (any.roleOf(number) == Superblock.ROLE_FAULTY) {

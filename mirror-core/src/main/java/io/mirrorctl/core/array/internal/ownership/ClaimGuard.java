@@ -5,10 +5,10 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.ClaimOwner;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
@@ -31,7 +31,7 @@ public final class ClaimGuard {
     Optional<ClaimArea> area = metadata.claimArea();
     if (area.isEmpty()
         || !ClaimArea.fits(disk)
-        || !(metadata.superblock() instanceof SuperblockRead.Valid(Superblock superblock))) {
+        || !(metadata.superblock() instanceof SuperblockReadResult.Valid(Superblock superblock))) {
       return;
     }
     ClaimOwner nobody = ClaimOwner.alone(env.randomUuid(), "");
@@ -39,18 +39,18 @@ public final class ClaimGuard {
     boolean unknown = true;
     while (unknown) {
       long asked = watch.now();
-      List<ClaimRead> reads = area.get().read(disk);
-      List<ClaimWatch.Sight> sights = watch.look(superblock.deviceUuid(), asked, reads);
-      int living = sights.indexOf(ClaimWatch.Sight.LIVING);
+      List<ClaimReadResult> reads = area.get().read(disk);
+      List<ClaimWatch.ClaimState> sights = watch.observe(superblock.deviceUuid(), asked, reads);
+      int living = sights.indexOf(ClaimWatch.ClaimState.LIVING);
       if (living >= 0) {
         throw ArrayException.refused(
             ("%s is in use by %s, which is still renewing its claim on the disk; stop"
                     + " the array there first")
-                .formatted(disk.name(), ClaimWatch.who(reads.get(living))));
+                .formatted(disk.name(), ClaimWatch.describeOwner(reads.get(living))));
       }
-      unknown = sights.contains(ClaimWatch.Sight.UNKNOWN);
+      unknown = sights.contains(ClaimWatch.ClaimState.UNKNOWN);
       if (unknown) {
-        ClaimWatch.rest(env, disk.name() + " is in use");
+        ClaimWatch.sleepUntilNextPoll(env, disk.name() + " is in use");
       }
     }
   }

@@ -3,7 +3,7 @@ package io.mirrorctl.core.array.internal.ownership;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimBlock;
 import io.mirrorctl.core.format.ClaimOwner;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 import java.util.HashMap;
@@ -24,7 +24,7 @@ import java.util.function.LongSupplier;
 final class ClaimWatch {
   private static final long MARGIN_MILLIS = 1000;
 
-  static final Duration LOOK_AGAIN = Duration.ofMillis(250);
+  static final Duration POLL_INTERVAL = Duration.ofMillis(250);
 
   /** The renewal interval assumed for a block that cannot be decoded. */
   private static final int UNKNOWN_INTERVAL_MILLIS = 10_000;
@@ -42,10 +42,10 @@ final class ClaimWatch {
    * @param at the time at which the last poll ended
    * @param silent how long the owner has had the opportunity to change it, in milliseconds
    */
-  private record Seen(ClaimRead read, long at, long silent) {}
+  private record Seen(ClaimReadResult read, long at, long silent) {}
 
   /** The state of a slot's claim, as determined by the polls so far. */
-  enum Sight {
+  enum ClaimState {
     /** No owner from another ensemble holds the claim. */
     NOTHING,
     /** An owner from another ensemble holds the claim and may be alive. */
@@ -80,68 +80,68 @@ final class ClaimWatch {
    * @param asked the time of {@link #now} at which the read of the blocks began; they may not
    *     reflect later changes
    */
-  synchronized List<Sight> look(UUID member, long asked, List<ClaimRead> blocks) {
-    Sight[] sights = new Sight[blocks.size()];
+  synchronized List<ClaimState> observe(UUID member, long asked, List<ClaimReadResult> blocks) {
+    ClaimState[] sights = new ClaimState[blocks.size()];
     for (int slot = 0; slot < sights.length; slot++) {
-      sights[slot] = look(new Key(member, slot), asked, blocks.get(slot));
+      sights[slot] = observe(new Key(member, slot), asked, blocks.get(slot));
     }
     return List.of(sights);
   }
 
-  private Sight look(Key key, long asked, ClaimRead read) {
+  private ClaimState observe(Key key, long asked, ClaimReadResult read) {
     if (!isForeign(read) || !isHeld(read)) {
       seen.remove(key);
-      return Sight.NOTHING;
+      return ClaimState.NOTHING;
     }
     Seen before = seen.get(key);
     if (before == null) {
       seen.put(key, new Seen(read, now(), 0));
-      return Sight.UNKNOWN;
+      return ClaimState.UNKNOWN;
     }
     if (!before.read().equals(read)) {
       seen.put(key, new Seen(read, now(), 0));
-      return Sight.LIVING;
+      return ClaimState.LIVING;
     }
     long silent =
         before.silent() + Math.clamp(asked - before.at(), 0L, (long) intervalMillis(read));
     seen.put(key, new Seen(read, now(), silent));
-    return silent > patience(read) ? Sight.SILENT : Sight.UNKNOWN;
+    return silent > silenceTimeoutMillis(read) ? ClaimState.SILENT : ClaimState.UNKNOWN;
   }
 
   /**
    * Returns whether the block belongs to an owner that must not use the array together with this
    * node.
    */
-  boolean isForeign(ClaimRead read) {
+  boolean isForeign(ClaimReadResult read) {
     return switch (read) {
-      case ClaimRead.Valid(ClaimBlock block) ->
+      case ClaimReadResult.Valid(ClaimBlock block) ->
           block.array().equals(array) && !block.owner().ensemble().equals(own.ensemble());
-      case ClaimRead.Unsupported _ -> true;
-      case ClaimRead.Absent _, ClaimRead.Corrupt _ -> false;
+      case ClaimReadResult.Unsupported _ -> true;
+      case ClaimReadResult.Absent _, ClaimReadResult.Corrupt _ -> false;
     };
   }
 
   /**
    * Returns whether the block is held by an owner that may use the array together with this node.
    */
-  boolean isHeldByOwn(ClaimRead read) {
-    return read instanceof ClaimRead.Valid(ClaimBlock block)
+  boolean isHeldByOwn(ClaimReadResult read) {
+    return read instanceof ClaimReadResult.Valid(ClaimBlock block)
         && block.isHeld()
         && block.array().equals(array)
         && block.owner().ensemble().equals(own.ensemble());
   }
 
-  private static boolean isHeld(ClaimRead read) {
-    return !(read instanceof ClaimRead.Valid(ClaimBlock block)) || block.isHeld();
+  private static boolean isHeld(ClaimReadResult read) {
+    return !(read instanceof ClaimReadResult.Valid(ClaimBlock block)) || block.isHeld();
   }
 
   /** Returns how long a live owner may go without renewing its claim, in milliseconds. */
-  static long patience(ClaimRead read) {
+  static long silenceTimeoutMillis(ClaimReadResult read) {
     return 3L * intervalMillis(read) + MARGIN_MILLIS;
   }
 
   /** Returns the interval at which the owner renews its claim, as far as it is known. */
-  static int intervalMillis(ClaimRead read) {
+  static int intervalMillis(ClaimReadResult read) {
     return block(read).map(ClaimBlock::intervalMillis).orElse(UNKNOWN_INTERVAL_MILLIS);
   }
 
@@ -150,9 +150,9 @@ final class ClaimWatch {
    *
    * @param whether the question that the polls are to answer, for the message after an interrupt
    */
-  static void rest(Env env, String whether) throws InterruptedIOException {
+  static void sleepUntilNextPoll(Env env, String whether) throws InterruptedIOException {
     try {
-      env.sleep(LOOK_AGAIN);
+      env.sleep(POLL_INTERVAL);
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       throw new InterruptedIOException("interrupted while checking whether " + whether);
@@ -160,14 +160,14 @@ final class ClaimWatch {
   }
 
   /** Returns the block if it can be decoded. */
-  static Optional<ClaimBlock> block(ClaimRead read) {
-    return read instanceof ClaimRead.Valid(ClaimBlock block)
+  static Optional<ClaimBlock> block(ClaimReadResult read) {
+    return read instanceof ClaimReadResult.Valid(ClaimBlock block)
         ? Optional.of(block)
         : Optional.empty();
   }
 
   /** Returns a human-readable description of the owner. */
-  static String who(ClaimRead read) {
+  static String describeOwner(ClaimReadResult read) {
     return block(read)
         .map(block -> block.owner().toString())
         .orElse("a node with a later release of this program");

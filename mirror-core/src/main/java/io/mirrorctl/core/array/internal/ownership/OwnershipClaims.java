@@ -14,7 +14,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.ClaimBlock;
 import io.mirrorctl.core.format.ClaimOwner;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import java.io.IOException;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
@@ -60,7 +60,7 @@ public final class OwnershipClaims {
   private static final int SHORT_MILLIS = 200;
 
   /** How long a release waits for renewals in flight; equal to a member's timeout. */
-  private static final Duration LAST_BEATS = Duration.ofSeconds(30);
+  private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(30);
 
   private final MemberChanges members;
   private final MetadataAreas areas;
@@ -82,7 +82,7 @@ public final class OwnershipClaims {
   private final Set<Member> failing = ConcurrentHashMap.newKeySet();
 
   /** Guarded by this. */
-  private final List<CompletableFuture<Void>> underWay = new ArrayList<>();
+  private final List<CompletableFuture<Void>> renewalsInFlight = new ArrayList<>();
 
   private final Set<Member> busy = ConcurrentHashMap.newKeySet();
   private @Nullable ScheduledFuture<?> ticks;
@@ -91,12 +91,12 @@ public final class OwnershipClaims {
   private volatile boolean overruled;
 
   /** The location of a member's claim blocks. */
-  private record Place(Leg leg, ClaimArea area) {
+  private record ClaimLocation(Leg leg, ClaimArea area) {
     Member member() {
       return leg.member();
     }
 
-    List<ClaimRead> read() throws IOException {
+    List<ClaimReadResult> read() throws IOException {
       return area.read(member().device());
     }
 
@@ -106,7 +106,8 @@ public final class OwnershipClaims {
   }
 
   /** A claim of another owner. */
-  private record Found(Place place, int slot, ClaimRead read, ClaimWatch.Sight sight) {}
+  private record ForeignClaim(
+      ClaimLocation place, int slot, ClaimReadResult read, ClaimWatch.ClaimState sight) {}
 
   /**
    * Creates the claims of an array.
@@ -153,14 +154,14 @@ public final class OwnershipClaims {
    *     case
    */
   public List<String> take(boolean alone, boolean force) throws IOException {
-    List<Place> places = places();
+    List<ClaimLocation> places = locations();
     if (places.stream().noneMatch(place -> place.leg().receives())) {
       return List.of(
           "its members have no room for an ownership record, so nothing prevents a node"
               + " outside this cluster's ZooKeeper ensemble from using them too");
     }
     List<String> notices = new ArrayList<>();
-    for (Found silent : foreign(places)) {
+    for (ForeignClaim silent : foreign(places)) {
       if (!silent.place().leg().receives()) {
         continue; // This disk holds no data of the array, and its claim may be long out of date.
       }
@@ -168,14 +169,15 @@ public final class OwnershipClaims {
         throw ArrayException.refused(silenceText(silent))
             .withRemedy(ArrayException.Remedy.OPERATOR);
       }
-      notices.add("taken from %s, which has stopped renewing its claim".formatted(who(silent)));
+      notices.add(
+          "taken from %s, which has stopped renewing its claim".formatted(describeOwner(silent)));
     }
-    Optional<Found> other = rival(look(places));
+    Optional<ForeignClaim> other = rival(readForeignClaims(places));
     if (other.isEmpty()) {
       taken = true;
       other = mark(places, alone);
       if (other.isEmpty()) {
-        other = rival(look(places));
+        other = rival(readForeignClaims(places));
       }
     }
     if (other.isPresent()) {
@@ -190,36 +192,36 @@ public final class OwnershipClaims {
    * Returns an owner that arrived at the same time, if there is one. Each of the two owners sees
    * the other.
    */
-  private static Optional<Found> rival(List<Found> found) {
+  private static Optional<ForeignClaim> rival(List<ForeignClaim> found) {
     return found.stream()
         .filter(one -> !one.place().leg().isFaulty())
-        .filter(one -> one.sight() != ClaimWatch.Sight.SILENT)
+        .filter(one -> one.sight() != ClaimWatch.ClaimState.SILENT)
         .findFirst();
   }
 
   /**
    * Returns the claims of other ensembles, after waiting until their owners are known to be silent.
    */
-  private List<Found> foreign(List<Place> places) throws IOException {
+  private List<ForeignClaim> foreign(List<ClaimLocation> places) throws IOException {
     while (true) {
-      List<Found> found = look(places);
-      for (Found one : found) {
-        if (one.sight() == ClaimWatch.Sight.LIVING) {
+      List<ForeignClaim> found = readForeignClaims(places);
+      for (ForeignClaim one : found) {
+        if (one.sight() == ClaimWatch.ClaimState.LIVING) {
           throw ArrayException.refused(livingText(one)).withRemedy(ArrayException.Remedy.OPERATOR);
         }
       }
-      if (found.stream().allMatch(one -> one.sight() == ClaimWatch.Sight.SILENT)) {
+      if (found.stream().allMatch(one -> one.sight() == ClaimWatch.ClaimState.SILENT)) {
         return found;
       }
-      ClaimWatch.rest(env, "another owner is using the array");
+      ClaimWatch.sleepUntilNextPoll(env, "another owner is using the array");
     }
   }
 
-  private List<Found> look(List<Place> places) throws IOException {
-    List<Found> found = new ArrayList<>();
+  private List<ForeignClaim> readForeignClaims(List<ClaimLocation> places) throws IOException {
+    List<ForeignClaim> found = new ArrayList<>();
     IOException failure = null;
     boolean looked = false;
-    for (Place place : places) {
+    for (ClaimLocation place : places) {
       try {
         long asked = watch.now();
         found.addAll(foreign(place, asked, place.read()));
@@ -234,12 +236,12 @@ public final class OwnershipClaims {
     return found;
   }
 
-  private List<Found> foreign(Place place, long asked, List<ClaimRead> reads) {
-    List<Found> found = new ArrayList<>();
-    List<ClaimWatch.Sight> sights = watch.look(place.member().uuid(), asked, reads);
+  private List<ForeignClaim> foreign(ClaimLocation place, long asked, List<ClaimReadResult> reads) {
+    List<ForeignClaim> found = new ArrayList<>();
+    List<ClaimWatch.ClaimState> sights = watch.observe(place.member().uuid(), asked, reads);
     for (int number = 0; number < reads.size(); number++) {
-      if (sights.get(number) != ClaimWatch.Sight.NOTHING) {
-        found.add(new Found(place, number, reads.get(number), sights.get(number)));
+      if (sights.get(number) != ClaimWatch.ClaimState.NOTHING) {
+        found.add(new ForeignClaim(place, number, reads.get(number), sights.get(number)));
       }
     }
     return found;
@@ -249,22 +251,23 @@ public final class OwnershipClaims {
    * Writes this node's claim and releases the claims of departed nodes. If it encounters another
    * owner's claim that was not there at the last check, it stops and returns that claim.
    */
-  private Optional<Found> mark(List<Place> places, boolean alone) throws IOException {
+  private Optional<ForeignClaim> mark(List<ClaimLocation> places, boolean alone)
+      throws IOException {
     IOException failure = null;
     boolean done = false;
-    for (Place place : places) {
+    for (ClaimLocation place : places) {
       if (!place.leg().receives()) { // A request that hangs on such a disk must not delay anything.
         continue;
       }
       try {
         long asked = watch.now();
-        List<ClaimRead> reads = place.read();
-        Optional<Found> came = rival(foreign(place, asked, reads));
+        List<ClaimReadResult> reads = place.read();
+        Optional<ForeignClaim> came = rival(foreign(place, asked, reads));
         if (came.isPresent()) {
           return came;
         }
         for (int number = 0; number < reads.size(); number++) {
-          ClaimRead read = reads.get(number);
+          ClaimReadResult read = reads.get(number);
           boolean gone = watch.isForeign(read) || (alone && watch.isHeldByOwn(read));
           if (gone && number != slot) {
             place.write(block(number, ClaimBlock.State.RELEASED), WriteOption.NONE);
@@ -288,16 +291,16 @@ public final class OwnershipClaims {
   /** Starts renewing this node's claim periodically and checking for other owners. */
   public void begin() {
     ticks =
-        env.repeat("renew the ownership record", Duration.ofMillis(INTERVAL_MILLIS), this::beat);
+        env.repeat("renew the ownership record", Duration.ofMillis(INTERVAL_MILLIS), this::renew);
   }
 
   /**
    * Renews the claims more often for a short time, for a joining node that checks whether they
    * change on its disks.
    */
-  public void hasten() {
+  public void renewFrequently() {
     for (int millis = SHORT_MILLIS; millis < INTERVAL_MILLIS; millis += SHORT_MILLIS) {
-      Future<?> _ = env.timer().schedule(() -> beat(), millis, TimeUnit.MILLISECONDS);
+      Future<?> _ = env.timer().schedule(() -> renew(), millis, TimeUnit.MILLISECONDS);
     }
   }
 
@@ -305,9 +308,9 @@ public final class OwnershipClaims {
    * Renews the claim on each member concurrently, so that a member that hangs does not delay the
    * others.
    */
-  private void beat() {
+  private void renew() {
     long _ = counter.incrementAndGet();
-    for (Place place : places()) {
+    for (ClaimLocation place : locations()) {
       if (place.leg().isFaulty()) {
         // What happens to a faulty member's disk does not concern this array.
         marked.remove(place.member());
@@ -321,55 +324,55 @@ public final class OwnershipClaims {
    * Reads the claims immediately, because another process has modified a member and may have
    * claimed the array.
    */
-  public void lookNow() {
-    for (Place place : places()) {
+  public void checkNow() {
+    for (ClaimLocation place : locations()) {
       if (place.leg().receives() && busy.add(place.member())) {
-        beat(place);
+        renew(place);
       }
     }
   }
 
-  private synchronized void start(Place place) {
-    underWay.removeIf(CompletableFuture::isDone);
+  private synchronized void start(ClaimLocation place) {
+    renewalsInFlight.removeIf(CompletableFuture::isDone);
     if (ended) {
       busy.remove(place.member());
       return;
     }
     try {
-      underWay.add(CompletableFuture.runAsync(() -> beat(place), env.io()));
+      renewalsInFlight.add(CompletableFuture.runAsync(() -> renew(place), env.io()));
     } catch (RejectedExecutionException | OutOfMemoryError noThread) {
       busy.remove(place.member());
     }
   }
 
-  private void beat(Place place) {
+  private void renew(ClaimLocation place) {
     try {
       long asked = watch.now();
-      List<ClaimRead> reads = place.read();
-      ClaimRead own = reads.get(slot);
-      List<Found> others = foreign(place, asked, reads);
+      List<ClaimReadResult> reads = place.read();
+      ClaimReadResult own = reads.get(slot);
+      List<ForeignClaim> others = foreign(place, asked, reads);
       if (watch.isForeign(own) && marked.contains(place.member())) {
         overrule(
             "the ownership record on %s shows that the array was taken by %s"
-                .formatted(place.member(), ClaimWatch.who(own)));
+                .formatted(place.member(), ClaimWatch.describeOwner(own)));
         return;
       }
       if (marked.contains(place.member()) && !watch.isHeldByOwn(own)) {
-        expected.check(place.leg(), ExpectedDisks.Look.CLOSE);
+        expected.check(place.leg(), ExpectedDisks.CheckLevel.CLOSE);
       }
       boolean unknown = false;
-      for (Found other : others) {
+      for (ForeignClaim other : others) {
         switch (other.sight()) {
           case LIVING -> {
             overrule(livingText(other));
             return;
           }
-          case SILENT -> tidy(other);
+          case SILENT -> releaseObsolete(other);
           case UNKNOWN, NOTHING -> unknown |= other.slot() == slot;
         }
       }
       if (!unknown) { // Otherwise the member has only just been added, and still has its earlier
-                      // claim.
+        // claim.
         place.write(block(slot, ClaimBlock.State.HELD), WriteOption.NONE);
         marked.add(place.member());
       }
@@ -381,8 +384,12 @@ public final class OwnershipClaims {
     }
   }
 
-  private void tidy(Found other) throws IOException {
-    LOG.log(Level.INFO, "{0}: found an obsolete claim by {1}", other.place().member(), who(other));
+  private void releaseObsolete(ForeignClaim other) throws IOException {
+    LOG.log(
+        Level.INFO,
+        "{0}: found an obsolete claim by {1}",
+        other.place().member(),
+        describeOwner(other));
     if (other.slot() != slot) {
       other.place().write(block(other.slot(), ClaimBlock.State.RELEASED), WriteOption.NONE);
     }
@@ -399,7 +406,7 @@ public final class OwnershipClaims {
     claimant.overruled(reason);
   }
 
-  private void failed(Place place, IOException e) {
+  private void failed(ClaimLocation place, IOException e) {
     // If the device is closed, this node has already stopped using the array.
     boolean over = DeviceException.kindOf(e) == IoFailure.CLOSED;
     if (!over && failing.add(place.member())) {
@@ -413,7 +420,7 @@ public final class OwnershipClaims {
 
   /** Releases the claim of a slot whose node is dead and has been taken over. */
   public void adopted(int dead) {
-    for (Place place : places()) {
+    for (ClaimLocation place : locations()) {
       if (place.leg().receives() && taken && !overruled) {
         try {
           place.write(block(dead, ClaimBlock.State.RELEASED), WriteOption.NONE);
@@ -432,7 +439,7 @@ public final class OwnershipClaims {
     List<CompletableFuture<Void>> last;
     synchronized (this) {
       ended = true;
-      last = List.copyOf(underWay);
+      last = List.copyOf(renewalsInFlight);
     }
     if (ticks != null) {
       ticks.cancel(false);
@@ -441,7 +448,7 @@ public final class OwnershipClaims {
         CompletableFuture.allOf(last.toArray(CompletableFuture<?>[]::new));
     Future<?> limit =
         env.timer()
-            .schedule(() -> all.complete(null), LAST_BEATS.toMillis(), TimeUnit.MILLISECONDS);
+            .schedule(() -> all.complete(null), RELEASE_TIMEOUT.toMillis(), TimeUnit.MILLISECONDS);
     // A renewal may have failed, for example for lack of memory.
     all.exceptionally(_ -> null).join();
     limit.cancel(false);
@@ -449,7 +456,7 @@ public final class OwnershipClaims {
       return;
     }
     taken = false;
-    for (Place place : places()) {
+    for (ClaimLocation place : locations()) {
       boolean hangs = busy.contains(place.member());
       if (marked.contains(place.member()) && place.leg().receives() && !hangs) {
         try {
@@ -461,11 +468,11 @@ public final class OwnershipClaims {
     }
   }
 
-  private List<Place> places() {
-    List<Place> places = new ArrayList<>();
+  private List<ClaimLocation> locations() {
+    List<ClaimLocation> places = new ArrayList<>();
     for (Leg leg : members.current().legs()) {
       Optional<ClaimArea> own = areas.claimArea(leg.member()).filter(area -> slot < area.slots());
-      own.ifPresent(area -> places.add(new Place(leg, area)));
+      own.ifPresent(area -> places.add(new ClaimLocation(leg, area)));
     }
     return places;
   }
@@ -482,22 +489,22 @@ public final class OwnershipClaims {
         env.wallClock().millis());
   }
 
-  private static String who(Found found) {
-    return ClaimWatch.who(found.read());
+  private static String describeOwner(ForeignClaim found) {
+    return ClaimWatch.describeOwner(found.read());
   }
 
-  private String livingText(Found found) {
+  private String livingText(ForeignClaim found) {
     boolean otherEnsemble =
         ClaimWatch.block(found.read()).filter(b -> b.owner().cluster().isEmpty()).isEmpty();
     return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop it"
             + " there first, because --force does not override an active claim")
         .formatted(
             found.place().member(),
-            who(found),
+            describeOwner(found),
             otherEnsemble ? ", through a different ZooKeeper ensemble from this node's" : "");
   }
 
-  private static String silenceText(Found found) {
+  private static String silenceText(ForeignClaim found) {
     String last =
         ClaimWatch.block(found.read())
             .map(block -> ", last at %s by its clock".formatted(time(block)))
@@ -508,8 +515,8 @@ public final class OwnershipClaims {
             + " if the owner is only paused or disconnected and later resumes")
         .formatted(
             found.place().member(),
-            who(found),
-            TimeUnit.MILLISECONDS.toSeconds(ClaimWatch.patience(found.read())),
+            describeOwner(found),
+            TimeUnit.MILLISECONDS.toSeconds(ClaimWatch.silenceTimeoutMillis(found.read())),
             last);
   }
 

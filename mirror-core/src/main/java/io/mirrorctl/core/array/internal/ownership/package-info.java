@@ -4,7 +4,7 @@
  *
  * <p>{@link OwnershipClaims} writes and renews this node's record, and {@link ClaimWatch}
  * determines whether another record is still being renewed. {@link ClaimGuard} refuses to overwrite
- * a disk that is in use, and {@link OthersDisks} checks that all nodes use the same disks.
+ * a disk that is in use, and {@link SharedDiskVerifier} checks that all nodes use the same disks.
  *
  * <p>Not API: may change in any release.
  */

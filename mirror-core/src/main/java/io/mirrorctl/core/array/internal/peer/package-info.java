@@ -1,8 +1,8 @@
 /**
  * Executes the requests that other nodes send to a shared array.
  *
- * <p>{@link SharedControl} implements {@code ArrayControl}. After another node has changed the
- * members, it reads the outcome from the superblocks as a {@link Settlement}.
+ * <p>{@link SharedArrayControl} implements {@code ArrayControl}. After another node has changed the
+ * members, it reads the outcome from the superblocks as a {@link MemberChangeOutcome}.
  *
  * <p>Not API: may change in any release.
  */

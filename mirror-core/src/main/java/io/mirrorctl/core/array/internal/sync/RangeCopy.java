@@ -2,20 +2,20 @@ package io.mirrorctl.core.array.internal.sync;
 
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.LateEffects;
+import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.Blocks;
-import io.mirrorctl.core.array.internal.integrity.KeptChecksums;
+import io.mirrorctl.core.array.internal.integrity.ChecksumBlocks;
 import io.mirrorctl.core.array.internal.integrity.Reconciler;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.io.RangeLock;
 import io.mirrorctl.core.array.internal.io.ReadRepair;
 import io.mirrorctl.core.array.internal.io.ReadSelection;
+import io.mirrorctl.core.array.internal.member.AlignedPieces;
 import io.mirrorctl.core.array.internal.member.BadBlocks;
 import io.mirrorctl.core.array.internal.member.LargestSector;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
-import io.mirrorctl.core.array.internal.member.Pieces;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 import io.mirrorctl.core.array.internal.membership.MemberChanges;
 import io.mirrorctl.core.array.internal.membership.MemberSet;
@@ -25,7 +25,7 @@ import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
 import io.mirrorctl.core.format.Feature;
@@ -46,11 +46,12 @@ import org.jspecify.annotations.Nullable;
 
 /**
  * The copy step of a resync or rebuild, which copies one range between members. The source is the
- * member that serves reads, unless {@link LateData} requires another one. The range is locked, so
- * no write can intervene. A target that returns an error is failed. If the source cannot be read,
- * the next member is used, and the source is failed if it cannot be repaired. A member that is
- * being rebuilt receives all readable data, and records the remaining sectors in its bad-block log.
- * If the array has checksums, {@link Reconciler} first writes the correct data to the source.
+ * member that serves reads, unless {@link LateWriteRanges} requires another one. The range is
+ * locked, so no write can intervene. A target that returns an error is failed. If the source cannot
+ * be read, the next member is used, and the source is failed if it cannot be repaired. A member
+ * that is being rebuilt receives all readable data, and records the remaining sectors in its
+ * bad-block log. If the array has checksums, {@link Reconciler} first writes the correct data to
+ * the source.
  */
 public final class RangeCopy {
   /**
@@ -70,7 +71,7 @@ public final class RangeCopy {
   private final ReadRepair repair;
   private final ArrayChecksums checksums;
   private final ReadSelection policy;
-  private final LateData late;
+  private final LateWriteRanges late;
   private final Executor io;
 
   public RangeCopy(
@@ -95,7 +96,7 @@ public final class RangeCopy {
     this.repair = repair;
     this.checksums = checksums;
     this.policy = policy;
-    this.late = new LateData(cluster.late());
+    this.late = new LateWriteRanges(cluster.late());
     this.io = env.io();
   }
 
@@ -119,13 +120,13 @@ public final class RangeCopy {
    */
   boolean copy(SectorRange range, Predicate<Leg> wanted, BooleanSupplier goesOn)
       throws IOException {
-    Result whole = copyAtOnce(range, wanted);
+    Result whole = copyWhole(range, wanted);
     if (whole != Result.SICK) {
       return whole == Result.DONE;
     }
     for (long at = range.start(); at < range.end(); ) {
       SectorRange piece = pieceAt(at, range.end());
-      if (!goesOn.getAsBoolean() || copyAtOnce(piece, wanted) != Result.DONE) {
+      if (!goesOn.getAsBoolean() || copyWhole(piece, wanted) != Result.DONE) {
         return false;
       }
       at = piece.end();
@@ -142,16 +143,16 @@ public final class RangeCopy {
     return Math.max(BadBlocks.PIECE_SECTORS, unit.sectors());
   }
 
-  private Result copyAtOnce(SectorRange range, Predicate<Leg> wanted) throws IOException {
+  private Result copyWhole(SectorRange range, Predicate<Leg> wanted) throws IOException {
     ByteBuffer buffer = buffers.acquire((int) range.lengthBytes());
     try (var _ = ranges.acquire(range)) {
       BadBlockLog all = BadBlockLog.of(range);
       // A member with larger sectors may have been added since the bad blocks were logged.
       BadBlockLog lost = members.current().lost(all, null).inUnitsOf(unit.sectors());
       List<Leg> filled = targets(members.current(), null, wanted.and(Leg::isRecovering));
-      Result result = areLogged(lost, filled) ? Result.DONE : Result.CHANGED;
-      for (SectorRange part : members.current().alike(all.without(lost))) {
-        for (SectorRange piece : late.alike(part)) {
+      Result result = logBadBlocks(lost, filled) ? Result.DONE : Result.CHANGED;
+      for (SectorRange part : members.current().splitAtBadBlocks(all.without(lost))) {
+        for (SectorRange piece : late.split(part)) {
           if (result == Result.DONE) {
             result = copyHeld(piece, wanted, buffer.clear().limit((int) piece.lengthBytes()));
           }
@@ -171,26 +172,27 @@ public final class RangeCopy {
    * have logged them. On a clustered array, this requires a change on all nodes. A member whose log
    * has no room for them is failed.
    */
-  private boolean areLogged(BadBlockLog lost, List<Leg> targets) throws IOException {
+  private boolean logBadBlocks(BadBlockLog lost, List<Leg> targets) throws IOException {
     List<Member> lacking =
-        targets.stream().map(Leg::member).filter(member -> !member.isKnownToLack(lost)).toList();
+        targets.stream().map(Leg::member).filter(member -> !member.isFullyLogged(lost)).toList();
     if (lacking.isEmpty()) {
       return true;
     }
     for (Member member : lacking) {
-      boolean isNoted = canLog(member) && member.logsLacks() && member.lacks(lost);
+      boolean isNoted = canLog(member) && member.logsMissingData() && member.logMissing(lost);
       if (!isNoted) {
         members.lacks(member, lost);
       }
     }
     members.awaitSettled();
-    return lacking.stream().allMatch(member -> member.isKnownToLack(lost));
+    return lacking.stream().allMatch(member -> member.isFullyLogged(lost));
   }
 
   private Result copyHeld(SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer)
       throws IOException {
-    Optional<KeptChecksums> kept = checksums.kept();
-    BlockValues expected = kept.isEmpty() ? BlockValues.EMPTY : kept.get().lookup().expected(range);
+    Optional<ActiveChecksums> kept = checksums.kept();
+    BlockChecksums expected =
+        kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);
     boolean equalizes = members.current().inSync().stream().anyMatch(wanted);
     Result result =
         kept.isPresent() && needsComparison(range, expected, equalizes)
@@ -208,38 +210,38 @@ public final class RangeCopy {
       return result;
     }
     checksums.damage().uncertain(BadBlockLog.of(range));
-    return copyHeld(range, wanted, buffer, BlockValues.EMPTY);
+    return copyHeld(range, wanted, buffer, BlockChecksums.EMPTY);
   }
 
   /** Returns whether a source that matches the expected checksums may still be the wrong one. */
-  private boolean needsComparison(SectorRange range, BlockValues expected, boolean equalizes)
+  private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
       throws IOException {
     if (checksums.damage().isListed(range)) {
       return true;
     }
     List<Leg> inSync = members.readable();
     if (!equalizes
-        && (inSync.size() < 2 || (!cluster.isShared() && Blocks.areAllKnown(expected)))) {
+        && (inSync.size() < 2 || (!cluster.isShared() && ChecksumBlocks.areAllKnown(expected)))) {
       return false;
     }
     gate.enter();
     try {
-      return !members.readable().stream().allMatch(leg -> Legs.isHole(leg, range));
+      return !members.readable().stream().allMatch(leg -> LegIo.isHole(leg, range));
     } finally {
       gate.exit();
     }
   }
 
   /** Reconciles the in-sync members in a range that is not copied. */
-  void reconcile(KeptChecksums kept, SectorRange range) throws IOException {
-    Pieces.forEach(
+  void reconcile(ActiveChecksums kept, SectorRange range) throws IOException {
+    AlignedPieces.forEach(
         range.startBytes(),
         range.startBytes() + range.lengthBytes(),
         ReadSelection.UNIT_BYTES,
         (at, length) -> {
           SectorRange piece = SectorRange.coveringBytes(at, length);
           try (var _ = ranges.acquire(piece)) {
-            for (SectorRange part : members.current().alike(BadBlockLog.of(piece))) {
+            for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(piece))) {
               var _ = reconcileHeld(kept, part, true);
             }
           }
@@ -247,9 +249,9 @@ public final class RangeCopy {
   }
 
   /** Returns the checksums of the data that was selected. */
-  private BlockValues reconcileHeld(KeptChecksums kept, SectorRange range, boolean equalizes)
+  private BlockChecksums reconcileHeld(ActiveChecksums kept, SectorRange range, boolean equalizes)
       throws IOException {
-    BlockValues selected = BlockValues.none(range);
+    BlockChecksums selected = BlockChecksums.none(range);
     checksums
         .reconciler()
         .reconcile(
@@ -258,7 +260,7 @@ public final class RangeCopy {
             part -> source(members.current(), part),
             equalizes,
             (offset, data) -> {
-              BlockValues values = BlockValues.of(offset, data);
+              BlockChecksums values = BlockChecksums.of(offset, data);
               for (long block = values.first(); block < values.end(); block++) {
                 selected.set(block, values.get(block));
               }
@@ -267,10 +269,10 @@ public final class RangeCopy {
   }
 
   private Result copyHeld(
-      SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer, BlockValues expected)
+      SectorRange range, Predicate<Leg> wanted, ByteBuffer buffer, BlockChecksums expected)
       throws IOException {
-    List<Legs.Failure> failures = List.of();
-    Optional<Legs.Failure> unreadable = Optional.empty();
+    List<LegIo.Failure> failures = List.of();
+    Optional<LegIo.Failure> unreadable = Optional.empty();
     Map<Member, BadBlockLog> overwritten;
     MemberSet set;
     Leg source;
@@ -282,18 +284,18 @@ public final class RangeCopy {
       if (targets.isEmpty()) {
         return Result.DONE;
       }
-      if (source != null && source.member().discardsToZeroes() && Legs.isHole(source, range)) {
+      if (source != null && source.member().discardsToZeroes() && LegIo.isHole(source, range)) {
         if (expected.contradictsZeroes()) {
           return Result.SUSPECT;
         }
-        failures = Legs.run(targets, leg -> zero(leg, range), io);
+        failures = LegIo.run(targets, leg -> zero(leg, range), io);
       } else if (source != null) {
-        unreadable = Legs.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
+        unreadable = LegIo.attempt(source, leg -> leg.member().read(range.startBytes(), buffer));
         if (unreadable.isEmpty()) {
           if (expected.contradicts(range.startBytes(), buffer.flip())) {
             return Result.SUSPECT;
           }
-          failures = fill(targets, range, buffer);
+          failures = writeToTargets(targets, range, buffer);
         }
       }
       overwritten = overwritten(targets, BadBlockLog.of(range));
@@ -303,7 +305,7 @@ public final class RangeCopy {
     if (source == null || unreadable.isPresent()) {
       return copyByPieces(range, wanted, buffer.clear(), unreadable, set, expected);
     }
-    return ended(failures, overwritten);
+    return completeCopy(failures, overwritten);
   }
 
   /**
@@ -316,7 +318,7 @@ public final class RangeCopy {
     return all;
   }
 
-  private Result ended(List<Legs.Failure> failures, Map<Member, BadBlockLog> overwritten)
+  private Result completeCopy(List<LegIo.Failure> failures, Map<Member, BadBlockLog> overwritten)
       throws IOException {
     if (!failures.isEmpty()) {
       failures.forEach(writes::lose);
@@ -337,15 +339,16 @@ public final class RangeCopy {
       SectorRange range,
       Predicate<Leg> wanted,
       ByteBuffer buffer,
-      Optional<Legs.Failure> unreadable,
+      Optional<LegIo.Failure> unreadable,
       MemberSet set,
-      BlockValues expected)
+      BlockChecksums expected)
       throws IOException {
     buffer.limit((int) range.lengthBytes());
-    Leg mended = unreadable.map(Legs.Failure::leg).orElse(null);
+    Leg mended = unreadable.map(LegIo.Failure::leg).orElse(null);
     BadBlockLog lost = BadBlockLog.EMPTY;
     List<Leg> asked = targets(set, mended, wanted);
-    boolean salvages = !asked.isEmpty() && asked.stream().allMatch(leg -> notesLacks(leg, range));
+    boolean salvages =
+        !asked.isEmpty() && asked.stream().allMatch(leg -> canRecordBadBlocks(leg, range));
     if (salvages) {
       if (range.end() - range.start() > pieceSectors()) {
         return Result.SICK;
@@ -360,7 +363,7 @@ public final class RangeCopy {
     if (lost.isEmpty() && expected.contradicts(range.startBytes(), buffer)) {
       return Result.SUSPECT;
     }
-    List<Legs.Failure> failures = new ArrayList<>();
+    List<LegIo.Failure> failures = new ArrayList<>();
     BadBlockLog readable = BadBlockLog.of(range).without(lost);
     Map<Member, BadBlockLog> overwritten;
     List<Leg> targets;
@@ -378,28 +381,28 @@ public final class RangeCopy {
               .toList();
       for (SectorRange part : readable.ranges()) {
         int at = (int) (part.startBytes() - range.startBytes());
-        failures.addAll(fill(targets, part, buffer.slice(at, (int) part.lengthBytes())));
+        failures.addAll(writeToTargets(targets, part, buffer.slice(at, (int) part.lengthBytes())));
       }
       overwritten = overwritten(targets, readable);
     } finally {
       gate.exit();
     }
-    if (ended(failures, overwritten) != Result.DONE) {
+    if (completeCopy(failures, overwritten) != Result.DONE) {
       return Result.CHANGED;
     }
     for (Leg leg : targets) {
-      if (leg.isInSync() && !leg.member().isKnownToLack(lost)) {
+      if (leg.isInSync() && !leg.member().isFullyLogged(lost)) {
         throw new DeviceException(IoFailure.MEDIUM, "no member can read sectors " + lost.ranges());
       }
     }
-    return areLogged(lost, targets) ? Result.DONE : Result.CHANGED;
+    return logBadBlocks(lost, targets) ? Result.DONE : Result.CHANGED;
   }
 
   /**
    * Returns whether the member's bad-block log already marks this range, or can do so while the
    * member is being rebuilt.
    */
-  private boolean notesLacks(Leg leg, SectorRange range) {
+  private boolean canRecordBadBlocks(Leg leg, SectorRange range) {
     Member member = leg.member();
     return (leg.isRecovering() || !member.canRead(range.startBytes(), range.lengthBytes()))
         && canLog(member);
@@ -407,7 +410,9 @@ public final class RangeCopy {
 
   private boolean canLog(Member member) {
     Superblock own = member.superblock();
-    return own.has(Feature.CLUSTERED) ? member.allowLog(areas.slotArea(own)) : member.logsLacks();
+    return own.has(Feature.CLUSTERED)
+        ? member.allowLog(areas.slotArea(own))
+        : member.logsMissingData();
   }
 
   private static boolean isAlone(MemberSet set, Leg leg) {
@@ -431,7 +436,7 @@ public final class RangeCopy {
         leg ->
             !members.isCondemned(leg.member())
                 && leg.member().isGood(range.startBytes(), range.lengthBytes());
-    return reader(set, range, whole.and(leg -> !late.isOn(leg.member().uuid(), range)))
+    return reader(set, range, whole.and(leg -> !late.affects(leg.member().uuid(), range)))
         .or(() -> reader(set, range, whole));
   }
 
@@ -443,10 +448,11 @@ public final class RangeCopy {
     leg.member().writeZeroes(range.startBytes(), range.lengthBytes(), WriteOption.NONE);
   }
 
-  private List<Legs.Failure> fill(List<Leg> targets, SectorRange range, ByteBuffer data) {
+  private List<LegIo.Failure> writeToTargets(
+      List<Leg> targets, SectorRange range, ByteBuffer data) {
     return targets.isEmpty()
         ? List.of()
-        : Legs.run(
+        : LegIo.run(
             targets,
             leg -> leg.member().write(range.startBytes(), data.duplicate(), WriteOption.NONE),
             io);
@@ -460,10 +466,10 @@ public final class RangeCopy {
    *
    * <p>Threading: the same as for {@link RangeCopy}.
    */
-  private static final class LateData {
+  private static final class LateWriteRanges {
     private final Map<UUID, BadBlockLog> byMember = new HashMap<>();
 
-    LateData(Optional<LateEffects> effects) {
+    LateWriteRanges(Optional<LateEffects> effects) {
       effects
           .filter(LateEffects::takenOver)
           .ifPresent(late ->
@@ -478,12 +484,12 @@ public final class RangeCopy {
      * Splits the range so that, for each member, a late write covers either all of a part or none
      * of it.
      */
-    List<SectorRange> alike(SectorRange range) {
+    List<SectorRange> split(SectorRange range) {
       return BadBlockLog.of(range).cutBy(byMember.values());
     }
 
     /** Returns whether this member received a late write in the range. */
-    boolean isOn(UUID member, SectorRange range) {
+    boolean affects(UUID member, SectorRange range) {
       return byMember.getOrDefault(member, BadBlockLog.EMPTY).overlaps(range);
     }
 

@@ -4,8 +4,8 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.SyncWork;
+import io.mirrorctl.core.array.internal.integrity.ActiveChecksums;
 import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
-import io.mirrorctl.core.array.internal.integrity.KeptChecksums;
 import io.mirrorctl.core.array.internal.io.MemberWrites;
 import io.mirrorctl.core.array.internal.io.ReadSelection;
 import io.mirrorctl.core.array.internal.member.LargestSector;
@@ -42,8 +42,8 @@ public final class SyncPass {
   private final MemberSet set;
   private final long losses;
   private final long deaths;
-  private final List<Leg> filling;
-  private final long fillFrom;
+  private final List<Leg> rebuilding;
+  private final long rebuildFrom;
   private final long sizeSectors;
   private final BitmapGeometry geometry;
   private long openChunk = -1;
@@ -93,9 +93,9 @@ public final class SyncPass {
     this.set = set;
     this.losses = losses;
     this.deaths = deaths;
-    this.filling = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
-    this.fillFrom =
-        filling.stream()
+    this.rebuilding = set.recovering().stream().filter(leg -> !recoveryOf(leg).byBitmap()).toList();
+    this.rebuildFrom =
+        rebuilding.stream()
             .mapToLong(
                 leg -> Math.max(recoveryOf(leg).recoveryOffset(), leg.member().resumeOffset()))
             .min()
@@ -114,7 +114,7 @@ public final class SyncPass {
    */
   public long remainingSectors(long from) {
     long chunkSectors = geometry.chunkSectors();
-    long fill = Math.max(0, sizeSectors - Math.max(from, fillFrom));
+    long fill = Math.max(0, sizeSectors - Math.max(from, rebuildFrom));
     return Math.min(sizeSectors, Math.max(fill, bitmap.neededChunks() * chunkSectors));
   }
 
@@ -190,7 +190,7 @@ public final class SyncPass {
 
   private boolean isToCopy(long sector) {
     long chunk = sector / geometry.chunkSectors();
-    return sector >= fillFrom
+    return sector >= rebuildFrom
         || (chunk == openChunk ? openNeeded : bitmap.isAnyNeeded(geometry.chunkRange(chunk)));
   }
 
@@ -212,7 +212,7 @@ public final class SyncPass {
         needed.isEmpty() || needed.getAsLong() >= geometry.chunks()
             ? Long.MAX_VALUE
             : geometry.chunkRange(needed.getAsLong()).start();
-    long byOffset = fillFrom == Long.MAX_VALUE ? Long.MAX_VALUE : Math.max(at, fillFrom);
+    long byOffset = rebuildFrom == Long.MAX_VALUE ? Long.MAX_VALUE : Math.max(at, rebuildFrom);
     long first = Math.min(byBitmap, byOffset);
     return first >= sizeSectors ? -1 : first;
   }
@@ -247,7 +247,7 @@ public final class SyncPass {
    * array has no resync window for those sectors, and only reports mismatches later.
    */
   private void reconcileRestOfPages() throws IOException {
-    KeptChecksums kept = checksums.kept().orElse(null);
+    ActiveChecksums kept = checksums.kept().orElse(null);
     if (kept == null || cluster.isShared()) {
       return;
     }
@@ -298,7 +298,7 @@ public final class SyncPass {
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
-    if (filling.isEmpty()) {
+    if (rebuilding.isEmpty()) {
       return;
     }
     writes.flushReceivers();
@@ -307,7 +307,7 @@ public final class SyncPass {
 
   private MemberSet withOffsets(MemberSet now, long position) {
     MemberSet next = now;
-    for (Leg leg : filling) {
+    for (Leg leg : rebuilding) {
       if (now.find(leg.member()).orElse(leg).state() instanceof MemberState.Recovering r
           && r.recoveryOffset() < position) {
         next =
@@ -386,7 +386,7 @@ public final class SyncPass {
    * Fails the members that are being rebuilt, because a source could not be read and no other
    * member holds its data.
    */
-  public void giveUpFilling(IOException cause) throws IOException {
+  public void failRebuild(IOException cause) throws IOException {
     closeChunk(false);
     members.change(now -> {
       var stopped = new MemberState.Faulty("recovery stopped: " + cause.getMessage());

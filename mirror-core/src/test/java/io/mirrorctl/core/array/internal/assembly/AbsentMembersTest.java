@@ -102,14 +102,14 @@ class AbsentMembersTest {
   }
 
   @Test
-  void withoutAnythingGoodNothingStarts() {
+  void withoutAUsableDiskNothingStarts() {
     assertThatThrownBy(() -> assemble(RUN, disks(2)))
         .hasMessageContaining("disk0: not a member of an array");
   }
 
   /** A cluster node probes the disks in this way before it assembles them. */
   @Test
-  void aLookAtDisksWithoutAnythingGoodSaysWhatIsWrongWithEach() throws IOException {
+  void probingOnlyUnusableDisksReportsTheProblemOfEach() throws IOException {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.CLUSTERED, disks);
     List<SimDisk> bad =
@@ -139,7 +139,7 @@ class AbsentMembersTest {
    */
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void aRemovedDiskDoesNotStandForTheOneThatCameAfterIt(BitmapKind bitmap) throws Exception {
+  void aRemovedDiskIsNotMistakenForItsSuccessor(BitmapKind bitmap) throws Exception {
     for (boolean wentOnAlone : new boolean[] {true, false}) {
       List<SimDisk> disks = disks(2);
       createArray(bitmap, disks);
@@ -189,7 +189,7 @@ class AbsentMembersTest {
   }
 
   @Test
-  void theDiskThatTookThePlaceIsTakenAndTheOldOneToldOf() throws Exception {
+  void theReplacementIsUsedAndTheOldDiskIsReported() throws Exception {
     List<SimDisk> disks = replaced(2);
     try (LocalMirror mirror = assemble(disks)) {
       assertThat(mirror.array().status().degraded()).isFalse();
@@ -224,7 +224,7 @@ class AbsentMembersTest {
   }
 
   @Test
-  void whoStaysStartsWithRunIfTheNewDiskIsLost() throws Exception {
+  void theRemainingMemberStartsWithRunIfTheNewDiskIsLost() throws Exception {
     List<SimDisk> disks = replaced(2);
     try (LocalMirror mirror = assemble(RUN, disks.subList(0, 2))) {
       assertThat(read(mirror, 0, 4096)).isEqualTo(bytes(3, 4096));

@@ -32,7 +32,7 @@ import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapHeader;
 import io.mirrorctl.core.format.BitmapHeaderCodec;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -55,7 +55,8 @@ class AssembledBitsTest {
   private static final int MIB = 1 << 20;
 
   private static BitmapHeader header(SimDisk disk, int slot) throws IOException {
-    return ((BitmapHeaderRead.Valid) MemberMetadata.read(disk).bitmapHeaders().get(slot)).header();
+    return ((BitmapHeaderReadResult.Valid) MemberMetadata.read(disk).bitmapHeaders().get(slot))
+        .header();
   }
 
   private static void rewriteHeader(
@@ -124,7 +125,7 @@ class AssembledBitsTest {
    * assembly did not complete.
    */
   private static Optional<ArrayStatus> assembleAndCut(List<SimDisk> disks) throws IOException {
-    List<Unclosable> held = disks.stream().map(Unclosable::new).toList();
+    List<UnclosableDevice> held = disks.stream().map(UnclosableDevice::new).toList();
     MirrorArray array;
     try {
       array = MirrorArray.assemble("test", held, FORCE, ClusterPort.singleNode(), Env.system());
@@ -170,7 +171,7 @@ class AssembledBitsTest {
 
   /** A9: a damaged slot ends the program, or counts as clean (CVE-2024-35787, CVE-2022-49526). */
   @Test
-  void aSlotThatNoMemberCanTellMakesEverythingDirty() throws Exception {
+  void aSlotThatIsInvalidOnAllMembersMakesEverythingDirty() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.CLUSTERED, 2);
     for (SimDisk disk : disks) {
       disk.corrupt(8192 + 2 * 4096, new byte[512]);
@@ -181,11 +182,11 @@ class AssembledBitsTest {
       assertEqualData(disks.get(0), disks.get(1));
     }
     assertThat(MemberMetadata.read(reopen(disks).get(1)).bitmapHeaders().get(2))
-        .isInstanceOf(BitmapHeaderRead.Valid.class);
+        .isInstanceOf(BitmapHeaderReadResult.Valid.class);
   }
 
   @Test
-  void bitsOfASlotThatOnlyOneMemberCanTellCount() throws Exception {
+  void bitsOfASlotThatIsValidOnOnlyOneMemberAreUsed() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.CLUSTERED, 2);
     disks.get(0).corrupt(8192 + 4096, new byte[512]);
     setBit(disks.get(1), 1, 5);
@@ -216,7 +217,7 @@ class AssembledBitsTest {
   }
 
   @Test
-  void aBitmapThatMissedEventsIsNotBelieved() throws Exception {
+  void aBitmapThatMissedEventsIsNotTrusted() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);
@@ -236,7 +237,7 @@ class AssembledBitsTest {
 
   @Tag("slow")
   @Test
-  void aBitmapLostIsNotTakenForACleanOneAfterACrashWhileItIsRewritten() throws Exception {
+  void aLostBitmapIsNotTreatedAsCleanAfterACrashWhileItIsRewritten() throws Exception {
     boolean crashed = true;
     for (int operation = 1; crashed; operation++) {
       List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
@@ -269,7 +270,7 @@ class AssembledBitsTest {
 
   /** A7. */
   @Test
-  void bitsOfAMemberThatIsBeingFilledMeanNothing() throws Exception {
+  void bitsOfARebuildingMemberAreIgnored() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
     rewrite(disks.get(1), s -> s.with(Feature.RECOVERY_OFFSET).recoveryOffset(1024));
     setBit(disks.get(1), 0, 77);

@@ -49,7 +49,7 @@ class AssemblyTest {
   // ---- Member selection
 
   @Test
-  void aMemberThatMissedAChangeIsLeftOutAndItsDataIsNotRead() throws Exception {
+  void aMemberThatMissedAChangeIsExcludedAndItsDataIsNotRead() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 3);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
@@ -84,7 +84,7 @@ class AssemblyTest {
    * data.
    */
   @Test
-  void afterADeathWhileADiskWasTakenBackTheArrayStartsWithRun() throws Exception {
+  void afterACrashDuringAReAddTheArrayStartsWithRun() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
     byte[] before;
     try (LocalMirror mirror = assemble(disks)) {
@@ -108,7 +108,7 @@ class AssemblyTest {
 
   /** A10: two members are used separately (split brain), and no check detects that they differ. */
   @Test
-  void twoHalvesThatEachWentOnAloneAreRefusedWhateverTheirEvents() throws Exception {
+  void splitBrainMembersAreRefusedWhateverTheirEvents() throws Exception {
     for (boolean equalEvents : new boolean[] {true, false}) {
       List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
       for (int i = 0; i < 2; i++) {
@@ -133,7 +133,7 @@ class AssemblyTest {
   }
 
   @Test
-  void aHalfThatWentOnAloneIsNotReadded() throws Exception {
+  void aMemberThatWasUsedSeparatelyIsNotReAdded() throws Exception {
     List<SimDisk> disks = newDisks(BitmapKind.INTERNAL, 2);
     for (int i = 0; i < 2; i++) {
       try (LocalMirror mirror = assemble(RUN, List.of(disks.get(i)))) {
@@ -203,7 +203,7 @@ class AssemblyTest {
   }
 
   @Test
-  void aSpareThatWasGivenARoleAndDidNotHearOfItIsFilled() throws Exception {
+  void aSpareWhoseSuperblockMissedItsNewRoleIsRebuilt() throws Exception {
     List<SimDisk> disks = disks(3);
     createArray(BitmapKind.INTERNAL, disks.subList(0, 2), disks.get(2));
     byte[] head = disks.get(2).peek(4096, 4096);
@@ -236,7 +236,7 @@ class AssemblyTest {
   }
 
   @Test
-  void aDiskThatIsTooSmallForTheGrownArrayIsLeftOut() throws Exception {
+  void aDiskThatIsTooSmallForTheGrownArrayIsExcluded() throws Exception {
     List<SimDisk> disks = disks(3);
     createArray(BitmapKind.INTERNAL, disks.subList(0, 2), disks.get(2));
     rewrite(disks.get(2), s -> s.size(4096).dataSize(4096).dataOffset(12_288));

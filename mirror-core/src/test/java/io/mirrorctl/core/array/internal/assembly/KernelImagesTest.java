@@ -10,7 +10,7 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.KernelFixture;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -157,7 +157,7 @@ class KernelImagesTest {
     for (SimDisk disk : after) {
       assertThat(MemberMetadata.read(disk).bitmapHeaders())
           .singleElement()
-          .isInstanceOf(BitmapHeaderRead.Valid.class);
+          .isInstanceOf(BitmapHeaderReadResult.Valid.class);
       assertThat(dirtyChunks(disk)).isEmpty();
     }
     try (LocalMirror mirror = ArrayRig.assemble(after)) {

@@ -16,11 +16,11 @@ import io.mirrorctl.core.LocalMirror;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.array.TestNode;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -203,7 +203,7 @@ class SectorSizeTest {
 
   @Test
   void aClusterKeepsTheSizeOnDisksWithSmallerSectors() throws Exception {
-    try (var cluster = new DiskSharers(copy(create(BitmapKind.CLUSTERED, 4096), 512))) {
+    try (var cluster = new InProcessTestCluster(copy(create(BitmapKind.CLUSTERED, 4096), 512))) {
       assertThat(advertised(cluster.join().array())).isEqualTo(4096);
       assertThat(advertised(cluster.join().array())).isEqualTo(4096);
     }
@@ -212,9 +212,9 @@ class SectorSizeTest {
   @Test
   void aClusterServesLargerSectorsOnlyByForceAndKeepsTheRecord() throws Exception {
     List<SimDisk> disks = copy(create(BitmapKind.CLUSTERED, 512), 4096);
-    try (var cluster = new DiskSharers(disks)) {
+    try (var cluster = new InProcessTestCluster(disks)) {
       var port = new TestNode(cluster, 0, disks);
-      DiskWatch watch = DiskWatch.withoutLimit();
+      DiskWatchdog watch = DiskWatchdog.withoutLimit();
       refused(
           ArrayException.Reason.PROTECTED,
           "4096-byte sectors of a, b",

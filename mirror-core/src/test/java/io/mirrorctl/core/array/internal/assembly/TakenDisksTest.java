@@ -87,7 +87,7 @@ class TakenDisksTest {
   }
 
   @Test
-  void oneIsNoMemberAnyMoreUnlessItIsForced() throws IOException {
+  void aReusedDiskIsRejectedUnlessForced() throws IOException {
     List<SimDisk> disks = members();
     take(disks.get(1));
     assertRefused(() -> assemble(disks));
@@ -109,8 +109,7 @@ class TakenDisksTest {
    */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void aPartitionWithDataThatNoOtherMemberHasIsSomebodyElses(boolean tableOnBoth)
-      throws IOException {
+  void aPartitionWithDataThatNoOtherMemberHasIsForeign(boolean tableOnBoth) throws IOException {
     List<SimDisk> disks = members();
     byte[] data = new byte[100 << 10];
     new Random(15).nextBytes(data);
@@ -137,7 +136,7 @@ class TakenDisksTest {
   /** Otherwise the foreign data would be read, and copied to the other members after a crash. */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void oneThatIsForcedGetsTheDataOfTheOthers(boolean named) throws IOException {
+  void aForcedDiskIsRebuiltFromTheOthers(boolean named) throws IOException {
     List<SimDisk> disks = members();
     SimDisk disk = disks.get(0);
     int middle = Math.toIntExact(disk.sizeBytes() / 2);
@@ -158,7 +157,7 @@ class TakenDisksTest {
   /** These sectors hold no array data, so Linux never reads them. */
   @ParameterizedTest
   @ValueSource(booleans = {false, true})
-  void sectorsThatNobodyNeedsMayBeUnreadable(boolean force) throws IOException {
+  void unusedSectorsMayBeUnreadable(boolean force) throws IOException {
     List<SimDisk> disks = members();
     SimDisk disk = disks.get(1);
     long gap = ArrayRig.dataStart(disk) / 512 - 1;
@@ -200,7 +199,7 @@ class TakenDisksTest {
   }
 
   @Test
-  void oneComesBackOnlyAsANewDisk() throws IOException {
+  void aReusedDiskReturnsOnlyAsANewDisk() throws IOException {
     List<SimDisk> disks = members();
     try (LocalMirror mirror = assemble(disks)) {
       Members members = mirror.array().members();
@@ -245,12 +244,12 @@ class TakenDisksTest {
       mirror.array().members().add(large, true);
     }
     assertThat(SuperblockErasure.find(large.reopen()))
-        .containsExactly(SuperblockErasure.usualPlace());
+        .containsExactly(SuperblockErasure.defaultLocation());
   }
 
   /** Otherwise data that the bitmap does not track would remain, and be read as array data. */
   @Test
-  void oneWithDataThatHasNoNameDoesNotComeBackEither() throws IOException {
+  void aDiskWithUnrecognizedForeignDataIsNotReAddedEither() throws IOException {
     List<SimDisk> disks = members();
     try (LocalMirror mirror = assemble(disks)) {
       Members members = mirror.array().members();
@@ -274,7 +273,7 @@ class TakenDisksTest {
   }
 
   @Test
-  void anArrayThatIsMadeByForceCanBeAssembled() throws IOException {
+  void anArrayCreatedWithForceCanBeAssembled() throws IOException {
     List<SimDisk> disks = disks(2);
     take(disks.get(0));
     assertRefused(() -> createArray(BitmapKind.INTERNAL, disks));

@@ -98,7 +98,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void aReadSeesAllOfItOrNothing() throws Exception {
+  void aReadSeesAllOfTheWriteOrNothing() throws Exception {
     write(1);
     List<FutureTask<byte[]>> reads = new ArrayList<>();
     disks
@@ -121,7 +121,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void anArrayThatIsReadOnlyShowsAllOfIt() throws IOException {
+  void aReadOnlyArrayShowsTheWholeWrite() throws IOException {
     MirrorArray left =
         MirrorArray.assemble(
             "left",
@@ -138,7 +138,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void itIsToldIfAnotherProgramHadTheArrayWhileItWasThereInPart() throws IOException {
+  void useByAnotherProgramDuringAPartialWriteIsReported() throws IOException {
     List<SimDisk> left = RedoBench.disks(cutOff());
     RedoBench.useElsewhere(left, 12, ArrayRig.bytes(9, 512), false);
 
@@ -156,7 +156,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void whatNoMemberCanWriteIsTakenBack() throws IOException {
+  void aWriteThatNoMemberCanStoreIsRolledBack() throws IOException {
     write(1);
     SectorRange one = new SectorRange(IN_PLACE.start() + 2, IN_PLACE.start() + 3);
     disks.forEach(disk -> disk.inject(SimFault.writes(one, IoFailure.NO_SPACE).times(1)));
@@ -172,7 +172,7 @@ class AtomicWritesTest {
 
   /** The member fails at each of the write's operations in turn. */
   @Test
-  void itIsWrittenThoughAMemberFails() throws IOException {
+  void theWriteCompletesEvenIfAMemberFails() throws IOException {
     List<DiskImage> images = disks.stream().map(DiskImage::of).toList();
     AtomicInteger left = new AtomicInteger();
     for (int operations = 0; left.get() <= 0; operations++) {
@@ -195,7 +195,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void anInterruptComesBehindIt() throws IOException {
+  void anInterruptIsDeferredUntilAfterTheWrite() throws IOException {
     disks
         .getFirst()
         .hook(operation -> {
@@ -290,7 +290,7 @@ class AtomicWritesTest {
   }
 
   @Test
-  void itIsThereAsAWholeOrNotAtAllWhateverFails() throws IOException {
+  void theWriteIsAtomicWhateverFails() throws IOException {
     List<DiskImage> images = created();
     int outcomes = 0;
     for (int from = 6; from < 20; from++) {

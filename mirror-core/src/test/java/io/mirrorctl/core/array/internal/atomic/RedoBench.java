@@ -7,7 +7,7 @@ import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.DiskImage;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.SectorRange;
@@ -25,8 +25,8 @@ final class RedoBench {
   /** The number of sectors available to clients. */
   static final int SECTORS = 2 * CrashBench.CHUNK_SECTORS;
 
-  private static final int MOST_BYTES = 4096;
-  private static final int AREA_BYTES = MOST_BYTES + 2 * 4096;
+  private static final int MAX_BYTES = 4096;
+  private static final int AREA_BYTES = MAX_BYTES + 2 * 4096;
   static final long DISK_BYTES = (1 << 20) + SECTORS * 512L + AREA_BYTES;
 
   private RedoBench() {}
@@ -44,7 +44,7 @@ final class RedoBench {
                 List.of(),
                 List.of(),
                 kind,
-                DiskSharers.SLOTS,
+                InProcessTestCluster.SLOTS,
                 kind == BitmapKind.CLUSTERED ? "c" : "",
                 kind == BitmapKind.NONE ? 0 : CrashBench.CHUNK_SECTORS * 512L,
                 0,
@@ -54,7 +54,7 @@ final class RedoBench {
             CrashBench.env(Runnable::run))
         .write();
     MirrorArray array = assemble(disks, Runnable::run);
-    ArrayInternals.of(array).redo().create(false, MOST_BYTES);
+    ArrayInternals.of(array).redo().create(false, MAX_BYTES);
     assertThat(array.device().sizeBytes()).isEqualTo(SECTORS * 512L);
     array.close();
     return disks.stream().map(DiskImage::of).toList();

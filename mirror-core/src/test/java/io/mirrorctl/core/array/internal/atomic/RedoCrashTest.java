@@ -9,7 +9,7 @@ import io.mirrorctl.core.array.CrashPoints;
 import io.mirrorctl.core.array.DiskImage;
 import io.mirrorctl.core.array.DiskLog;
 import io.mirrorctl.core.array.MirrorArray;
-import io.mirrorctl.core.array.internal.atomic.RedoPowerBack.Guest;
+import io.mirrorctl.core.array.internal.atomic.RedoRecoveryCheck.Guest;
 import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.WriteOption;
@@ -79,7 +79,7 @@ class RedoCrashTest {
         }
       }
     }
-    RedoPowerBack powerBack = new RedoPowerBack(FIRST, COUNT, plain, guest);
+    RedoRecoveryCheck powerBack = new RedoRecoveryCheck(FIRST, COUNT, plain, guest);
     CrashPoints points =
         new CrashPoints(before, (left, promised) -> powerBack.check(left, oracle, promised));
     points.judge(log.entries(), 0, oracle.promised());
@@ -102,31 +102,31 @@ class RedoCrashTest {
 
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
-  void anAtomicWriteIsThereAsAWholeOrNotAtAll(BitmapKind kind) throws IOException {
+  void anAtomicWriteIsAppliedEntirelyOrNotAtAll(BitmapKind kind) throws IOException {
     live(kind, "ATOMIC");
   }
 
   @Tag("nightly")
   @Test
-  void theSameAfterAnotherOneInTheSamePlace() throws IOException {
+  void aWriteIsAtomicAfterAnotherOneInTheSamePlace() throws IOException {
     live(BitmapKind.INTERNAL, "ATOMIC ATOMIC");
   }
 
   @Tag("slow")
   @Test
-  void theSameWithoutAMember() throws IOException {
+  void aWriteIsAtomicOnADegradedArray() throws IOException {
     live(BitmapKind.INTERNAL, "ATOMIC FAIL_1 ATOMIC");
   }
 
   @Tag("nightly")
   @Test
-  void theSameAfterAStop() throws IOException {
+  void aWriteIsAtomicAfterAStop() throws IOException {
     live(BitmapKind.INTERNAL, "ATOMIC STOP ATOMIC");
   }
 
   @Tag("slow")
   @Test
-  void whatIsWrittenBehindItIsNotUndone() throws IOException {
+  void aLaterWriteIsNotUndone() throws IOException {
     live(BitmapKind.INTERNAL, "ATOMIC PLAIN");
   }
 
@@ -137,7 +137,7 @@ class RedoCrashTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CLUSTERED")
-  void theAreaCanBeGivenBackAfterEveryCut(BitmapKind kind) throws IOException {
+  void theAreaCanBeReleasedAfterEveryCut(BitmapKind kind) throws IOException {
     long end = RedoBench.SECTORS * 512L;
     byte[] front = ArrayRig.bytes(1, 512);
     byte[] behind = ArrayRig.bytes(2, 512);

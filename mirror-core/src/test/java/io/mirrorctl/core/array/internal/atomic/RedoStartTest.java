@@ -10,7 +10,7 @@ import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.DiskImage;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.block.BlockDevice;
@@ -144,7 +144,7 @@ class RedoStartTest {
   }
 
   @Test
-  void anUnreadablePlaceIsGivenUpByForce() throws IOException {
+  void anUnreadablePlaceIsDiscardedWithForce() throws IOException {
     disks.forEach(disk -> disk.inject(SimFault.reads(onDisk(PLACE, 1), IoFailure.MEDIUM)));
 
     assertThatThrownBy(() -> assemble(disks)).hasMessageContaining("--force discards the write");
@@ -196,7 +196,7 @@ class RedoStartTest {
   }
 
   @Test
-  void aHoleInWhichAReaderSeesAWriteIsTakenForData() throws IOException {
+  void aHoleInWhichAReaderSeesAWriteIsReportedAsData() throws IOException {
     List<DiskImage> left = new ArrayList<>();
     disks
         .getFirst()
@@ -236,7 +236,7 @@ class RedoStartTest {
 
   /** Another program has given the array a clustered bitmap. */
   @Test
-  void anAreaWithTooFewPlacesIsGivenUpOnAllNodes() throws Exception {
+  void anAreaWithTooFewPlacesIsAbandonedOnAllNodes() throws Exception {
     List<SimDisk> clustered = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.CLUSTERED, clustered);
     Superblock own = ArrayRig.superblock(clustered.getFirst());
@@ -248,7 +248,7 @@ class RedoStartTest {
       disk.corrupt(own.dataOffset() * SectorRange.SECTOR_BYTES + area.label(), label.array());
       ArrayRig.rewrite(disk, superblock -> superblock.keepsRedo(true));
     }
-    try (DiskSharers cluster = new DiskSharers(clustered)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(clustered)) {
       for (int node = 0; node < 2; node++) {
         BlockDevice device = cluster.join().array().device();
         assertThat(device.sizeBytes()).isEqualTo(bytes);
@@ -259,7 +259,7 @@ class RedoStartTest {
 
   /** This node hides the end of the array, and other nodes must not treat it as data. */
   @Test
-  void whoFailsToRecordAnAreaLetsNobodyInWhoDoesNotKnowOfIt() throws IOException {
+  void aNodeThatFailsToRecordAnAreaAdmitsNoNodeThatIsUnawareOfIt() throws IOException {
     MirrorArray before = assemble(disks);
     before.redo().erase();
     before.close();

@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
@@ -19,10 +19,10 @@ class RedoTakeoverTest {
 
   /** All nodes wait for the takeover, and only an operator may decide to discard the write. */
   @Test
-  void whoCannotReadWhatADeadNodeLeftSaysHowToGoOn() throws Exception {
+  void aNodeThatCannotReadADeadNodesEntryExplainsHowToContinue() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.CLUSTERED, disks);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       MirrorArray array = cluster.join().array();
       ArrayInternals.of(array).redo().create(false, 4096);
       long area = ArrayRig.dataStart(disks.getFirst()) + array.device().sizeBytes();

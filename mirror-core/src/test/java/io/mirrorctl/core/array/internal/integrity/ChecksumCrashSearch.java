@@ -23,7 +23,7 @@ import io.mirrorctl.core.block.BlockDevice;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.ChecksumOracle;
 import io.mirrorctl.core.simulation.SimDisk;
 import java.io.IOException;
@@ -115,7 +115,7 @@ final class ChecksumCrashSearch {
   private static List<SimDisk> members(List<SimDisk> disks) throws IOException {
     List<SimDisk> members = new ArrayList<>();
     for (SimDisk disk : disks) {
-      if (MemberMetadata.read(disk).superblock() instanceof SuperblockRead.Valid) {
+      if (MemberMetadata.read(disk).superblock() instanceof SuperblockReadResult.Valid) {
         members.add(disk);
       }
     }
@@ -138,10 +138,10 @@ final class ChecksumCrashSearch {
     List<SimDisk> disks = disks(left);
     List<SimDisk> inSync = inSync(members(disks));
     ChecksumBench.assertTrueOnDisks(inSync);
-    goOn(members(disks));
+    checkAfterRestart(members(disks));
     for (int i = 0; i < disks.size(); i++) {
       if (inSync.contains(disks.get(i)) && seenAlone.add(prints.get(i))) {
-        goOn(List.of(left.get(i).disk("disk" + i, DISK_BYTES)));
+        checkAfterRestart(List.of(left.get(i).disk("disk" + i, DISK_BYTES)));
       }
     }
   }
@@ -150,7 +150,7 @@ final class ChecksumCrashSearch {
    * Checks that no data is reported as corrupt, and that a complete array with checksums computes
    * them for all blocks.
    */
-  private static void goOn(List<SimDisk> members) throws IOException {
+  private static void checkAfterRestart(List<SimDisk> members) throws IOException {
     boolean isToBeCovered;
     try (MirrorArray array = ChecksumBench.assemble(members)) {
       ChecksumBench.assertNoneIsCalledWrong(array);

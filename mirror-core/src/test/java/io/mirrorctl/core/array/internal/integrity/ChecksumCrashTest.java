@@ -4,7 +4,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.base.Splitter;
 import com.google.common.collect.Lists;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.internal.integrity.ChecksumCrashSearch.Step;
 import io.mirrorctl.core.format.BitmapKind;
 import java.io.IOException;
@@ -18,7 +18,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Uses {@link ChecksumCrashSearch} to test that every outcome of a power cut leaves only correct
  * checksums (I13). Names such as C1 refer to {@link PlantedChecksumBugsTest}.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class ChecksumCrashTest {
 
   private static void search(BitmapKind kind, String... workloads) throws IOException {

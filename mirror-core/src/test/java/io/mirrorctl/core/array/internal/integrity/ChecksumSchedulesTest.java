@@ -19,7 +19,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ChecksumBench;
@@ -37,7 +37,7 @@ import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.IoFailure;
 import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
-import io.mirrorctl.core.checksum.BlockValues;
+import io.mirrorctl.core.checksum.BlockChecksums;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ChecksumArea;
 import io.mirrorctl.core.simulation.ChecksumOracle;
@@ -61,7 +61,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * (I13) or corrupt data as correct (I14), on an array that one node uses. Names such as C3 refer to
  * {@link PlantedChecksumBugsTest}.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class ChecksumSchedulesTest {
   private static final ChecksumArea AREA =
       new ChecksumArea((long) BLOCKS * BLOCK_BYTES, 1, VALUES_PER_PAGE);
@@ -93,7 +93,7 @@ class ChecksumSchedulesTest {
   @Test
   void sweepsThatComeBeforeTheNoteOfAWriteLeaveItsBit() throws IOException {
     try (MirrorArray array = assemble(disks)) {
-      BlockValues values = BlockValues.of(0, ByteBuffer.wrap(content(1)));
+      BlockChecksums values = BlockChecksums.of(0, ByteBuffer.wrap(content(1)));
       Runnable lateNote =
           () -> {
             try {

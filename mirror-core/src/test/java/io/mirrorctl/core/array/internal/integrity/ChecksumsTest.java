@@ -21,7 +21,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.catchThrowable;
 
 import io.mirrorctl.core.LocalMirror;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayCreation;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumRig;
@@ -44,7 +44,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests how an array enables, maintains and loses checksums (I13). */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class ChecksumsTest {
 
   /**
@@ -60,7 +60,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void aNewArrayLeavesRoomForThem() throws IOException {
+  void aNewArrayReservesSpaceForChecksums() throws IOException {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayCreation.plan(ChecksumRig.request(disks, 0).withChecksums(Verify.ALL), Env.system())
         .write();
@@ -90,7 +90,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void theyNeedTheBitmap() throws IOException {
+  void checksumsNeedTheBitmap() throws IOException {
     try (LocalMirror mirror = assemble(ArrayRig.newDisks(BitmapKind.NONE, 2))) {
       assertThatThrownBy(() -> mirror.array().checksums().turnOn(Verify.CACHED))
           .hasMessageContaining("--bitmap internal");
@@ -119,7 +119,7 @@ class ChecksumsTest {
 
   /** One disk may have reverted to an older state that still has the checksum flag. */
   @Test
-  void whatAnotherProgramWroteMakesThemVoidNotWrong() throws IOException {
+  void writesByAnotherProgramInvalidateChecksumsWithoutMismatches() throws IOException {
     List<SimDisk> disks = covered(2);
     rewrite(disks.get(1), superblock -> superblock.keepsChecksums(false));
     for (SimDisk disk : disks) {
@@ -133,7 +133,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void withoutALabelTheyAreOffAndSaySo() throws IOException {
+  void withoutALabelChecksumsAreOffAndThisIsReported() throws IOException {
     List<SimDisk> disks = covered(2);
     for (SimDisk disk : disks) {
       disk.corrupt(dataStart(disk) + SIZE + 512, bytes(7, 512));
@@ -145,7 +145,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void aDiskThatWasAwayDoesNotTurnThemOnAgain() throws IOException {
+  void aDiskThatWasOfflineDoesNotTurnChecksumsOnAgain() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk0");
@@ -183,7 +183,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void theyMoveWhenTheArrayGrowsAndShrinks() throws IOException {
+  void checksumsMoveWhenTheArrayGrowsAndShrinks() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       Members members = mirror.array().members();
@@ -198,7 +198,7 @@ class ChecksumsTest {
   }
 
   @Test
-  void aDiskWithoutRoomForThemIsRefused() throws IOException {
+  void aDiskWithoutSpaceForChecksumsIsRefused() throws IOException {
     try (LocalMirror mirror = assemble(covered(2))) {
       var small = new SimDisk("small", (1 << 20) + SIZE + BLOCK);
       assertThatThrownBy(() -> mirror.array().members().add(small, false))

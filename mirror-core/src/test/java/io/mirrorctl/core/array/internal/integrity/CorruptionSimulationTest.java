@@ -10,7 +10,7 @@ import static io.mirrorctl.core.array.CrashBench.copyAll;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.block.IoFailure;
@@ -34,7 +34,7 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * one exception: a restart while the corrupt disk is the only in-sync member removes the proof that
  * a block is unwritten. {@link RecoverySourceTest} covers that case.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class CorruptionSimulationTest {
   private static final int SEEDS = Integer.getInteger("corruption.seeds", 20);
   private static final int ROUNDS = 6;

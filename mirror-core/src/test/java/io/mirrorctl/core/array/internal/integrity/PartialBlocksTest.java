@@ -11,7 +11,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import com.google.common.primitives.ImmutableIntArray;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
@@ -29,7 +29,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Blocks whose value a write does not yield, on an array that is not shared. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PartialBlocksTest {
   private final List<SimDisk> disks = ChecksumBench.covered(BitmapKind.INTERNAL);
   private final MirrorArray array = ChecksumBench.assemble(disks);

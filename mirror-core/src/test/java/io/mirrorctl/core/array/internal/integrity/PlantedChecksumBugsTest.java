@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Tag;
@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * test detects each.
  */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedChecksumBugsTest {
   private static final String UNTRUE = "I13: among";
   private static final String ACCUSED = "I14:";
@@ -77,7 +77,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C5",
                 "a mark goes without a flush of its page",
-                "array/internal/integrity/ChecksumKeeper",
+                "array/internal/integrity/ChecksumWriter",
                 "writes.flushReceivers(); if (mayStore()",
                 "if (mayStore()"),
             "internal.integrity.ChecksumCrashTest#whileAWriteIsSweptAndItsPageStored",
@@ -86,7 +86,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C6",
                 "pages are made and written while a role is vacant",
-                "array/internal/integrity/ChecksumKeeper",
+                "array/internal/integrity/ChecksumWriter",
                 "&& slotStorage.clearableAtEvents().isPresent()",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#noValueIsMadeWhileAMemberIsAway",
@@ -143,7 +143,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C16",
                 "a member that is filled gets no pages",
-                "array/internal/integrity/ChecksumKeeper",
+                "array/internal/integrity/ChecksumWriter",
                 "storage.writePages(first, pages, Leg::isRecovering);",
                 ""),
             "internal.integrity.ChecksumSchedulesTest#aMemberThatReturnsGetsThePageThatItMissed",
@@ -153,8 +153,8 @@ class PlantedChecksumBugsTest {
                 "C19",
                 "the source of a copy is not verified",
                 "array/internal/sync/RangeCopy",
-                "kept.isEmpty() ? BlockValues.EMPTY : kept.get().lookup().expected(range);",
-                "BlockValues.EMPTY;"),
+                "kept.isEmpty() ? BlockChecksums.EMPTY : kept.get().lookup().expected(range);",
+                "BlockChecksums.EMPTY;"),
             "internal.integrity.WrongDataTest#aNewDiskIsFilledFromTheRightOneAndGetsTheChecksums",
             "expected"),
         new Sought(
@@ -164,7 +164,7 @@ class PlantedChecksumBugsTest {
                 "array/internal/assembly/AssemblyPlan",
                 ".allMatch(place -> place.candidate().superblock().keepsChecksums());",
                 ".anyMatch(place -> place.candidate().superblock().keepsChecksums());"),
-            "internal.integrity.ChecksumsTest#whatAnotherProgramWroteMakesThemVoidNotWrong",
+            "internal.integrity.ChecksumsTest#writesByAnotherProgramInvalidateChecksumsWithoutMismatches",
             "size"));
   }
 
@@ -192,7 +192,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C14",
                 "a node keeps notes past its turn",
-                "array/internal/integrity/ChecksumWork",
+                "array/internal/integrity/ChecksumMaintenance",
                 "kept.table().forgetNotes();",
                 ""),
             "internal.integrity.SharedChecksumsTest#aNodeKeepsNoPartOfAPageForItsNextTurn",
@@ -210,7 +210,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C17",
                 "a member that is filled gets no marks",
-                "array/internal/integrity/ChecksumKeeper",
+                "array/internal/integrity/ChecksumWriter",
                 "storage.writeMarks(table.area(), slot, marks, Leg::isRecovering, false);",
                 ""),
             "internal.integrity.SharedChecksumsTest#aMemberThatIsFilledGetsTheMarksOfAllSlots",
@@ -219,7 +219,7 @@ class PlantedChecksumBugsTest {
             bug(
                 "C18",
                 "marks are not all written again after a change of members",
-                "array/internal/integrity/ChecksumKeeper",
+                "array/internal/integrity/ChecksumWriter",
                 "durable || !now.equals(marksWritten);",
                 "durable;"),
             "internal.integrity.SharedChecksumsTest#aNodeWritesAllItsMarksAgainAfterAChangeOfMembers",

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.Sought;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.stream.Stream;
@@ -13,7 +13,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * Bugs in the choice of a recovery source and in the damage log, with the tests that detect them.
  */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedRecoveryBugsTest {
   private static final String SIMULATION =
       "internal.integrity.CorruptionSimulationTest#noCorruptionSpreadsAndNoWriteIsLost";
@@ -39,7 +39,7 @@ class PlantedRecoveryBugsTest {
         new Sought(
             PlantedBug.of(
                 "source3: a returning member is never a source",
-                "core/array/internal/integrity/Verifier",
+                "core/array/internal/integrity/ChecksumVerifier",
                 "recovering = readRecovering(block);",
                 "recovering = Map.of();"),
             SIMULATION,

@@ -1,6 +1,6 @@
 package io.mirrorctl.core.array.internal.integrity;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.internal.integrity.PlantedChecksumBugsTest.Sought;
 import io.mirrorctl.planted.PlantedBug;
 import java.util.stream.Stream;
@@ -14,7 +14,7 @@ import org.junit.jupiter.params.provider.MethodSource;
  * detects it.
  */
 @Tag("slow")
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class PlantedSharedReadBugsTest {
   static Stream<Sought> bugs() {
     return Stream.of(
@@ -45,7 +45,7 @@ class PlantedSharedReadBugsTest {
         new Sought(
             PlantedBug.of(
                 "SR4: a takeover leaves pages known",
-                "core/array/internal/integrity/ChecksumKeeper",
+                "core/array/internal/integrity/ChecksumWriter",
                 "table.forget(storage.readMarks(slot));",
                 "storage.readMarks(slot).stream().forEach(page -> table.rewrite(page, true));"),
             "internal.integrity.SharedReadsTest#adoptedPagesAreUnknown",
@@ -63,7 +63,7 @@ class PlantedSharedReadBugsTest {
                 "SR6: the writer's own checksum is stored",
                 "core/array/internal/integrity/ChecksumRequests",
                 "marking(kept, SectorRange.coveringBytes(offset, data.remaining()))",
-                "noting(kept, BlockValues.of(offset, data))"),
+                "noting(kept, BlockChecksums.of(offset, data))"),
             "internal.integrity.SharedReadsTest#theChecksumOfAnEarlierWriterDoesNotDecide",
             "the acknowledged write"),
         new Sought(
@@ -86,7 +86,7 @@ class PlantedSharedReadBugsTest {
             PlantedBug.of(
                 "SR9: a comparison repairs without a window",
                 "core/array/internal/integrity/ChecksumRequests",
-                "decide(kept, disputed.get(), offset, data);",
+                "resolveDisputed(kept, disputed.get(), offset, data);",
                 "kept.verifier().correct(disputed.get(), offset, data);"),
             "internal.integrity.SharedReadsTest#corruptionBesideWrittenBlocksIsRepairedInsideAWindow",
             "writes were suspended"),
@@ -134,7 +134,7 @@ class PlantedSharedReadBugsTest {
             PlantedBug.of(
                 "SR15: a reply omits adopted bits",
                 "core/array/internal/integrity/ChecksumLookup",
-                "var _ = counting(range, valid);",
+                "var _ = retainValid(range, valid);",
                 ""),
             "internal.integrity.SharedReadsTest#bitsThatAThirdNodeHasAdoptedCountAsWritten",
             "the acknowledged write"));

@@ -13,14 +13,14 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.ChecksumRig;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.TestNode;
@@ -42,7 +42,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Schedules for invariant I15. Blocks 0 to 3 share a chunk, and blocks 3 to 5 a checksum page. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class RecoverySourceTest {
   private static final int WRITE_BEHIND_OFFSET = 60;
 
@@ -177,7 +177,7 @@ class RecoverySourceTest {
   @Test
   void aTakeoverKeepsTheCopyThatSurvivorsRead() throws Exception {
     List<SimDisk> disks = ChecksumBench.covered(BitmapKind.CLUSTERED);
-    var cluster = new DiskSharers(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+    var cluster = new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
     MirrorArray survivor = cluster.joinIdle().array();
     MirrorArray bystander = cluster.joinIdle().array();
     TestNode writer = cluster.joinIdle();
@@ -209,7 +209,7 @@ class RecoverySourceTest {
   @Test
   void aFindingThatArrivesLateIsDroppedOnlyWhereItWasRewritten() throws Exception {
     var cluster =
-        new DiskSharers(
+        new InProcessTestCluster(
             ChecksumBench.covered(BitmapKind.CLUSTERED),
             CrashBench.env(Runnable::run),
             (disk, _) -> disk);

@@ -18,13 +18,13 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayWait;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.TestNode;
@@ -50,7 +50,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 /**
  * Scripted schedules in which checksums are turned on, turned off and moved while three nodes run.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class SharedChecksumChangesTest {
   /** Sizes in blocks at which the new checksum area does and does not overlap the old one. */
   private static final int OVERLAPPING = BLOCKS + 2;
@@ -61,8 +61,8 @@ class SharedChecksumChangesTest {
       ChecksumBench.covered(
           BitmapKind.CLUSTERED,
           List.of(new SimDisk("disk0", 2 * DATA), new SimDisk("disk1", 2 * DATA)));
-  private final DiskSharers cluster =
-      new DiskSharers(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+  private final InProcessTestCluster cluster =
+      new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
   private final TestNode first = cluster.joinIdle();
   private final TestNode second = cluster.joinIdle();
   private final TestNode third = cluster.joinIdle();

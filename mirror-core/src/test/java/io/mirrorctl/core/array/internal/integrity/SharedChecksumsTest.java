@@ -15,11 +15,11 @@ import static io.mirrorctl.core.array.ChecksumBench.write;
 import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.CrashBench;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.TestNode;
@@ -40,14 +40,14 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Like {@link ChecksumSchedulesTest}, but on an array that three nodes share. One thread acts for
  * all nodes, so no node writes inside another node's window.
  */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class SharedChecksumsTest {
   private static final ChecksumArea AREA =
-      new ChecksumArea((long) BLOCKS * BLOCK_BYTES, DiskSharers.SLOTS, VALUES_PER_PAGE);
+      new ChecksumArea((long) BLOCKS * BLOCK_BYTES, InProcessTestCluster.SLOTS, VALUES_PER_PAGE);
 
   private final List<SimDisk> disks = ChecksumBench.covered(BitmapKind.CLUSTERED);
-  private final DiskSharers cluster =
-      new DiskSharers(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+  private final InProcessTestCluster cluster =
+      new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
   private final TestNode first = cluster.joinIdle();
   private final TestNode second = cluster.joinIdle();
   private final TestNode third = cluster.joinIdle();

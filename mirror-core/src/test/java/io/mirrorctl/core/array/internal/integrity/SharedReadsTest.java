@@ -16,12 +16,12 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.Scrubbing.Correction;
 import io.mirrorctl.core.array.TestNode;
@@ -41,13 +41,13 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Scripted schedules of verified reads on an array that three nodes share. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class SharedReadsTest {
   private static final int ROT = 99;
 
   private final List<SimDisk> disks = ChecksumBench.covered(BitmapKind.CLUSTERED);
-  private final DiskSharers cluster =
-      new DiskSharers(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+  private final InProcessTestCluster cluster =
+      new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
   private final TestNode first = cluster.joinIdle();
   private final TestNode second = cluster.joinIdle();
   private final TestNode third = cluster.joinIdle();

@@ -6,7 +6,7 @@ import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ChecksumBench;
 import io.mirrorctl.core.array.Checksums;
 import io.mirrorctl.core.array.CrashBench;
@@ -34,8 +34,8 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Like {@code StartedRequestsTest}, but on an array with checksums (I13, I14). */
-@ExtendWith(Silent.class)
+/** Like {@code AsyncRequestsTest}, but on an array with checksums (I13, I14). */
+@ExtendWith(SuppressLogging.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class StartedChecksumsTest {
   private final ExecutorService threads = Executors.newCachedThreadPool();

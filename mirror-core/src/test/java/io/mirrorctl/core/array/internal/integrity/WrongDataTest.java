@@ -24,7 +24,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.LocalMirror;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayOptions;
@@ -54,7 +54,7 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests how reads, checks and copies behave when a disk does not match its checksums (I14). */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 class WrongDataTest {
   private static final SectorRange FIFTH = SectorRange.coveringBytes(5 * BLOCK, BLOCK);
 
@@ -63,7 +63,7 @@ class WrongDataTest {
   }
 
   @Test
-  void aClientGetsTheRightDataAndTheDiskIsMended() throws IOException {
+  void aClientGetsTheCorrectDataAndTheDiskIsRepaired() throws IOException {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
@@ -151,7 +151,7 @@ class WrongDataTest {
   }
 
   @Test
-  void theOperatorsWordBeatsTheChecksum() throws IOException {
+  void theOperatorsChoiceOverridesTheChecksum() throws IOException {
     List<SimDisk> disks = covered(2);
     rot(disks.get(0), 5, 1);
     byte[] wanted = data(disks.get(0));
@@ -307,7 +307,7 @@ class WrongDataTest {
    * The atomic write reads its block while another sector of that block has reached only one disk.
    */
   @Test
-  void aWriteUnderWayBesideAnAtomicOneIsNoWrongData() throws Exception {
+  void aWriteInFlightNextToAnAtomicWriteIsNotReportedAsCorruption() throws Exception {
     List<SimDisk> disks = covered(2);
     try (LocalMirror mirror = assemble(disks)) {
       ArrayInternals.of(mirror.array()).redo().create(true, BLOCK);

@@ -83,7 +83,7 @@ class AccessInterleavingsTest {
 
   @Tag("slow")
   @Test
-  void aWriterThatLooksBeforeItIsCountedIsFound() {
+  void aWriterThatChecksBeforeItIsCountedIsDetected() {
     var t6 =
         Patch.of(
             SuspendList.class,
@@ -138,7 +138,7 @@ class AccessInterleavingsTest {
   }
 
   @Test
-  void aRangeIsOnesAloneInTheOrderOfAsking() {
+  void aRangeIsGrantedExclusivelyInRequestOrder() {
     assertThat(Schedules.of(FourOfARangeLock.class).explore(2)).isGreaterThan(500);
   }
 
@@ -177,14 +177,14 @@ class AccessInterleavingsTest {
       var suspended = new SuspendList(true, Ticker.systemTicker());
       var writes =
           new MemberWrites(
-              new MemberWrite.Way(members, gate, suspended, env(Runnable::run)), _ -> {});
+              new MemberWrite.Context(members, gate, suspended, env(Runnable::run)), _ -> {});
       threads.start(
           "write",
           () -> {
             writes
                 .write(
                     LEFT, MemberWrite.Durable.NOTHING, () -> {}, leg -> written.add(leg.member()))
-                .toAcknowledge();
+                .runUntilAcknowledgeable();
             assertThat(written).as("who has an acknowledged write").hasSize(2);
           });
       threads.start(
@@ -205,13 +205,12 @@ class AccessInterleavingsTest {
 
   @Test
   void aWriteIsOnEveryMemberThatStaysWhenItIsAcknowledged() {
-    var
-        late = // Other threads may also run between the write's last request and its
-               // acknowledgement.
+    var late = // Other threads may also run between the write's last request and its
+        // acknowledgement.
         Patch.of(
-                MemberWrite.class,
-                "    gate.exit();\n  }\n",
-                "    gate.exit();\n    io.mirrorctl.core.schedule.Threads.point();\n  }\n");
+            MemberWrite.class,
+            "    gate.exit();\n  }\n",
+            "    gate.exit();\n    io.mirrorctl.core.schedule.Threads.point();\n  }\n");
     assertThat(Schedules.of(WriteBesideAnInterruptedChange.class, late).explore(2))
         .isGreaterThan(80);
   }

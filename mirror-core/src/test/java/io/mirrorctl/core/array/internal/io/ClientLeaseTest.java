@@ -90,7 +90,7 @@ class ClientLeaseTest {
 
   @ParameterizedTest
   @MethodSource("changes")
-  void whatWaitedTooLongDoesNotUndoWhatIsNewer(Change change) throws Exception {
+  void anExpiredRequestDoesNotOverwriteNewerData(Change change) throws Exception {
     var inside = new CountDownLatch(1);
     var go = new CountDownLatch(1);
     disks
@@ -122,7 +122,7 @@ class ClientLeaseTest {
     newer.get(GiveUp.SECONDS, TimeUnit.SECONDS);
     assertThatThrownBy(() -> waits.get(GiveUp.SECONDS, TimeUnit.SECONDS))
         .rootCause()
-        .isInstanceOf(ClientLease.OverException.class);
+        .isInstanceOf(ClientLease.ExpiredException.class);
     assertThat(ArrayRig.read(mirror, BLOCK, BLOCK)).isEqualTo(bytes(3, BLOCK));
     assertThat(ArrayRig.read(mirror, 0, BLOCK)).isEqualTo(bytes(2, BLOCK));
     assertEqualData(disks.get(0), disks.get(1));
@@ -142,7 +142,7 @@ class ClientLeaseTest {
 
   @ParameterizedTest
   @MethodSource("changes")
-  void whoCountsOnItHasItDone(Change change) throws Exception {
+  void aRequestWithAValidLeaseIsExecuted(Change change) throws Exception {
     Void _ =
         lease.run(() -> {
           change.make(mirror.device());
@@ -153,7 +153,7 @@ class ClientLeaseTest {
 
   /** The lease is checked while the range is locked, so that no other request can intervene. */
   @Test
-  void aStartedWriteIsAskedTooWhenItHasItsRange() throws Exception {
+  void aStartedWriteAlsoChecksTheLeaseOnceItHoldsItsRange() throws Exception {
     Batch batch = Batch.withoutFiles();
     var ended = new LinkedBlockingQueue<Transfer.Outcome>();
     Transfer other = Transfer.write(false, ended::add);

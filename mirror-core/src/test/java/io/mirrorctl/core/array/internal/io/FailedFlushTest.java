@@ -59,7 +59,7 @@ class FailedFlushTest {
   /** Clients retry after some of these errors, and the retried flush would succeed. */
   @ParameterizedTest
   @EnumSource(names = {"GONE", "TIMEOUT", "BUSY", "NO_SPACE"})
-  void aFlushThatFailsOnAllDisksTellsALoss(IoFailure failure) throws Exception {
+  void aFlushThatFailsOnAllDisksReportsALoss(IoFailure failure) throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);
@@ -74,7 +74,7 @@ class FailedFlushTest {
 
   /** This happens when the node halts, in which case another node may perform the flush. */
   @Test
-  void aFlushThatIsRefusedOnAllDisksTellsNoLossButTheNextOneDoes() throws Exception {
+  void aFlushThatIsRefusedOnAllDisksReportsNoLossButTheNextOneDoes() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);
@@ -87,7 +87,7 @@ class FailedFlushTest {
   }
 
   @Test
-  void aFlushThatFailsWhileAMemberIsFilledIsToldByTheClientsNextFlush() throws Exception {
+  void aFlushThatFailsDuringARebuildIsReportedByTheClientsNextFlush() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
@@ -111,7 +111,7 @@ class FailedFlushTest {
 
   /** Two bitmap pages are written together and then flushed. */
   @Test
-  void aFlushThatFailsBehindBitsIsToldByTheClientsNextFlush() throws Exception {
+  void aFlushThatFailsAfterABitmapWriteIsReportedByTheClientsNextFlush() throws Exception {
     int chunk = 4096;
     long secondPage = (BitmapGeometry.PAGE_BYTES - BitmapGeometry.HEADER_BYTES) * 8L * chunk;
     List<SimDisk> disks = List.of(new SimDisk("disk0", 160 << 20), new SimDisk("disk1", 160 << 20));
@@ -128,7 +128,7 @@ class FailedFlushTest {
   }
 
   @Test
-  void aFlushThatFailsWhenBitsAreClearedIsToldByTheClientsNextFlush() throws Exception {
+  void aFlushThatFailsWhenBitsAreClearedIsReportedByTheClientsNextFlush() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);

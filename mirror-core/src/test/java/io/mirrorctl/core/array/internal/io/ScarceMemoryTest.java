@@ -21,7 +21,7 @@ class ScarceMemoryTest {
 
   @Tag("slow")
   @Test
-  void noDiskIsFailedForWantOfMemory() throws Exception {
+  void noDiskIsFailedForLackOfMemory() throws Exception {
     Process process =
         new ProcessBuilder(
                 ProcessHandle.current().info().command().orElseThrow(),

@@ -3,12 +3,12 @@ package io.mirrorctl.core.array.internal.io;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.block.AioEngine;
 import io.mirrorctl.core.block.Batch;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.block.HostNeeds;
-import io.mirrorctl.core.block.Submissions;
 import io.mirrorctl.core.block.Transfer;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -33,8 +33,8 @@ class ScarceThreadsTest {
   }
 
   @Test
-  void whatTheKernelCouldNotDoAtOnceWaitsForAThread() throws Exception {
-    HostNeeds.require(Submissions.ofThread().isPresent(), "Linux AIO");
+  void aRequestThatWouldBlockInTheKernelWaitsForAThread() throws Exception {
+    HostNeeds.require(AioEngine.ofThread().isPresent(), "Linux AIO");
     Env system = Env.system();
     var asked = new AtomicInteger();
     Executor io =
@@ -49,7 +49,7 @@ class ScarceThreadsTest {
     disk.write(4096, ArrayRig.filled(7, 4096));
     try (var device =
         new MemberDevice(
-            new FullQueue(disk), new DiskWatch(Duration.ofHours(1), false, env), env)) {
+            new FullQueue(disk), new DiskWatchdog(Duration.ofHours(1), false, env), env)) {
       ByteBuffer back = ByteBuffer.allocate(4096);
       device.read(4096, back);
       assertThat(back.flip()).isEqualTo(ArrayRig.filled(7, 4096));

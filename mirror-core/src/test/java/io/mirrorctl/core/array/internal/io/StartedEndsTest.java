@@ -76,7 +76,7 @@ class StartedEndsTest {
   }
 
   @Test
-  void ofAReadThatAListenerCannotStand() throws Exception {
+  void aReadCompletesEvenIfAListenerThrows() throws Exception {
     try (LocalMirror mirror = assemble()) {
       breakListener(mirror);
       for (SimDisk disk : disks) {
@@ -90,7 +90,7 @@ class StartedEndsTest {
   }
 
   @Test
-  void ofAWriteThatAListenerCannotStand() throws Exception {
+  void aWriteCompletesEvenIfAListenerThrows() throws Exception {
     try (LocalMirror mirror = assemble()) {
       breakListener(mirror);
       for (SimDisk disk : disks) {
@@ -118,7 +118,7 @@ class StartedEndsTest {
 
   /** The first disk is slow to respond to the read, and the driver of the other disk has a bug. */
   @Test
-  void ofAReadThatMeetsABug() throws Exception {
+  void aReadCompletesEvenIfItHitsABug() throws Exception {
     SimDisk late;
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       write(mirror, 0, 1, BLOCK);

@@ -74,7 +74,7 @@ class SuspendListTest {
 
   /** T2: the end of one node's window opens another's. */
   @Test
-  void windowsAreTheirResyncersAndHalfOpen() {
+  void windowsArePerNodeAndHalfOpen() {
     list.suspend(1, List.of(WINDOW));
     list.suspend(2, List.of(new SectorRange(150, 300)));
     list.suspend(1, List.of());
@@ -88,7 +88,7 @@ class SuspendListTest {
   }
 
   @Test
-  void whoeverWaitsGoesOnWhenTheWindowMovesOrFailsWhenTheArrayIsHalted() throws Exception {
+  void aWaiterContinuesWhenTheWindowMovesAndFailsWhenTheArrayIsHalted() throws Exception {
     list.suspend(1, List.of(WINDOW));
     var first = start(() -> list.awaitFree(WINDOW));
     assertWaits(first);
@@ -105,7 +105,7 @@ class SuspendListTest {
   }
 
   @Test
-  void whoWaitsForWhomIsToldWithTheTimeOfTheFirst() {
+  void waitersAreReportedWithTheWaitTimeOfTheFirst() {
     list.suspend(1, List.of(WINDOW));
     list.suspend(2, List.of(new SectorRange(500, 600)));
     assertThat(list.waits()).as("nobody waits").isEmpty();

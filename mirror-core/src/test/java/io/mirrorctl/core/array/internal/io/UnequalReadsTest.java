@@ -72,7 +72,7 @@ class UnequalReadsTest {
   // ---- a member failure that is not yet recorded
 
   @Test
-  void whatOnlyTheRemainingMemberHoldsIsReadWhenTheLossOfTheOtherIsOnDisk() throws Exception {
+  void dataOnlyOnTheRemainingMemberIsReadOnceTheOtherMembersFailureIsRecorded() throws Exception {
     List<SimDisk> disks = newDisks(2);
     CountDownLatch recording = new CountDownLatch(1);
     CountDownLatch go = new CountDownLatch(1);
@@ -124,7 +124,7 @@ class UnequalReadsTest {
   // ---- a write that fails on all members
 
   @Test
-  void whoHearsOfAFailedWriteFindsItsChunkNeeded() throws Exception {
+  void aChunkNeedsResyncByTheTimeItsFailedWriteIsReported() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);
@@ -253,7 +253,7 @@ class UnequalReadsTest {
    * Fills the first 64 KiB of both disks with 1, but records the first 4 KiB of {@code sick} in its
    * bad-block log.
    */
-  private static void spoil(List<SimDisk> disks, SimDisk sick) throws IOException {
+  private static void fillAndLogBadBlock(List<SimDisk> disks, SimDisk sick) throws IOException {
     for (SimDisk disk : disks) {
       disk.corrupt(onDisk(disk, 0, 512).startBytes(), bytes(1, 65536));
     }
@@ -263,9 +263,9 @@ class UnequalReadsTest {
   }
 
   @Test
-  void besideABadSectorUnequalBlocksAreReadFromTheSourceOfTheirResync() throws Exception {
+  void differingBlocksNextToABadSectorAreReadFromTheResyncSource() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    spoil(disks, disks.get(0));
+    fillAndLogBadBlock(disks, disks.get(0));
     try (LocalMirror mirror = assemble(disks)) {
       mirror.sync().pause();
       failWrite(mirror, disks, 4096);
@@ -278,9 +278,9 @@ class UnequalReadsTest {
   }
 
   @Test
-  void aSectorThatIsBadByTheLogOnDiskIsNoSourceOfUnequalBlocks() throws Exception {
+  void aSectorInTheOnDiskBadBlockLogIsNotASourceForDifferingBlocks() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    spoil(disks, disks.get(0));
+    fillAndLogBadBlock(disks, disks.get(0));
     try (LocalMirror mirror = assemble(disks)) {
       mirror.sync().pause();
       failWrite(mirror, disks, 1 << 20);

@@ -57,8 +57,7 @@ class VolatileLossTest {
   @EnumSource(
       value = BitmapKind.class,
       names = {"INTERNAL", "NONE"})
-  void aMemberIsFilledAgainFromTheOthersAndOnlyWhereItMayHaveLostData(BitmapKind kind)
-      throws Exception {
+  void aMemberIsRebuiltFromTheOthersOnlyWhereItMayHaveLostData(BitmapKind kind) throws Exception {
     List<RestartingDisk> disks = array(kind, 2);
     try (LocalMirror mirror = assemble(disks)) {
       List<ArrayEvent> events = record(mirror);
@@ -88,7 +87,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aLossThatOnlyASuperblockWriteMeetsIsNoFailure() throws Exception {
+  void aLossDetectedOnlyByASuperblockWriteIsNotAFailure() throws Exception {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 3);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 4096);
@@ -101,7 +100,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aFailedDiskWhoseServerWasRestartedCanBeTakenBack() throws Exception {
+  void aFailedDiskWhoseServerWasRestartedCanBeReAdded() throws Exception {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 2);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 1, 8192);
@@ -116,7 +115,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aChangeThatFindsTheLastMemberRestartedIsMadeAllTheSame() throws Exception {
+  void aChangeSucceedsEvenIfTheLastMemberWasRestarted() throws Exception {
     List<RestartingDisk> disks = array(BitmapKind.NONE, 2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk0");
@@ -146,7 +145,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aFlushTellsThatTheLastMemberLostWritesAndTheNextOneIsGoodAgain() throws Exception {
+  void aFlushReportsThatTheLastMemberLostWritesAndTheNextFlushSucceeds() throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk0");
@@ -161,7 +160,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void everyFlushThatIsUnderWayTellsThatTheLastMemberLostWrites() throws Exception {
+  void everyInFlightFlushReportsThatTheLastMemberLostWrites() throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk0");
@@ -185,7 +184,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aLossThatAWriteMeetsIsToldByTheNextFlush() throws Exception {
+  void aLossDetectedByAWriteIsReportedByTheNextFlush() throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk0");
@@ -198,7 +197,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void everyUserHearsOnceOfWhatTheLastMemberLost() throws Exception {
+  void everyUserIsNotifiedOnceThatTheLastMemberLostWrites() throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     try (LocalMirror mirror = assemble(disks)) {
       var one = new LostWrites(mirror.device());
@@ -218,7 +217,7 @@ class VolatileLossTest {
   /** The next user of the array reports the loss after the array restarts. */
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void anArrayThatIsStoppedKnowsOfALossThatNoFlushHasTold(boolean told) throws Exception {
+  void aStoppedArrayKnowsOfALossThatNoFlushHasReported(boolean told) throws Exception {
     List<RestartingDisk> disks = withoutBitmap();
     LocalMirror mirror = assemble(disks);
     mirror.array().members().fail("disk0");
@@ -234,7 +233,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void whatTheLastMemberLostIsTakenFromNobodyElse() throws Exception {
+  void dataThatTheLastMemberLostIsNotCopiedFromAnotherDisk() throws Exception {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
@@ -276,7 +275,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aMemberThatLosesWritesWhileItIsReplacedMakesWayForItsReplacement() throws Exception {
+  void aMemberThatLosesWritesWhileItIsReplacedYieldsToItsReplacement() throws Exception {
     List<RestartingDisk> disks = array(BitmapKind.INTERNAL, 2);
     RestartingDisk fresh = new RestartingDisk(new SimDisk("fresh", ArrayRig.DISK_BYTES));
     try (LocalMirror mirror = assemble(disks)) {
@@ -310,7 +309,7 @@ class VolatileLossTest {
   }
 
   @Test
-  void aMemberThatLosesWritesWhileItIsBeingFilledIsFilledFromTheBeginning() throws Exception {
+  void aRebuildRestartsIfTheMemberLosesWritesDuringIt() throws Exception {
     for (boolean byBitmap : new boolean[] {true, false}) {
       List<RestartingDisk> disks = array(byBitmap ? BitmapKind.INTERNAL : BitmapKind.NONE, 2);
       try (LocalMirror mirror = assemble(disks)) {

@@ -81,7 +81,7 @@ class ArraySizeTest {
   /** Corresponds to mdadm's test 02r1grow. */
   @ParameterizedTest
   @EnumSource
-  void theArrayGrowsAndShrinksUnderWritesAndIsMadeEqual(BitmapKind kind) throws Exception {
+  void theArrayGrowsAndShrinksDuringWritesAndIsResynced(BitmapKind kind) throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(kind, disks);
     long full = superblock(disks.get(0)).size();
@@ -134,7 +134,7 @@ class ArraySizeTest {
   }
 
   @Test
-  void anArrayThatShrinksWhileAMemberIsFilledCanBeAssembledAgain() throws Exception {
+  void anArrayThatShrinksDuringARebuildCanBeAssembledAgain() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = disk("fresh");
     List<SimDisk> all = List.of(disks.get(0), disks.get(1), fresh);

@@ -29,7 +29,7 @@ import io.mirrorctl.core.array.DiskImage;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.block.ForwardingDevice;
 import io.mirrorctl.core.env.Env;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -70,7 +70,7 @@ class DiskManagementTest {
   }
 
   @Test
-  void aMemberIsNotTakenInOnceMoreUnderAnotherName() throws Exception {
+  void aMemberIsNotAddedAgainUnderAnotherName() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(FORCE, disks)) {
       var alias =
@@ -92,7 +92,7 @@ class DiskManagementTest {
    * it with the other disks.
    */
   @Test
-  void aRemovedSpareStaysAwayUntilItIsAddedAgain() throws Exception {
+  void aRemovedSpareStaysRemovedUntilItIsAddedAgain() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk spare = disk("spare");
     try (LocalMirror mirror = assemble(disks)) {
@@ -113,7 +113,7 @@ class DiskManagementTest {
 
   /** Each case uses the disk contents that a node crash at that point would leave. */
   @Test
-  void anArrayStartsByItselfWhereverTheReturnOfADiskIsCutOff() throws Exception {
+  void anArrayStartsAutomaticallyWhereverAReAddIsInterrupted() throws Exception {
     List<SimDisk> disks = smallDisks(2);
     createArray(BitmapKind.INTERNAL, disks);
     List<List<SimDisk>> left = Collections.synchronizedList(new ArrayList<>());
@@ -147,7 +147,7 @@ class DiskManagementTest {
   @Tag("slow")
   @ParameterizedTest
   @EnumSource
-  void recoveryGoesOnWhereItWasAfterAStopAndAfterACrash(BitmapKind kind) throws Exception {
+  void aRebuildResumesAfterAStopAndAfterACrash(BitmapKind kind) throws Exception {
     for (boolean crash : new boolean[] {true, false}) {
       List<SimDisk> disks = disks(2);
       createArray(kind, disks);
@@ -193,7 +193,7 @@ class DiskManagementTest {
 
   /** Covers R5. */
   @Test
-  void noSuperblockSaysThatAllIsCopiedBeforeItIsFlushedAndTheMemberInSync() throws Exception {
+  void noSuperblockRecordsACompleteRebuildBeforeTheMemberIsFlushedAndInSync() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = disk("fresh");
     long size = superblock(disks.get(0)).size();
@@ -258,7 +258,7 @@ class DiskManagementTest {
 
   /** Corresponds to mdadm's test 01replace. */
   @Test
-  void aReplacementGoesOnWhenTheOldMemberFails() throws Exception {
+  void aReplacementContinuesWhenTheOldMemberFails() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk fresh = disk("fresh");
     try (LocalMirror mirror = assemble(disks)) {
@@ -277,7 +277,7 @@ class DiskManagementTest {
   }
 
   @Test
-  void twoDisksAddedAtOnceGetNumbersOfTheirOwn() throws Exception {
+  void twoDisksAddedConcurrentlyGetDistinctNumbers() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       List<Future<?>> adds = new ArrayList<>();
@@ -300,7 +300,7 @@ class DiskManagementTest {
   }
 
   @Test
-  void aDiskThatHoldsSomethingIsAddedOnlyByForce() throws Exception {
+  void aDiskThatContainsDataIsAddedOnlyByForce() throws Exception {
     List<SimDisk> disks = newDisks(2);
     List<SimDisk> others = List.of(disk("other0"), disk("other1"));
     createArray(BitmapKind.INTERNAL, others);
@@ -329,12 +329,12 @@ class DiskManagementTest {
     MemberMetadata metadata = MemberMetadata.read(fresh.reopen());
     assertThat(metadata.bitmapHeaders())
         .hasSize(4)
-        .allMatch(BitmapHeaderRead.Valid.class::isInstance);
+        .allMatch(BitmapHeaderReadResult.Valid.class::isInstance);
     assertThat(superblock(fresh.reopen()).bblogSize()).isZero();
   }
 
   @Test
-  void aKernelsSpareGetsItsSlotsWhenItIsFilled() throws Exception {
+  void aKernelsSpareGetsItsSlotsWhenItIsRebuilt() throws Exception {
     List<SimDisk> disks = disks(3);
     createArray(BitmapKind.CLUSTERED, disks.subList(0, 2), disks.get(2));
     disks.get(2).corrupt(8192 + 2 * 4096, bytes(0xee, 8192));
@@ -344,11 +344,11 @@ class DiskManagementTest {
     }
     assertThat(MemberMetadata.read(disks.get(2).reopen()).bitmapHeaders())
         .hasSize(4)
-        .allMatch(BitmapHeaderRead.Valid.class::isInstance);
+        .allMatch(BitmapHeaderReadResult.Valid.class::isInstance);
   }
 
   @Test
-  void aDiskThatWasAwayWhenTheBitmapWasMadeDoesNotLoseItsSuperblock() throws Exception {
+  void aDiskThatWasOfflineWhenTheBitmapWasCreatedKeepsItsSuperblock() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = assemble(disks)) {
       mirror.array().members().fail("disk1");
@@ -364,6 +364,6 @@ class DiskManagementTest {
     SimDisk after = disks.get(1).reopen();
     assertThat(superblock(after).bitmapOffset()).isEqualTo(8);
     assertThat(MemberMetadata.read(after).bitmapHeaders().getFirst())
-        .isInstanceOf(BitmapHeaderRead.Valid.class);
+        .isInstanceOf(BitmapHeaderReadResult.Valid.class);
   }
 }

@@ -78,7 +78,7 @@ class LargeSectorsTest {
   }
 
   @Test
-  void itTakesAnotherDisksPlaceAndComesBack() throws Exception {
+  void theDiskReplacesAnotherDiskAndCanReturn() throws Exception {
     List<SimDisk> disks = arrayOn(disks(2), BitmapKind.INTERNAL);
     try (LocalMirror mirror = ArrayRig.assemble(disks)) {
       mirror.array().members().replace("disk1", large, false);
@@ -102,7 +102,7 @@ class LargeSectorsTest {
    * Each client writes its own sectors, and eight such sectors share one sector of the new disk.
    */
   @Test
-  void noNeighbourLosesAWriteWhileItComesIn() throws Exception {
+  void noWriteToAnAdjacentSectorIsLostWhileTheDiskIsAdded() throws Exception {
     List<SimDisk> disks = arrayOn(disks(2), BitmapKind.INTERNAL);
     int clients = 8;
     var done = new AtomicBoolean();
@@ -141,7 +141,7 @@ class LargeSectorsTest {
   }
 
   @Test
-  void itComesInAlsoWhereLinuxHasRecordedBlocksOf512() throws Exception {
+  void theDiskIsAddedEvenIfLinuxHasRecordedABlockSizeOf512() throws Exception {
     List<SimDisk> disks = arrayOn(disks(2), BitmapKind.INTERNAL);
     for (SimDisk disk : disks) {
       rewrite(disk, s -> s.logicalBlockSize(512));
@@ -192,7 +192,7 @@ class LargeSectorsTest {
   }
 
   @Test
-  void aClusteredArrayDoesNotTakeIt() throws Exception {
+  void aClusteredArrayRejectsTheDisk() throws Exception {
     List<SimDisk> disks = arrayOn(disks(2), BitmapKind.CLUSTERED);
     var options = ArrayOptions.DEFAULT.withForce(true);
     try (LocalMirror mirror = ArrayRig.assemble(options, disks)) {

@@ -7,12 +7,12 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.ReAddRig;
 import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.sync.SyncPass;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.ForwardingDevice;
@@ -73,7 +73,7 @@ class ReAddContentsTest {
     array.clearIdleBits();
     array.members().fail(disk.name());
     disk.corrupt(ArrayRig.dataStart(disk), new byte[16 * CHUNK]);
-    DiskPreparation.lacksAll(Candidate.read(disk));
+    DiskPreparation.markForFullRebuild(CandidateDisk.read(disk));
     array.members().reAdd(disk.name());
     assertThat(rebuild(array, CHECKPOINT)).hasSize(8);
     array.members().fail(disk.name());
@@ -102,7 +102,7 @@ class ReAddContentsTest {
   @Test
   void anotherNodeResumesTheRebuild() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
-    try (var cluster = new DiskSharers(disks)) {
+    try (var cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       cluster.nodes().forEach(node -> node.sync().pause());
@@ -118,7 +118,7 @@ class ReAddContentsTest {
   void aVacantSlotDoesNotMakeADiskLookLikeASnapshot() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
     String disk = disks.get(1).name();
-    try (var cluster = new DiskSharers(disks)) {
+    try (var cluster = new InProcessTestCluster(disks)) {
       MirrorArray array = cluster.joinIdle().array();
       TestNode leaving = cluster.joinIdle();
       write(leaving.array(), 1, 1);
@@ -185,7 +185,7 @@ class ReAddContentsTest {
   void anUnpluggedMemberOfASharedArrayNamesTheCommandsThatItNeeds() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
     var unplugged = new AtomicBoolean();
-    DiskSharers.Wire wire =
+    InProcessTestCluster.Wire wire =
         (disk, _) ->
             new ForwardingDevice(disk) {
               @Override
@@ -194,7 +194,7 @@ class ReAddContentsTest {
                     .filter(_ -> unplugged.get() && disk.equals(disks.get(1)));
               }
             };
-    try (var cluster = new DiskSharers(disks, Env.system(), wire)) {
+    try (var cluster = new InProcessTestCluster(disks, Env.system(), wire)) {
       MirrorArray array = cluster.join().array();
       unplugged.set(true);
       disks.get(1).inject(SimFault.everything(IoFailure.GONE));

@@ -13,7 +13,7 @@ import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.DiskImage;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.Members;
 import io.mirrorctl.core.array.SharedRig;
@@ -75,7 +75,7 @@ class ReturningDisksTest {
 
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
-  void anEmptyDiskIsNotFilledUnasked(BitmapKind kind) throws Exception {
+  void anEmptyDiskIsNotRebuiltWithoutARequest(BitmapKind kind) throws Exception {
     assertLeftAlone(kind, new byte[(int) ArrayRig.DISK_BYTES], "no data");
   }
 
@@ -88,7 +88,7 @@ class ReturningDisksTest {
   }
 
   @Test
-  void aMemberDoesNotComeASecondTime() throws Exception {
+  void aMemberIsNotAddedTwice() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       mirror.array().members().fail("disk1");
@@ -101,7 +101,7 @@ class ReturningDisksTest {
   }
 
   @Test
-  void aDiskThatWentOnByItselfIsLeftAlone() throws Exception {
+  void aDiskThatWasUsedSeparatelyIsLeftAlone() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       SimDisk half = DiskImage.of(disks.get(1)).disk("half", ArrayRig.DISK_BYTES);
@@ -122,7 +122,7 @@ class ReturningDisksTest {
 
   @ParameterizedTest
   @EnumSource(BitmapKind.class)
-  void anOlderStateOfTheDiskGetsAllThatItLacks(BitmapKind kind) throws Exception {
+  void anOlderSnapshotOfTheDiskReceivesAllMissingData(BitmapKind kind) throws Exception {
     List<SimDisk> disks = newDisks(kind, 2);
     try (LocalMirror mirror = ArrayRig.assemble(FORCE, disks)) {
       byte[] older = contents(disks.get(1));
@@ -140,7 +140,7 @@ class ReturningDisksTest {
   @Test
   void noNodeOfASharedArrayWritesToAnotherArraysDisk() throws Exception {
     List<SimDisk> disks = SharedRig.clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.array().members().fail("disk1");

@@ -19,13 +19,13 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NodeDisk;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.util.ArrayList;
@@ -49,7 +49,7 @@ class SharedIncomingDisksTest {
   @Test
   void aNodeThatDoesNotFindTheDiskMakesTheAddFailAndNothingIsChanged() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -59,7 +59,7 @@ class SharedIncomingDisksTest {
       long events = cluster.superblock(0).events();
       assertThatThrownBy(() -> one.overwrite(fresh))
           .isInstanceOfSatisfying(
-              RefusedElsewhere.class, e -> assertThat(e.slot()).isEqualTo(three.slot()));
+              RefusedByPeerException.class, e -> assertThat(e.slot()).isEqualTo(three.slot()));
       assertNotThere(cluster, fresh);
       assertThat(fresh.peek(SUPERBLOCK, 4096)).isEqualTo(ArrayRig.bytes(0x5a, 4096));
       assertThat(cluster.superblock(0).events()).isEqualTo(events);
@@ -70,9 +70,9 @@ class SharedIncomingDisksTest {
   }
 
   @Test
-  void aDiskIsAnnouncedUntilAllHaveFoundItOrPatienceEnds() throws Exception {
+  void aDiskIsAnnouncedUntilAllNodesHaveFoundItOrTheTimeoutExpires() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.blind = true;
@@ -85,7 +85,7 @@ class SharedIncomingDisksTest {
               false,
               unseen -> {
                 assertThat(unseen.slot()).isEqualTo(two.slot());
-                assertThat(superblock(fresh)).isInstanceOf(SuperblockRead.Valid.class);
+                assertThat(superblock(fresh)).isInstanceOf(SuperblockReadResult.Valid.class);
                 one.array().members().fail("disk1"); // This does not wait for the add.
                 two.blind = asked.incrementAndGet() < 3;
               });
@@ -112,7 +112,7 @@ class SharedIncomingDisksTest {
       })
   void anAdderThatDiesLeavesTheSameDisksOnAllNodes(String step) throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -150,7 +150,7 @@ class SharedIncomingDisksTest {
   @Test
   void oneOfTwoNodesThatAddTheSameDiskGetsIt() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       List<TestNode> nodes = List.of(cluster.join(), cluster.join());
       SimDisk fresh = cluster.bring(disk("fresh"));
       List<CompletableFuture<Void>> adding = atOnce(nodes, node -> node.add(fresh));
@@ -162,9 +162,9 @@ class SharedIncomingDisksTest {
   }
 
   @Test
-  void disksThatTwoNodesAddAtOnceBothComeInWithNumbersOfTheirOwn() throws Exception {
+  void disksThatTwoNodesAddConcurrentlyBothJoinWithDistinctNumbers() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       List<TestNode> nodes = List.of(cluster.join(), cluster.join());
       List<SimDisk> fresh = new ArrayList<>();
       for (int i = 0; i < 2; i++) {
@@ -202,7 +202,7 @@ class SharedIncomingDisksTest {
   void aDiskThatADeadNodeHadAnnouncedMayBeAdded() throws Exception {
     List<SimDisk> disks = clustered(2);
     SimDisk fresh;
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       fresh = cluster.bring(disk("fresh"));
@@ -212,16 +212,17 @@ class SharedIncomingDisksTest {
       two.control().withdraw();
       assertThat(superblock(fresh))
           .isInstanceOfSatisfying(
-              SuperblockRead.Valid.class, read -> assertThat(read.superblock().events()).isZero());
+              SuperblockReadResult.Valid.class,
+              read -> assertThat(read.superblock().events()).isZero());
       two.add(fresh);
       assertState(cluster, fresh, MemberState.Spare.class);
     }
   }
 
   @Test
-  void anAnnouncementOfWhichNothingCameIsInNobodysWay() throws Exception {
+  void anAbandonedAnnouncementBlocksNothing() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -241,7 +242,7 @@ class SharedIncomingDisksTest {
                         two.control().attach(own.devNumber(), own.deviceUuid(), two.way(fresh));
                         throw unseen;
                       }))
-          .isInstanceOf(RefusedElsewhere.class);
+          .isInstanceOf(RefusedByPeerException.class);
       three.blind = false;
       three.add(fresh);
       awaitInSync(two);
@@ -252,9 +253,9 @@ class SharedIncomingDisksTest {
   }
 
   @Test
-  void aDiskThatIsOnlyAnnouncedIsNoSpareToWhoComes() throws Exception {
+  void aJoiningNodeDoesNotTreatAnAnnouncedDiskAsASpare() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.blind = true;
@@ -278,7 +279,7 @@ class SharedIncomingDisksTest {
                         }
                         throw unseen;
                       }))
-          .isInstanceOf(RefusedElsewhere.class);
+          .isInstanceOf(RefusedByPeerException.class);
       assertThat(fresh.peek(SUPERBLOCK, 4096)).isEqualTo(ArrayRig.bytes(0x5a, 4096));
       for (TestNode node : List.of(one, two)) {
         assertThat(node.array().status().degraded()).isTrue();
@@ -291,9 +292,9 @@ class SharedIncomingDisksTest {
    * it.
    */
   @Test
-  void aDiskWhoseAdderDiedBeforeItWasToldHasNotComeInAnywhere() throws Exception {
+  void aDiskWhoseAdderDiedBeforeUpdatingItIsNotAMemberOnAnyNode() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -325,7 +326,7 @@ class SharedIncomingDisksTest {
   @Test
   void aMemberThatLeftWhileItsReplacementWasAnnouncedIsNotReplaced() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk spare = cluster.bring(disk("spare"));
@@ -355,7 +356,7 @@ class SharedIncomingDisksTest {
   @Test
   void aDiskThatDoesNotFitOnAnotherNodeIsRefused() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk coarse = new SimDisk("fresh", ArrayRig.DISK_BYTES, 4096);
@@ -372,9 +373,9 @@ class SharedIncomingDisksTest {
   }
 
   @Test
-  void whoCameWhileADiskWasAnnouncedHasItLikeTheOthers() throws Exception {
+  void aNodeThatJoinedDuringAnAnnouncementAlsoGetsTheDisk() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.blind = true;

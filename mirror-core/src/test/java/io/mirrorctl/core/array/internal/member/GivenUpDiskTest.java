@@ -48,11 +48,11 @@ class GivenUpDiskTest {
           }
         };
     Env env = Env.system();
-    return new MemberDevice(starting, new DiskWatch(Duration.ofHours(1), false, env), env);
+    return new MemberDevice(starting, new DiskWatchdog(Duration.ofHours(1), false, env), env);
   }
 
   private void submitWrite(MemberDevice device) {
-    var bytes = new SentBytes(ArrayRig.filled(1, BLOCK), AlignedBuffers.shared());
+    var bytes = new SharedWriteBuffer(ArrayRig.filled(1, BLOCK), AlignedBuffers.shared());
     device
         .writing(0, bytes, WriteOption.NONE, () -> {})
         .submit(batch, false, failure -> outcomes.add(Optional.ofNullable(failure)));
@@ -61,7 +61,7 @@ class GivenUpDiskTest {
   /** Submits the batch and waits until no request is in flight. */
   private void finish(MemberDevice device) {
     batch.submit();
-    while (device.stillOut().isPresent() || outcomes.isEmpty()) {
+    while (device.pendingWritesError().isPresent() || outcomes.isEmpty()) {
       LockSupport.parkNanos(50_000);
     }
   }
@@ -71,11 +71,11 @@ class GivenUpDiskTest {
    * pending on the other disk.
    */
   @Test
-  void aRequestThatIsGivenUpWhileItIsSubmittedEndsOnce() {
+  void aRequestThatIsAbandonedDuringSubmissionCompletesOnce() {
     var own = new AtomicReference<MemberDevice>();
     own.set(
         device((_, _) -> {
-          own.get().giveUp("planted");
+          own.get().abandon("planted");
           return false;
         }));
     submitWrite(own.get());
@@ -85,7 +85,7 @@ class GivenUpDiskTest {
   }
 
   @Test
-  void theSameAtAnyMoment() throws Exception {
+  void aRequestThatIsAbandonedAtAnyMomentCompletesOnce() throws Exception {
     var together = new CyclicBarrier(2);
     for (int i = 0; i < 5000; i++) {
       MemberDevice device = device((_, _) -> false);
@@ -93,7 +93,7 @@ class GivenUpDiskTest {
           Thread.ofVirtual()
               .start(() -> {
                 await(together);
-                device.giveUp("planted");
+                device.abandon("planted");
               });
       await(together);
       submitWrite(device);
@@ -114,7 +114,7 @@ class GivenUpDiskTest {
 
   /** Otherwise the disk would be considered unresponsive and would be failed. */
   @Test
-  void whatCannotBeStartedIsDoneByAThread() {
+  void aRequestThatCannotBeStartedRunsOnAThread() {
     MemberDevice device =
         device((_, _) -> {
           throw new IllegalStateException("planted");
@@ -128,7 +128,7 @@ class GivenUpDiskTest {
 
   /** Otherwise the request could reach the disk at any later time. */
   @Test
-  void whatIsNotYetSubmittedIsNotSent() throws Exception {
+  void aRequestThatIsNotYetSubmittedIsNotSent() throws Exception {
     MemberDevice device =
         device((with, transfer) -> {
           with.onSubmit(() -> {
@@ -139,13 +139,13 @@ class GivenUpDiskTest {
           return true;
         });
     submitWrite(device);
-    device.giveUp("planted");
+    device.abandon("planted");
     assertThat(outcomes).hasSize(1);
     assertThat(outcomes.getFirst()).containsInstanceOf(DeviceException.class);
-    assertThat(device.stillOut()).isPresent();
+    assertThat(device.pendingWritesError()).isPresent();
 
     batch.submit();
-    Awaitility.await().until(() -> device.stillOut().isEmpty());
+    Awaitility.await().until(() -> device.pendingWritesError().isEmpty());
     assertThat(disk.count(SimOperation.Kind.WRITE)).isZero();
     assertThat(outcomes).hasSize(1);
   }

@@ -10,27 +10,27 @@ class HangDetectorTest {
   private static final long LIMIT = 30;
   private final HangDetector detector = new HangDetector();
 
-  private HangDetector.Sent send(boolean change) {
-    var request = new HangDetector.Sent(change, Long.MAX_VALUE);
+  private HangDetector.TrackedRequest send(boolean change) {
+    var request = new HangDetector.TrackedRequest(change, Long.MAX_VALUE);
     detector.sent(request);
     return request;
   }
 
   @Test
-  void aDiskIsSilentWhenSomebodyHasWaitedForAsLongAsTheLimit() {
+  void aDiskIsSilentWhenARequestHasWaitedForTheLimit() {
     send(true);
-    detector.pass(1000); // Most of this time passed before the request.
+    detector.advanceTime(1000); // Most of this time passed before the request.
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
-    detector.pass(29);
+    detector.advanceTime(29);
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
-    detector.pass(1);
+    detector.advanceTime(1);
     assertThat(detector.isSilentFor(LIMIT)).isTrue();
   }
 
   @Test
   void anIdleDiskIsNotSilent() {
     boolean _ = detector.answered(send(true));
-    detector.pass(1000);
+    detector.advanceTime(1000);
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
     send(true);
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
@@ -41,53 +41,53 @@ class HangDetectorTest {
   void aDiskThatOnlyReadsIsSilentForWrites() {
     send(true);
     for (int i = 0; i < 31; i++) {
-      HangDetector.Sent read = send(false);
-      detector.pass(1);
+      HangDetector.TrackedRequest read = send(false);
+      detector.advanceTime(1);
       boolean _ = detector.answered(read);
     }
     assertThat(detector.isSilentFor(LIMIT)).isTrue();
   }
 
   @Test
-  void aBurstThatTakesLongerThanTheLimitIsAnsweredBitByBit() {
-    var queue = new ArrayDeque<HangDetector.Sent>();
+  void aBurstThatTakesLongerThanTheLimitCompletesGradually() {
+    var queue = new ArrayDeque<HangDetector.TrackedRequest>();
     for (int i = 0; i < 100; i++) {
       queue.add(send(true));
     }
     while (!queue.isEmpty()) {
-      detector.pass(1);
+      detector.advanceTime(1);
       assertThat(detector.isSilentFor(LIMIT)).isFalse();
       boolean _ = detector.answered(queue.remove());
     }
   }
 
   @Test
-  void aRequestThatAllOthersOvertakeIsMissedInTheEnd() {
+  void aRequestThatAllOthersOvertakeIsEventuallyDetected() {
     send(true);
     int passed = 0;
     while (!detector.isSilentFor(LIMIT)) {
-      HangDetector.Sent other = send(true);
-      detector.pass(1);
+      HangDetector.TrackedRequest other = send(true);
+      detector.advanceTime(1);
       boolean _ = detector.answered(other);
       passed++;
     }
-    assertThat(passed).isEqualTo(LIMIT * HangDetector.OVERTAKEN + 1);
+    assertThat(passed).isEqualTo(LIMIT * HangDetector.OVERTAKEN_TIMEOUT_FACTOR + 1);
   }
 
   @Test
-  void whatNobodyWaitsForCountsForNothingAndIsStillOut() {
-    HangDetector.Sent request = send(true);
-    boolean _ = detector.left(request);
-    detector.pass(1000);
+  void anAbandonedRequestIsIgnoredButRemainsInFlight() {
+    HangDetector.TrackedRequest request = send(true);
+    boolean _ = detector.abandoned(request);
+    detector.advanceTime(1000);
     assertThat(detector.isSilentFor(LIMIT)).isFalse();
     assertThat(detector.changes()).isEqualTo(1);
     boolean _ = detector.answered(request);
-    assertThat(detector.out()).isZero();
+    assertThat(detector.inFlight()).isZero();
   }
 
   /** Other threads read continuously, so time advances. */
   @Test
-  void theFirstWriteAfterALongTimeIsAtNoMomentTakenForALateOne() throws Exception {
+  void theFirstWriteAfterALongTimeIsNeverMistakenForALateOne() throws Exception {
     var turn = new AtomicInteger();
     int turns = 1_000;
     Thread writer =
@@ -103,8 +103,8 @@ class HangDetectorTest {
             });
     int falseAlarms = 0;
     for (int i = 0; i < turns; i++) {
-      detector.pass(1000);
-      detector.pass(1000);
+      detector.advanceTime(1000);
+      detector.advanceTime(1000);
       turn.incrementAndGet();
       while (turn.get() != 2 * i + 2) {
         falseAlarms += detector.isSilentFor(LIMIT) ? 1 : 0;

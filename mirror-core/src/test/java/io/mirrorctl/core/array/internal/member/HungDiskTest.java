@@ -55,7 +55,7 @@ class HungDiskTest {
    * Options with a timeout that is long enough for a responsive disk, even when the processors are
    * busy.
    */
-  private static final ArrayOptions HASTY =
+  private static final ArrayOptions SHORT_TIMEOUT =
       ArrayOptions.DEFAULT.withDiskTimeout(Duration.ofSeconds(1));
 
   private final ExecutorService clients = Executors.newCachedThreadPool();
@@ -77,7 +77,7 @@ class HungDiskTest {
   }
 
   @Test
-  void failTakesEffectAtOnceAlsoForWritesUnderWay() throws Exception {
+  void failTakesEffectImmediatelyEvenForWritesInFlight() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
         StuckDisk stuck = StuckDisk.all(disks.get(1))) {
@@ -94,7 +94,7 @@ class HungDiskTest {
 
   /** Otherwise the array would wait forever for the hung disk. */
   @Test
-  void theDiskThatAnswersIsNotFailedBesideOneThatDoesNot() throws Exception {
+  void aResponsiveDiskIsNotFailedWhileTheOtherDiskHangs() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);
         StuckDisk stuck = StuckDisk.all(disks.get(1))) {
@@ -122,10 +122,11 @@ class HungDiskTest {
   /** No request has been sent to the hung disk yet. */
   @ParameterizedTest
   @EnumSource(names = {"NONE", "INTERNAL"})
-  void norBesideOneThatHangsUnnoticed(BitmapKind kind) throws Exception {
+  void aResponsiveDiskIsNotFailedWhileTheOtherDiskHangsUndetected(BitmapKind kind)
+      throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(kind, disks);
-    try (LocalMirror mirror = ArrayRig.assemble(HASTY, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, disks);
         StuckDisk _ = StuckDisk.all(disks.get(1))) {
       assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
           .isInstanceOf(ArrayException.class)
@@ -140,7 +141,7 @@ class HungDiskTest {
    * arrives late and describes a state that the array never had.
    */
   @Test
-  void aDiskThatHangsWhenItIsToGoOnAloneDoesNotBecomeTheLast() throws Exception {
+  void aDiskThatHangsWhileBecomingTheOnlyMemberDoesNotBecomeTheLast() throws Exception {
     List<SimDisk> disks = disks(2);
     createArray(BitmapKind.NONE, disks);
     SimDisk late = disks.get(1);
@@ -182,7 +183,7 @@ class HungDiskTest {
 
   /** Otherwise the earlier request would be applied after all newer writes to the same location. */
   @Test
-  void aDiskDoesNotComeBackBeforeItHasDoneWhatItWasSent() throws Exception {
+  void aDiskIsNotReAddedBeforeItsOutstandingRequestsComplete() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk late = disks.get(1);
     try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
@@ -220,9 +221,9 @@ class HungDiskTest {
   }
 
   @Test
-  void theArrayGoesOnWithoutADiskThatDoesNotAnswer() throws Exception {
+  void theArrayContinuesWithoutAnUnresponsiveDisk() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    try (LocalMirror mirror = ArrayRig.assemble(HASTY, disks);
+    try (LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, disks);
         StuckDisk stuck = StuckDisk.all(disks.get(0))) {
       write(mirror, 0, 1, 4096);
       assertThat(stuck.stuck()).isPositive();
@@ -235,10 +236,10 @@ class HungDiskTest {
 
   /** Clients wait for the member change. */
   @Test
-  void aDiskThatStopsAnsweringWhileItComesInIsLetGoOf() throws Exception {
+  void aDiskThatHangsWhileItIsAddedIsAbandoned() throws Exception {
     SimDisk late = new SimDisk("late", 1 << 20);
     var looks = new AtomicInteger();
-    try (LocalMirror mirror = ArrayRig.assemble(HASTY, newDisks(2));
+    try (LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, newDisks(2));
         StuckDisk stuck = StuckDisk.all(late)) {
       BlockDevice incoming = ArrayInternals.of(mirror.array()).watch().guard(late);
       MemberChanges.Step step =
@@ -256,9 +257,9 @@ class HungDiskTest {
   }
 
   @Test
-  void theLastMemberIsWaitedForButNotByWhoStopsTheArray() throws Exception {
+  void requestsWaitForTheLastMemberButStoppingTheArrayDoesNot() throws Exception {
     List<SimDisk> disks = newDisks(2);
-    LocalMirror mirror = ArrayRig.assemble(HASTY, disks);
+    LocalMirror mirror = ArrayRig.assemble(SHORT_TIMEOUT, disks);
     mirror.array().members().fail("disk1");
     StuckDisk stuck = StuckDisk.all(disks.get(0));
     Future<?> write = writing(mirror, 0, 1);
@@ -279,7 +280,7 @@ class HungDiskTest {
   }
 
   @Test
-  void readsGoToAnotherDiskAndNewOnesAtOnceUntilTheOldOneAnswers() throws Exception {
+  void readsMoveToAnotherDiskAndNewReadsGoThereDirectlyUntilTheHungDiskResponds() throws Exception {
     List<SimDisk> disks = newDisks(2);
     try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks)) {
       SimDisk late = ArrayRig.readerOf(mirror, disks, 0);
@@ -306,7 +307,7 @@ class HungDiskTest {
    * does not.
    */
   @Test
-  void aReadDoesNotGoWhereAWriteIsUnderWay() throws Exception {
+  void aReadIsNotRedirectedWhereAWriteIsInFlight() throws Exception {
     List<SimDisk> disks = newDisks(2);
     long data = ArrayRig.dataStart(disks.get(0));
     try (LocalMirror mirror = ArrayRig.assemble(PATIENT, disks);

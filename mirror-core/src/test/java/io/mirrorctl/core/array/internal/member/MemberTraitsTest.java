@@ -27,7 +27,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.block.WriteOption;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BadBlockLog;
-import io.mirrorctl.core.format.BadBlockLogRead;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.Feature;
 import io.mirrorctl.core.format.MemberMetadata;
@@ -69,7 +69,7 @@ class MemberTraitsTest {
     SimDisk after = sick.reopen();
     assertThat(MemberMetadata.read(after).badBlockLog())
         .isEqualTo(
-            new BadBlockLogRead.Valid(
+            new BadBlockLogReadResult.Valid(
                 BadBlockLog.of(List.of(SectorRange.coveringBytes(start + 69632, 4096)))));
     try (LocalMirror mirror = assemble(List.of(after, disks.get(1).reopen()))) {
       mirror.array().members().fail("disk1");
@@ -81,7 +81,7 @@ class MemberTraitsTest {
   }
 
   @Test
-  void theLogForgetsSectorsOnlyWhenTheirNewContentIsDurable() throws Exception {
+  void sectorsAreRemovedFromTheLogOnlyWhenTheirNewContentIsDurable() throws Exception {
     List<SimDisk> disks = newDisks(2);
     SimDisk sick = disks.get(0);
     long start = dataStart(sick);
@@ -94,7 +94,7 @@ class MemberTraitsTest {
     assertThatThrownBy(mirror::close).isInstanceOf(IOException.class);
     SimDisk after = sick.reopen();
     boolean stillBad =
-        MemberMetadata.read(after).badBlockLog() instanceof BadBlockLogRead.Valid valid
+        MemberMetadata.read(after).badBlockLog() instanceof BadBlockLogReadResult.Valid valid
             && !valid.log().isEmpty();
     assertThat(stillBad || after.peek(start, 1)[0] == 5).isTrue();
   }
@@ -102,7 +102,7 @@ class MemberTraitsTest {
   // ---- reading and stopping
 
   @Test
-  void chunksThatAwaitResyncAreReadFromOneMemberAlsoWhenReadsTakeTurns() throws Exception {
+  void chunksThatAwaitResyncAreReadFromOneMemberEvenWithRoundRobinReads() throws Exception {
     List<SimDisk> disks = newDisks(2);
     for (SimDisk disk : disks) { // Chunk 3 is dirty and differs between the members.
       byte[] page = disk.peek(8192, 4096);

@@ -32,7 +32,7 @@ class PartialWriteTest {
   private BadBlockLog refused(BadBlockLog bad, long seconds) {
     var disk = new SimDisk("disk", 16 << 20);
     var superblock = Superblock.builder().size(16_384).build();
-    var member = new Member(DiskWatch.withoutLimit().guard(disk), superblock, BadBlockLog.EMPTY);
+    var member = new Member(DiskWatchdog.withoutLimit().guard(disk), superblock, BadBlockLog.EMPTY);
     var now = new AtomicLong();
     PartialWrite.Change change =
         part -> {
@@ -53,7 +53,7 @@ class PartialWriteTest {
     var thrown =
         catchThrowableOfType(
             BadSectors.class, () -> PartialWrite.run(member, WRITE, change, ticker));
-    return BadSectors.of(new Legs.Failure(new Leg(member, 0, new MemberState.InSync()), thrown));
+    return BadSectors.of(new LegIo.Failure(new Leg(member, 0, new MemberState.InSync()), thrown));
   }
 
   @Test
@@ -69,7 +69,7 @@ class PartialWriteTest {
   /** The sectors that were never sent to the disk also count as bad. */
   @ParameterizedTest
   @ValueSource(longs = {1, 7, 30})
-  void aDiskThatTakesLongToFailIsNotAskedManyTimes(long seconds) {
+  void aDiskThatFailsSlowlyIsNotRetriedManyTimes(long seconds) {
     BadBlockLog refused = refused(BadBlockLog.of(new SectorRange(4000, 8192)), seconds);
 
     assertThat(BadBlockLog.of(WRITE).without(refused.with(written)).ranges()).isEmpty();

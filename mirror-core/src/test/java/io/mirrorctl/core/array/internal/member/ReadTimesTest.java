@@ -2,7 +2,7 @@ package io.mirrorctl.core.array.internal.member;
 
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.mirrorctl.core.array.internal.member.DiskWatch.ReadTimes;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog.ReadTimes;
 import java.util.SplittableRandom;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
@@ -19,21 +19,22 @@ class ReadTimesTest {
   }
 
   @Test
-  void whatIsLateFollowsFromWhatIsUsual() {
+  void theLatenessThresholdFollowsTheUsualLatency() {
     reads(20 * MILLI, 100 * MILLI);
-    assertThat(times.late(0)).isBetween(600 * MILLI, 1000 * MILLI);
+    assertThat(times.lateThresholdNanos(0)).isBetween(600 * MILLI, 1000 * MILLI);
   }
 
   @Test
-  void aHiccupOfAQuickDiskIsNotLateAndASlowDiskIsNotWaitedForForEver() {
+  void aBriefDelayOfAFastDiskIsNotLateAndTheWaitForASlowDiskIsBounded() {
     reads(MILLI / 100, MILLI);
-    assertThat(times.late(0)).isBetween(190 * MILLI, 200 * MILLI);
+    assertThat(times.lateThresholdNanos(0)).isBetween(190 * MILLI, 200 * MILLI);
     reads(1000 * MILLI, 9000 * MILLI);
-    assertThat(times.late(0)).isBetween(1900 * MILLI, 2000 * MILLI);
+    assertThat(times.lateThresholdNanos(0)).isBetween(1900 * MILLI, 2000 * MILLI);
   }
 
   @Test
   void aLongReadHasMoreTime() {
-    assertThat(times.late(32 << 20)).isGreaterThan(times.late(0) + 8000 * MILLI);
+    assertThat(times.lateThresholdNanos(32 << 20))
+        .isGreaterThan(times.lateThresholdNanos(0) + 8000 * MILLI);
   }
 }

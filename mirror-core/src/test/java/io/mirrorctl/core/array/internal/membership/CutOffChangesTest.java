@@ -7,7 +7,7 @@ import com.google.common.collect.ImmutableList;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.CrashBench;
 import io.mirrorctl.core.array.DiskImage;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.MirrorArray;
 import io.mirrorctl.core.array.SharedRig;
@@ -22,7 +22,7 @@ import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
 import io.mirrorctl.core.format.SuperblockCodec;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimFault;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -42,8 +42,8 @@ class CutOffChangesTest {
 
   private static final SectorRange SLOT = SectorRange.coveringBytes(8192, 4096);
 
-  private static DiskSharers shared(List<SimDisk> disks) {
-    return new DiskSharers(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
+  private static InProcessTestCluster shared(List<SimDisk> disks) {
+    return new InProcessTestCluster(disks, CrashBench.env(Runnable::run), (disk, _) -> disk);
   }
 
   private static MirrorArray start(List<SimDisk> disks) throws IOException {
@@ -71,7 +71,7 @@ class CutOffChangesTest {
     List<SimDisk> disks = new ArrayList<>();
     for (DiskImage image : images) {
       SimDisk disk = image.disk("disk" + disks.size(), CrashBench.DISK_BYTES);
-      if (MemberMetadata.read(disk).superblock() instanceof SuperblockRead.Valid) {
+      if (MemberMetadata.read(disk).superblock() instanceof SuperblockReadResult.Valid) {
         disks.add(disk);
       }
     }
@@ -111,7 +111,7 @@ class CutOffChangesTest {
   }
 
   @Test
-  void aDiskThatIsToComeBackCannotBeWritten() throws Exception {
+  void aDiskBeingReAddedCannotBeWritten() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.INTERNAL, 3);
     MirrorArray array = start(disks);
     array.members().fail("disk2");
@@ -119,7 +119,7 @@ class CutOffChangesTest {
   }
 
   @Test
-  void aDiskThatIsToComeBackOnAllNodesCannotBeWritten() throws Exception {
+  void aDiskBeingReAddedOnAllNodesCannotBeWritten() throws Exception {
     for (SectorRange unwritable : List.of(SUPERBLOCK, SLOT)) {
       List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
       TestNode node = shared(disks).joinIdle();
@@ -132,7 +132,7 @@ class CutOffChangesTest {
    * No node has continued without the member, regardless of what the disk being rebuilt records.
    */
   @Test
-  void aMemberFailsWhileAnotherOneIsFilled() throws Exception {
+  void aMemberFailsWhileAnotherOneIsRebuilt() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 3);
     TestNode node = shared(disks).joinIdle();
     node.fail(2);
@@ -151,7 +151,7 @@ class CutOffChangesTest {
 
   @Tag("slow")
   @Test
-  void twoStartsAreCutOff() throws Exception {
+  void twoStartsAreInterrupted() throws Exception {
     for (BitmapKind kind : List.of(BitmapKind.INTERNAL, BitmapKind.CLUSTERED)) {
       List<SimDisk> disks = CrashBench.create(kind, 3);
       for (List<DiskImage> left : cuts(disks, () -> start(disks))) {
@@ -167,7 +167,7 @@ class CutOffChangesTest {
 
   /** Until all nodes have applied the change, the array must not start without the member. */
   @Test
-  void membersThatAreBehindCallNobodyFaultyYet() throws Exception {
+  void membersThatAreBehindDoNotYetMarkAnyMemberFaulty() throws Exception {
     List<SimDisk> disks = CrashBench.create(BitmapKind.CLUSTERED, 4);
     MemberSet all = ArrayInternals.of(start(disks)).members().current();
     List<Leg> legs = new ArrayList<>(all.legs());
@@ -213,7 +213,7 @@ class CutOffChangesTest {
   }
 
   private static Superblock superblock(SimDisk disk) throws IOException {
-    return ((SuperblockRead.Valid) MemberMetadata.read(disk).superblock()).superblock();
+    return ((SuperblockReadResult.Valid) MemberMetadata.read(disk).superblock()).superblock();
   }
 
   private static boolean isLeaving(int number, SimDisk disk) throws IOException {

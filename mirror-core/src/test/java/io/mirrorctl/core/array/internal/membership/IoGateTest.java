@@ -32,7 +32,7 @@ class IoGateTest {
   }
 
   @Test
-  void aHoldTellsWhoWaitsForItAndForWhomItWaits() throws IOException {
+  void aHoldReportsItsWaitersAndWhatItWaitsFor() throws IOException {
     assertThat(gate.held()).isEmpty();
     gate.enter();
     var hold = start(gate::hold);

@@ -17,7 +17,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.array.TestNode;
@@ -46,9 +46,9 @@ class LeavingMembersTest {
 
   /** The disk's superblock records that the other member was leaving, but that member stayed. */
   @Test
-  void aDiskThatFailedWhileTheOtherOneWasToBeFailedCanComeBack() throws Exception {
+  void aDiskThatFailedWhileTheOtherOneWasBeingFailedCanBeReAdded() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       SimDisk second = disks.get(1);
       one.disk(1)
@@ -75,10 +75,10 @@ class LeavingMembersTest {
    * with the node.
    */
   @Test
-  void aChangeThatNobodyWentOnByDoesNotDivideTheDisks() throws Exception {
+  void aChangeThatNoNodeAppliedCausesNoSplitBrain() throws Exception {
     List<SimDisk> disks = clustered(2);
     SimDisk second = disks.get(1);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       cluster.steps((sender, at) -> {
@@ -107,10 +107,10 @@ class LeavingMembersTest {
    * node applies the change.
    */
   @Test
-  void aChangeThatOnlyTheDeadWentOnByDoesNotDivideTheDisks() throws Exception {
+  void aChangeThatOnlyDeadNodesAppliedCausesNoSplitBrain() throws Exception {
     List<SimDisk> disks = clustered(2);
     SimDisk second = disks.get(1);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -135,9 +135,9 @@ class LeavingMembersTest {
 
   /** That node's outstanding writes to the member could overwrite newer data. */
   @Test
-  void aMemberThatHasFailedOnALivingNodeDoesNotSurviveADeath() throws Exception {
+  void aMemberThatHasFailedOnALiveNodeIsNotKeptAfterANodeDies() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       dieAt(cluster, one, "held itself");
@@ -154,10 +154,10 @@ class LeavingMembersTest {
 
   /** The disk has the highest event count, because the change took two attempts. */
   @Test
-  void aDiskWithAChangeThatNobodyWentOnByIsNotTakenForOneThatHasAll() throws Exception {
+  void aDiskWithAnUnappliedChangeIsNotMistakenForACurrentOne() throws Exception {
     List<SimDisk> disks = clustered(3);
     SimDisk second = disks.get(1);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       cluster.steps((_, at) -> {
         if (at.equals("held itself")) {
@@ -170,7 +170,7 @@ class LeavingMembersTest {
     }
     second.heal();
     List<SimDisk> others = disks.subList(0, 2);
-    try (DiskSharers cluster = new DiskSharers(others)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(others)) {
       TestNode two = cluster.join(); // An operator wants the array to run without the third disk.
       two.write(0, 1, CHUNK);
       two.die("killed");
@@ -187,10 +187,10 @@ class LeavingMembersTest {
    * change cannot read the disk.
    */
   @Test
-  void nobodyGoesByADiskThatTellsOfAttemptsInVain() throws Exception {
+  void noNodeTrustsADiskThatRecordsFailedAttempts() throws Exception {
     List<SimDisk> disks = clustered(2);
     SimDisk first = disks.getFirst();
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -216,7 +216,7 @@ class LeavingMembersTest {
   @Test
   void noNodeReadsADiskThatAnotherOneIsFailing() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       List<SimOperation> asked = new CopyOnWriteArrayList<>();
@@ -233,9 +233,9 @@ class LeavingMembersTest {
 
   /** An array without a bitmap cannot record which members are leaving. */
   @Test
-  void aMemberThatFailsWhenTheArrayLosesItsBitmapIsOutAtOnce() throws Exception {
+  void aMemberThatFailsWhenTheBitmapIsRemovedIsExcludedImmediately() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       one.array().changeBitmapAtStop(NextBitmap.NONE);
       cluster.steps((_, at) -> {
@@ -252,9 +252,9 @@ class LeavingMembersTest {
 
   /** Until then, the nodes could continue with the disk that missed a write. */
   @Test
-  void aLossCountsAsRecordedWhenAllNodesGoByIt() throws Exception {
+  void aFailureCountsAsRecordedWhenAllNodesHaveAppliedIt() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       List<CompletableFuture<Void>> waiting = new ArrayList<>();
@@ -283,9 +283,9 @@ class LeavingMembersTest {
    * change removes.
    */
   @Test
-  void whoWasLeavingIsMissedWhenAllNodesDieBeforeTheyGoByIt() throws Exception {
+  void aLeavingMemberIsStillRequiredIfAllNodesDieBeforeApplyingTheChange() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       dieAt(cluster, one, "committed");
       end(start(() -> one.fail(0)));

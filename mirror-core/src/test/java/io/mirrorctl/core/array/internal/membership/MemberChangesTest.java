@@ -9,9 +9,9 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayException;
 import io.mirrorctl.core.array.ClusterPort;
 import io.mirrorctl.core.array.MemberState;
-import io.mirrorctl.core.array.internal.member.DiskWatch;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
 import io.mirrorctl.core.array.internal.member.Leg;
-import io.mirrorctl.core.array.internal.member.Legs;
+import io.mirrorctl.core.array.internal.member.LegIo;
 import io.mirrorctl.core.array.internal.member.Member;
 import io.mirrorctl.core.block.DeviceException;
 import io.mirrorctl.core.block.IoFailure;
@@ -70,7 +70,7 @@ public class MemberChangesTest {
     Superblock superblock =
         Superblock.builder().devNumber(number).deviceUuid(new UUID(0, number)).build();
     return new Member(
-        DiskWatch.withoutLimit().guard(new SimDisk("disk" + number, 1 << 20)),
+        DiskWatchdog.withoutLimit().guard(new SimDisk("disk" + number, 1 << 20)),
         superblock,
         BadBlockLog.EMPTY);
   }
@@ -79,7 +79,7 @@ public class MemberChangesTest {
    * A fake that writes nothing. It fails for selected members and can run an action during the
    * write.
    */
-  public static final class Superblocks implements SetCommits.Durability {
+  public static final class Superblocks implements MemberSetCommitter.Durability {
     private final List<MemberSet> written = new ArrayList<>();
     private final Set<Member> failing = new HashSet<>();
     private Consumer<MemberSet> meanwhile = _ -> {};
@@ -93,27 +93,27 @@ public class MemberChangesTest {
     public void prepare(long events) {}
 
     @Override
-    public List<Legs.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
+    public List<LegIo.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
       return List.of();
     }
 
     @Override
-    public List<Legs.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
+    public List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
       written.add(next);
       meanwhile.accept(next);
       return next.legs().stream()
           .filter(leg -> !leg.isFaulty() && failing.contains(leg.member()))
-          .map(leg -> new Legs.Failure(leg, new DeviceException(IoFailure.MEDIUM, "planted")))
+          .map(leg -> new LegIo.Failure(leg, new DeviceException(IoFailure.MEDIUM, "planted")))
           .toList();
     }
 
     @Override
-    public List<Legs.Failure> conclude(MemberSet set) {
+    public List<LegIo.Failure> conclude(MemberSet set) {
       return List.of();
     }
 
     @Override
-    public boolean goesOn(Legs.Failure last) {
+    public boolean canRetry(LegIo.Failure last) {
       return false;
     }
 
@@ -126,7 +126,7 @@ public class MemberChangesTest {
   }
 
   @Test
-  void anErrorDoesNotFailTheMemberThatAChangeOnItsWayLeavesAsTheLast() throws Exception {
+  void anErrorDoesNotFailTheMemberThatAPendingChangeLeavesAsTheLast() throws Exception {
     List<Boolean> condemned = new ArrayList<>();
     superblocks.meanwhile =
         _ -> condemned.add(members.condemn(b, new MemberState.Faulty("an error")));
@@ -149,7 +149,7 @@ public class MemberChangesTest {
   }
 
   @Test
-  void aMemberToBeFilledAgainThatCannotBeWrittenIsFaulty() throws Exception {
+  void aMemberToBeRebuiltThatCannotBeWrittenIsFaulty() throws Exception {
     superblocks.failing.add(a);
     members.condemn(a, new MemberState.Recovering(0, true, false));
     members.awaitSettled();
@@ -158,12 +158,12 @@ public class MemberChangesTest {
   }
 
   @Test
-  void aMemberThatIsFilledAnewIsSoAlsoAfterALossThatIsToldLate() throws Exception {
+  void aFullRebuildStaysFullAfterALossThatIsReportedLate() throws Exception {
     Leg before = members.current().find(a).orElseThrow();
     members.change(
         set -> set.with(a, leg -> leg.with(new MemberState.Recovering(100, false, false))));
     var late = new DeviceException(IoFailure.VOLATILE_LOSS, "of a read while it was in sync");
-    members.condemn(new Legs.Failure(before, late));
+    members.condemn(new LegIo.Failure(before, late));
     members.awaitSettled();
     assertThat(members.current().find(a).orElseThrow().state())
         .isEqualTo(new MemberState.Recovering(0, false, false));
@@ -171,7 +171,7 @@ public class MemberChangesTest {
 
   /** Covers R13. */
   @Test
-  void equalEventsNeverTellOfDifferentSets() {
+  void equalEventCountsNeverDescribeDifferentSets() {
     superblocks.failing.add(spare);
     assertThatThrownBy(
             () -> members.change(set -> set.plus(new Leg(spare, -1, new MemberState.Spare()))))
@@ -229,7 +229,7 @@ public class MemberChangesTest {
 
   @Test
   @Timeout(GiveUp.SECONDS)
-  void whoWaitsForOneLossWaitsForTheNextThatFollowsAtOnce() throws Exception {
+  void aWaiterForOneLossAlsoWaitsForALossThatFollowsImmediately() throws Exception {
     Env system = Env.system();
     AtomicReference<Runnable> afterwards = new AtomicReference<>(() -> {});
     Executor io =

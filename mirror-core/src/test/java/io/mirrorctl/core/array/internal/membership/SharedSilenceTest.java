@@ -14,7 +14,7 @@ import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayEvent;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.ReAddRig;
 import io.mirrorctl.core.array.SharedRig;
@@ -37,7 +37,7 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSilenceTest {
   private List<SimDisk> disks;
-  private DiskSharers cluster;
+  private InProcessTestCluster cluster;
   private TestNode one;
   private TestNode two;
   private final List<ArrayEvent> failures = new CopyOnWriteArrayList<>();
@@ -45,7 +45,7 @@ class SharedSilenceTest {
   @BeforeEach
   void join() throws Exception {
     disks = clustered(2);
-    cluster = new DiskSharers(disks);
+    cluster = new InProcessTestCluster(disks);
     cluster.looks = true;
     one = cluster.join();
     two = cluster.join();
@@ -92,7 +92,7 @@ class SharedSilenceTest {
   }
 
   /** Asserts that the disk was failed once and was re-added without an operator. */
-  private void assertFilled() throws Exception {
+  private void assertRebuilt() throws Exception {
     for (TestNode node : cluster.nodes()) {
       awaitThat(
           "it is re-added", () -> node.isDead() || node.state(1) instanceof MemberState.InSync);
@@ -107,7 +107,7 @@ class SharedSilenceTest {
   }
 
   @Test
-  void aDiskThatHasAnsweredEverythingComesBackAndGetsWhatWasWrittenWithoutIt() throws Exception {
+  void aDiskThatHasCompletedAllRequestsIsReAddedAndReceivesTheMissedWrites() throws Exception {
     long data = ArrayRig.dataStart(disks.get(0));
     var other = new CompletableFuture<Void>();
     finish(
@@ -118,13 +118,13 @@ class SharedSilenceTest {
           assertThat(other).isNotDone();
         }));
     finish(other);
-    assertFilled();
+    assertRebuilt();
     assertThat(two.read(4L * CHUNK, CHUNK)).isEqualTo(filled(2));
   }
 
   /** That node has not reconnected yet. */
   @Test
-  void aNodeThatStillHasAWriteOutGoesOnAndTheDiskComesBackAfterThatWrite() throws Exception {
+  void aNodeWithAWriteInFlightContinuesAndTheDiskIsReAddedAfterThatWrite() throws Exception {
     two.write(4L * CHUNK, 1, CHUNK); // This sets the bit.
     var parked = new SharedRig.Stop(disks.get(1), two.disk(1).remote(), 4L * CHUNK, CHUNK);
     CompletableFuture<Void> other = start(() -> two.write(4L * CHUNK, 2, CHUNK));
@@ -139,17 +139,17 @@ class SharedSilenceTest {
     } finally {
       parked.go();
     }
-    assertFilled();
+    assertRebuilt();
     assertThat(one.read(4L * CHUNK, CHUNK)).isEqualTo(filled(3));
   }
 
   /** The disk's host was rebooted, which takes longer than the array's timeout. */
   @Test
-  void aDiskThatHasLostWhatWasNotFlushedComesBackToo() throws Exception {
+  void aDiskThatHasLostUnflushedWritesIsAlsoReAdded() throws Exception {
     finish(
         writeToASilentDisk(
             () -> cluster.nodes().forEach(node -> node.disk(1).breaks(IoFailure.VOLATILE_LOSS))));
-    assertFilled();
+    assertRebuilt();
   }
 
   @Test
@@ -172,7 +172,7 @@ class SharedSilenceTest {
   }
 
   @Test
-  void aDiskThatIsGoneFails() throws Exception {
+  void anUnreachableDiskFails() throws Exception {
     finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
     assertThat(two.state(1)).isInstanceOf(MemberState.Faulty.class);
   }

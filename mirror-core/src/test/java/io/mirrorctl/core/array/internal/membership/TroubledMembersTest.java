@@ -154,7 +154,7 @@ class TroubledMembersTest {
   }
 
   @Test
-  void noDiskFailsWhileAllAreAway() throws IOException {
+  void noDiskFailsWhileAllAreUnreachable() throws IOException {
     first.away = true;
     second.away = true;
     tickAfter(Duration.ZERO);
@@ -164,7 +164,7 @@ class TroubledMembersTest {
 
   /** A clustered array writes its ownership records even while it is idle. */
   @Test
-  void aRequestThatWaitsWhileAllAreAwayFailsNoDisk() throws IOException {
+  void aRequestThatWaitsWhileAllAreUnreachableFailsNoDisk() throws IOException {
     first.away = true;
     second.away = true;
     for (Leg leg : ArrayInternals.of(mirror.array()).members().current().inSync()) {
@@ -174,7 +174,7 @@ class TroubledMembersTest {
   }
 
   @Test
-  void noDiskFailsIfTheServersGoAndComeOneAfterTheOther() throws IOException {
+  void noDiskFailsIfTheServersStopAndReturnOneAfterTheOther() throws IOException {
     first.away = true;
     tickAfter(Duration.ZERO);
     second.away = true;

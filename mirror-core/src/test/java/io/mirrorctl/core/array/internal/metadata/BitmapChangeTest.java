@@ -17,7 +17,7 @@ import io.mirrorctl.core.array.ArrayOptions;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.NextBitmap;
 import io.mirrorctl.core.block.SectorRange;
-import io.mirrorctl.core.format.BitmapHeaderRead;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.simulation.SimDisk;
@@ -53,14 +53,14 @@ class BitmapChangeTest {
       assertThat(metadata.bitmapKind()).isEqualTo(kind);
       assertThat(metadata.bitmapHeaders())
           .hasSize(next(kind).slots())
-          .allMatch(BitmapHeaderRead.Valid.class::isInstance);
+          .allMatch(BitmapHeaderReadResult.Valid.class::isInstance);
     }
     return now;
   }
 
   /** Corresponds to mdadm's test 05r1-remove-internalbitmap. */
   @Test
-  void anArrayGoesFromEachKindToTheOthersWithItsDataAndNothingIsCopied() throws IOException {
+  void anArrayConvertsBetweenAllKindsAndKeepsItsDataWithoutCopying() throws IOException {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.CLUSTERED, disks);
     try (LocalMirror mirror = assemble(FORCED, disks)) {

@@ -101,7 +101,7 @@ class ExchangedFilesTest {
   /**
    * Leaves the array unused for long enough that the next write is the first after an idle period.
    */
-  private void rest() throws IOException {
+  private void stayIdle() throws IOException {
     for (int pass = 0; pass < 4; pass++) {
       ArrayInternals.of(mirror.array()).bitmap().sweep();
     }
@@ -127,7 +127,7 @@ class ExchangedFilesTest {
 
   private void assertFirstIsNotWritten(Path other, String found) throws IOException {
     byte[] content = Files.readAllBytes(other);
-    rest();
+    stayIdle();
     copyOver(other, first);
     write(mirror, 0, 2, LENGTH);
     assertThat(stateOfFirst())
@@ -159,7 +159,7 @@ class ExchangedFilesTest {
   }
 
   @Test
-  void theOtherHalfIsNotWrittenTwice() throws IOException {
+  void theOtherMemberIsNotWrittenTwice() throws IOException {
     Path copy = Files.copy(second, directory.resolve("copy"));
     assertFirstIsNotWritten(copy, "the disk that the array also uses as " + second);
   }
@@ -172,7 +172,7 @@ class ExchangedFilesTest {
   }
 
   @Test
-  void aFileThatIsCutOffGivesNoZeroes() throws IOException {
+  void aTruncatedFileDoesNotReturnZeroes() throws IOException {
     write(mirror, 4 << 20, 1, LENGTH);
     try (var file = new RandomAccessFile(first.toFile(), "rw")) {
       file.setLength(0);
@@ -187,8 +187,8 @@ class ExchangedFilesTest {
   }
 
   @Test
-  void aFileThatIsCutOffIsMissedWhileNobodyUsesTheArray() throws IOException {
-    rest();
+  void aTruncatedFileIsDetectedWhileTheArrayIsIdle() throws IOException {
+    stayIdle();
     try (var file = new RandomAccessFile(first.toFile(), "rw")) {
       file.setLength(0);
     }
@@ -205,7 +205,7 @@ class ExchangedFilesTest {
     try (var file = new RandomAccessFile(empty.toFile(), "rw")) {
       file.setLength(FILE_BYTES);
     }
-    rest();
+    stayIdle();
     copyOver(empty, first);
     assertThatThrownBy(() -> write(mirror, 0, 2, LENGTH)).hasMessageContaining("another disk");
     assertThatThrownBy(() -> read(mirror, 0, LENGTH))
@@ -215,7 +215,7 @@ class ExchangedFilesTest {
   }
 
   @Test
-  void theRightFileIsTakenBack() throws IOException {
+  void theCorrectFileIsReAdded() throws IOException {
     Path backup = Files.copy(first, directory.resolve("backup"));
     Path empty = directory.resolve("empty");
     try (var file = new RandomAccessFile(empty.toFile(), "rw")) {

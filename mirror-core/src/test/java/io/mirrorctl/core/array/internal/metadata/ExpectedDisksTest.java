@@ -93,12 +93,12 @@ class ExpectedDisksTest {
   }
 
   @Test
-  void anotherArraysDiskGetsNothing() throws Exception {
+  void anotherArraysDiskIsNotWritten() throws Exception {
     assertNotUsed(copy(newDisks(2).get(1)), "a member of md array");
   }
 
   @Test
-  void anEmptyDiskGetsNothing() throws Exception {
+  void anEmptyDiskIsNotWritten() throws Exception {
     assertNotUsed(new SimDisk("empty", ArrayRig.DISK_BYTES), "no md superblock");
   }
 
@@ -108,12 +108,12 @@ class ExpectedDisksTest {
   }
 
   @Test
-  void anOlderStateOfTheDiskGetsNothing() throws Exception {
+  void anOlderStateOfTheDiskIsNotWritten() throws Exception {
     assertNotUsed(beforeTheStart, "an older state of itself");
   }
 
   @Test
-  void aSnapshotOfThisRunGetsNothing() throws Exception {
+  void aSnapshotOfThisRunIsNotWritten() throws Exception {
     SimDisk snapshot = copy(remote);
     write(mirror, 0, 3, 4096);
     ArrayInternals.of(mirror.array()).bitmap().sweep();
@@ -121,7 +121,7 @@ class ExpectedDisksTest {
   }
 
   @Test
-  void aDiskThatSomebodyElseHasWrittenGetsNothing() throws Exception {
+  void aDiskThatWasModifiedExternallyIsNotWritten() throws Exception {
     SimDisk changed = copy(remote);
     ArrayRig.rewrite(
         changed, superblock -> superblock.events(mirror.array().status().events() + 2));
@@ -129,7 +129,7 @@ class ExpectedDisksTest {
   }
 
   @Test
-  void aDiskThatWasMovedToAnotherServerGoesOn() throws Exception {
+  void aDiskThatWasMovedToAnotherServerStaysInUse() throws Exception {
     mirror.flush();
     SimDisk moved = copy(remote);
     server.serves(moved);
@@ -140,7 +140,7 @@ class ExpectedDisksTest {
   }
 
   @Test
-  void aBadSectorMakesNoStranger() throws Exception {
+  void aBadSectorDoesNotMakeADiskForeign() throws Exception {
     long sector = Superblock.SUPER_OFFSET;
     remote.inject(SimFault.reads(SectorRange.ofLength(sector, 8), IoFailure.MEDIUM));
     server.serves(remote);
@@ -159,7 +159,7 @@ class ExpectedDisksTest {
   }
 
   @Test
-  void aNewDiskHasToProveItselfToo() throws Exception {
+  void aNewDiskIsAlsoVerified() throws Exception {
     SimDisk third = new SimDisk("disk2", ArrayRig.DISK_BYTES);
     var its = new RestartingDisk(third);
     mirror.array().members().growMembers(3);

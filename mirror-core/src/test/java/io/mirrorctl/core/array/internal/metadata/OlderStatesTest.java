@@ -60,7 +60,7 @@ class OlderStatesTest {
   private static List<SimDisk> withFirst(List<SimDisk> disks, SimDisk.Snapshot snapshot)
       throws IOException {
     disks.getFirst().close();
-    disks.getFirst().putBack(snapshot);
+    disks.getFirst().restore(snapshot);
     List<SimDisk> next = new ArrayList<>(disks);
     next.set(0, disks.getFirst().reopen());
     return next;
@@ -79,7 +79,8 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void whatWasFlushedSinceIsKeptThoughItsBitWasSetBefore(BitmapKind kind) throws Exception {
+  void dataFlushedAfterTheSnapshotIsKeptAlthoughItsBitWasSetEarlier(BitmapKind kind)
+      throws Exception {
     List<SimDisk> disks = array(kind);
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 1, 512);
@@ -93,7 +94,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void theFirstWriteAfterARestIsKept(BitmapKind kind) throws Exception {
+  void theFirstWriteAfterAnIdlePeriodIsKept(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     LocalMirror mirror = assemble(disks);
     write(mirror, 0, 1, 512);
@@ -106,7 +107,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void whatWasClearedSinceIsCopiedToo(BitmapKind kind) throws Exception {
+  void chunksClearedAfterTheSnapshotAreAlsoCopied(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     LocalMirror mirror = assemble(disks);
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
@@ -118,7 +119,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void aSnapshotOfTheRunIsKnownAfterACleanStop(BitmapKind kind) throws Exception {
+  void aSnapshotOfTheRunIsDetectedAfterACleanStop(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     SimDisk.Snapshot snapshot;
     try (LocalMirror mirror = assemble(disks)) {
@@ -130,7 +131,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void aSnapshotFromBeforeTheFirstStartIsKnown(BitmapKind kind) throws Exception {
+  void aSnapshotFromBeforeTheFirstStartIsDetected(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
     LocalMirror mirror = assemble(disks);
@@ -140,7 +141,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void anOlderStateOfADiskThatWasFailedIsFilledWholly(BitmapKind kind) throws Exception {
+  void anOlderStateOfAFailedDiskIsFullyRebuilt(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     try (LocalMirror mirror = assemble(disks)) {
       SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
@@ -149,7 +150,7 @@ class OlderStatesTest {
       mirror.array().members().fail("disk0");
       mirror.array().members().remove("disk0");
       disks.getFirst().close();
-      disks.getFirst().putBack(snapshot);
+      disks.getFirst().restore(snapshot);
       SimDisk back = disks.getFirst().reopen();
       mirror.array().members().reAdd(back);
       awaitInSync(mirror);
@@ -159,7 +160,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void itIsFilledWhollyAlsoAfterItNearlyCameBack(BitmapKind kind) throws Exception {
+  void anOlderStateIsFullyRebuiltEvenAfterAnIncompleteReAdd(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     try (LocalMirror mirror = assemble(disks)) {
       SimDisk.Snapshot snapshot = disks.getFirst().snapshot();
@@ -168,7 +169,7 @@ class OlderStatesTest {
       mirror.array().members().fail("disk0");
       mirror.array().members().remove("disk0");
       disks.getFirst().close();
-      disks.getFirst().putBack(snapshot);
+      disks.getFirst().restore(snapshot);
       SimDisk back = disks.getFirst().reopen();
       failBehindSlots(back);
       assertThatThrownBy(() -> mirror.array().members().reAdd(back)).hasMessageContaining("cable");
@@ -197,7 +198,7 @@ class OlderStatesTest {
 
   @ParameterizedTest
   @EnumSource(names = {"INTERNAL", "CLUSTERED"})
-  void nothingIsWrittenWhileNobodyWrites(BitmapKind kind) throws Exception {
+  void nothingIsWrittenWhileNoClientWrites(BitmapKind kind) throws Exception {
     List<SimDisk> disks = array(kind);
     try (LocalMirror mirror = assemble(disks)) {
       write(mirror, 0, 2, 512);

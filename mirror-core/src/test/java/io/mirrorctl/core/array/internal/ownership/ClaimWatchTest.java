@@ -1,15 +1,15 @@
 package io.mirrorctl.core.array.internal.ownership;
 
-import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.Sight.LIVING;
-import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.Sight.NOTHING;
-import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.Sight.SILENT;
-import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.Sight.UNKNOWN;
+import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.ClaimState.LIVING;
+import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.ClaimState.NOTHING;
+import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.ClaimState.SILENT;
+import static io.mirrorctl.core.array.internal.ownership.ClaimWatch.ClaimState.UNKNOWN;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.format.ClaimBlock;
 import io.mirrorctl.core.format.ClaimBlock.State;
 import io.mirrorctl.core.format.ClaimOwner;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import java.util.List;
 import java.util.UUID;
 import org.junit.jupiter.api.Test;
@@ -23,16 +23,17 @@ class ClaimWatchTest {
   private long now = 5;
   private final ClaimWatch watch = new ClaimWatch(ARRAY, OWN, () -> now);
 
-  private static ClaimRead held(UUID array, ClaimOwner owner, long counter) {
-    return new ClaimRead.Valid(new ClaimBlock(array, 0, owner, State.HELD, 1, 2000, counter, 0));
+  private static ClaimReadResult held(UUID array, ClaimOwner owner, long counter) {
+    return new ClaimReadResult.Valid(
+        new ClaimBlock(array, 0, owner, State.HELD, 1, 2000, counter, 0));
   }
 
-  private ClaimWatch.Sight look(ClaimRead read) {
-    return watch.look(MEMBER, now, List.of(read)).getFirst();
+  private ClaimWatch.ClaimState look(ClaimReadResult read) {
+    return watch.observe(MEMBER, now, List.of(read)).getFirst();
   }
 
   @Test
-  void aBlockThatChangesIsThatOfALivingNode() {
+  void aBlockThatChangesBelongsToALiveNode() {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 1500;
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
@@ -41,7 +42,7 @@ class ClaimWatchTest {
   }
 
   @Test
-  void oneThatDoesNotForThreeOfItsIntervalsIsSilent() {
+  void aBlockThatIsUnchangedForThreeOfItsIntervalsIsSilent() {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     for (int seconds = 0; seconds < 7; seconds++) {
       now += 1000;
@@ -54,17 +55,18 @@ class ClaimWatchTest {
 
   /** The disk may have been just as slow to respond to the owner. */
   @Test
-  void whoseBlockWasLongInComingMayLive() {
+  void anOwnerWhoseBlockWasSlowToReadMayBeAlive() {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     long asked = now;
     now += 60_000;
-    assertThat(watch.look(MEMBER, asked, List.of(held(ARRAY, OTHER, 1)))).containsExactly(UNKNOWN);
+    assertThat(watch.observe(MEMBER, asked, List.of(held(ARRAY, OTHER, 1))))
+        .containsExactly(UNKNOWN);
     assertThat(look(held(ARRAY, OTHER, 2))).isEqualTo(LIVING);
   }
 
   /** The storage stalled for both hosts and resumes this host's I/O first. */
   @Test
-  void whoWasNotLookedAtForLongMayLive() {
+  void anOwnerThatWasNotPolledForALongTimeMayBeAlive() {
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
     now += 60_000;
     assertThat(look(held(ARRAY, OTHER, 1))).isEqualTo(UNKNOWN);
@@ -74,7 +76,7 @@ class ClaimWatchTest {
   }
 
   @Test
-  void theOwnEnsemblesClaimsAreFine() {
+  void claimsOfTheSameEnsembleAreAccepted() {
     ClaimOwner neighbour = ClaimOwner.ofCluster(OWN.ensemble(), "c", "n2", 7);
     assertThat(look(held(ARRAY, neighbour, 1))).isEqualTo(NOTHING);
     assertThat(look(held(ARRAY, neighbour, 2))).isEqualTo(NOTHING);
@@ -83,33 +85,33 @@ class ClaimWatchTest {
   }
 
   @Test
-  void releasedClaimsAndThoseOfAnEarlierArrayOnTheDiskMeanNothing() {
+  void releasedClaimsAndClaimsOfAnEarlierArrayOnTheDiskAreIgnored() {
     var released =
-        new ClaimRead.Valid(new ClaimBlock(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
+        new ClaimReadResult.Valid(new ClaimBlock(ARRAY, 0, OTHER, State.RELEASED, 1, 2000, 1, 0));
     assertThat(look(released)).isEqualTo(NOTHING);
     assertThat(watch.isForeign(released)).as("but they show who was here last").isTrue();
     assertThat(look(held(new UUID(9, 9), OTHER, 1))).isEqualTo(NOTHING);
-    assertThat(look(new ClaimRead.Corrupt("a", "b", "c"))).isEqualTo(NOTHING);
-    assertThat(look(new ClaimRead.Absent())).isEqualTo(NOTHING);
+    assertThat(look(new ClaimReadResult.Corrupt("a", "b", "c"))).isEqualTo(NOTHING);
+    assertThat(look(new ClaimReadResult.Absent())).isEqualTo(NOTHING);
   }
 
   @Test
-  void whatALaterReleaseWroteIsSomebodyElses() {
-    assertThat(look(new ClaimRead.Unsupported(2, 77))).isEqualTo(UNKNOWN);
-    assertThat(look(new ClaimRead.Unsupported(2, 78))).isEqualTo(LIVING);
+  void aClaimWrittenByALaterReleaseIsForeign() {
+    assertThat(look(new ClaimReadResult.Unsupported(2, 77))).isEqualTo(UNKNOWN);
+    assertThat(look(new ClaimReadResult.Unsupported(2, 78))).isEqualTo(LIVING);
     for (int looks = 0; looks < 3; looks++) {
       now += 10_000;
-      assertThat(look(new ClaimRead.Unsupported(2, 78))).isEqualTo(UNKNOWN);
+      assertThat(look(new ClaimReadResult.Unsupported(2, 78))).isEqualTo(UNKNOWN);
     }
     now += 1001;
-    assertThat(look(new ClaimRead.Unsupported(2, 78))).isEqualTo(SILENT);
+    assertThat(look(new ClaimReadResult.Unsupported(2, 78))).isEqualTo(SILENT);
   }
 
   @Test
-  void slotsAndMembersAreToldApart() {
-    List<ClaimRead> both = List.of(held(ARRAY, OTHER, 1), held(ARRAY, OTHER, 2));
-    assertThat(watch.look(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
-    assertThat(watch.look(new UUID(2, 2), now, both)).containsExactly(UNKNOWN, UNKNOWN);
-    assertThat(watch.look(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
+  void slotsAndMembersAreDistinguished() {
+    List<ClaimReadResult> both = List.of(held(ARRAY, OTHER, 1), held(ARRAY, OTHER, 2));
+    assertThat(watch.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    assertThat(watch.observe(new UUID(2, 2), now, both)).containsExactly(UNKNOWN, UNKNOWN);
+    assertThat(watch.observe(MEMBER, now, both)).containsExactly(UNKNOWN, UNKNOWN);
   }
 }

@@ -24,7 +24,7 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.ClaimArea;
 import io.mirrorctl.core.format.ClaimBlock;
-import io.mirrorctl.core.format.ClaimRead;
+import io.mirrorctl.core.format.ClaimReadResult;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
@@ -62,7 +62,7 @@ class OwnershipClaimsTest {
     Host(List<SimDisk> disks) {
       var inFlight = new AtomicInteger();
       disks.forEach(disk -> ways.add(new NodeDisk(disk, new TestLease(), inFlight)));
-      goOn();
+      resume();
     }
 
     LocalMirror assemble(String name) throws IOException {
@@ -71,7 +71,7 @@ class OwnershipClaimsTest {
       return mirror;
     }
 
-    /** Pauses the host, so that it performs no I/O until {@link #goOn} is called. */
+    /** Pauses the host, so that it performs no I/O until {@link #resume} is called. */
     void pause() {
       ways.forEach(way ->
           way.hook(_ -> {
@@ -79,7 +79,7 @@ class OwnershipClaimsTest {
           }));
     }
 
-    void goOn() {
+    void resume() {
       ways.forEach(way ->
           way.hook(operation -> {
             if (operation.kind() != SimOperation.Kind.READ) {
@@ -95,7 +95,7 @@ class OwnershipClaimsTest {
 
   private ClaimBlock claim(int disk, int slot) throws IOException {
     SimDisk device = disks.get(disk);
-    return ((ClaimRead.Valid) area(device).read(device).get(slot)).block();
+    return ((ClaimReadResult.Valid) area(device).read(device).get(slot)).block();
   }
 
   private long writes() {
@@ -103,7 +103,7 @@ class OwnershipClaimsTest {
   }
 
   @Test
-  void theFirstThingWrittenIsThatTheArrayIsInUseAndTheLastThatItIsNot() throws IOException {
+  void theFirstWriteClaimsTheArrayAndTheLastWriteReleasesIt() throws IOException {
     try (LocalMirror mirror = new Host(disks).assemble("one")) {
       write(mirror, 0, 1, 4096);
       assertThat(claim(0, 0).isHeld()).isTrue();
@@ -126,7 +126,7 @@ class OwnershipClaimsTest {
   }
 
   @Test
-  void itIsDurableOnAllMembersBeforeAnythingElseIsWritten() throws IOException {
+  void theClaimIsDurableOnAllMembersBeforeAnythingElseIsWritten() throws IOException {
     var early = new AtomicBoolean();
     for (SimDisk disk : disks) {
       ClaimArea area = area(disk);
@@ -201,7 +201,7 @@ class OwnershipClaimsTest {
   }
 
   @Test
-  void whoWasOnlyPausedFindsTheArrayTakenAndWritesNothingMore() throws IOException {
+  void aPausedHostFindsTheArrayTakenOverAndStopsWriting() throws IOException {
     var host = new Host(disks);
     LocalMirror first = host.assemble("one");
     write(first, 0, 1, 4096);
@@ -211,7 +211,7 @@ class OwnershipClaimsTest {
             .assemble("two")) { // This corresponds to --force while the first host is unresponsive.
       assertThat(second.array().notices())
           .anySatisfy(notice -> assertThat(notice).contains("taken from node one"));
-      host.goOn();
+      host.resume();
       await()
           .atMost(GiveUp.AFTER)
           .until(() -> host.events.stream().anyMatch(ArrayEvent.Overruled.class::isInstance));
@@ -231,7 +231,7 @@ class OwnershipClaimsTest {
   }
 
   @Test
-  void aMemberThatCannotBeToldIsNotFailedForIt() throws IOException {
+  void aMemberIsNotFailedBecauseItsClaimCannotBeWritten() throws IOException {
     var host = new Host(disks);
     ClaimArea area = area(disks.get(1));
     host.ways
@@ -250,7 +250,7 @@ class OwnershipClaimsTest {
   }
 
   @Test
-  void aSignOfLifeIsGivenAgainAndAgain() throws IOException {
+  void theHeartbeatIsWrittenRepeatedly() throws IOException {
     try (LocalMirror _ = new Host(disks).assemble("one")) {
       long first = claim(1, 0).counter();
       await()
@@ -260,7 +260,7 @@ class OwnershipClaimsTest {
   }
 
   @Test
-  void aReadOnlyAssemblyTellsNothing() throws IOException {
+  void aReadOnlyAssemblyWritesNoClaim() throws IOException {
     LocalMirror.assemble(
             "test", disks, ArrayOptions.DEFAULT.withReadOnly(true).claimedBy("one"), Env.system())
         .close();

@@ -19,12 +19,12 @@ import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ArrayStatus;
 import io.mirrorctl.core.array.DiskImage;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NodeDisk;
 import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
-import io.mirrorctl.core.array.internal.member.Candidate;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
 import io.mirrorctl.core.array.internal.member.Leg;
 import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
 import io.mirrorctl.core.block.IoFailure;
@@ -32,7 +32,7 @@ import io.mirrorctl.core.block.SectorRange;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MemberMetadata;
 import io.mirrorctl.core.format.Superblock;
-import io.mirrorctl.core.format.SuperblockRead;
+import io.mirrorctl.core.format.SuperblockReadResult;
 import io.mirrorctl.core.simulation.SimDisk;
 import io.mirrorctl.core.simulation.SimOperation;
 import java.io.IOException;
@@ -50,7 +50,7 @@ public class SharedDisksTest {
     return new SimDisk(name, ArrayRig.DISK_BYTES);
   }
 
-  public static void assertNotThere(DiskSharers cluster, SimDisk disk) {
+  public static void assertNotThere(InProcessTestCluster cluster, SimDisk disk) {
     for (TestNode node : cluster.nodes()) {
       assertThat(node.array().status().members())
           .as("on %s", node)
@@ -62,14 +62,14 @@ public class SharedDisksTest {
     return ArrayRig.onDisk(disk, 0, ArrayRig.DISK_BYTES);
   }
 
-  public static SuperblockRead superblock(SimDisk disk) throws IOException {
+  public static SuperblockReadResult superblock(SimDisk disk) throws IOException {
     return MemberMetadata.read(disk).superblock();
   }
 
   @Test
-  void aNodeThatHasNotWrittenKnowsAnOlderStateByWhatOthersWrote() throws Exception {
+  void aNodeThatHasNotWrittenDetectsAnOlderStateFromOtherNodesWrites() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode writer = cluster.join();
       NodeDisk way = cluster.join().disk(1);
       writer.write(0, 1, CHUNK);
@@ -84,24 +84,26 @@ public class SharedDisksTest {
   }
 
   @Test
-  void aCopyIsKnownByWhatOthersWriteElsewhere() throws Exception {
+  void aCopyIsDetectedFromOtherNodesWritesElsewhere() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode writer = cluster.join();
       TestNode other = cluster.join();
       writer.write(0, 1, CHUNK);
       SimDisk copy = DiskImage.of(disks.get(1)).disk("disk1", ArrayRig.DISK_BYTES);
       other.disk(1).leadsTo(copy);
       Leg leg = ArrayInternals.of(other.array()).members().current().legs().get(1);
-      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE);
+      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.CheckLevel.CLOSE);
       writer.write(0, 2, CHUNK);
       ArrayInternals.of(writer.array()).bitmap().sweep();
       ArrayInternals.of(other.array())
           .expected()
-          .check(leg, ExpectedDisks.Look.PATIENT); // The writer may be losing its path.
+          .check(leg, ExpectedDisks.CheckLevel.PATIENT); // The writer may be losing its path.
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
       assertThatThrownBy(() ->
-              ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.Look.CLOSE))
+              ArrayInternals.of(other.array())
+                  .expected()
+                  .check(leg, ExpectedDisks.CheckLevel.CLOSE))
           .hasMessageContaining("older state");
       awaitThat("it is failed", () -> other.state("disk1") instanceof MemberState.Faulty);
       assertThat(other.read(0, CHUNK)).isEqualTo(filled(2));
@@ -109,9 +111,9 @@ public class SharedDisksTest {
   }
 
   @Test
-  void aNewDiskTakesAVacantRoleOnAllNodesAndIsFilled() throws Exception {
+  void aNewDiskTakesAVacantRoleOnAllNodesAndIsRebuilt() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -135,7 +137,7 @@ public class SharedDisksTest {
   @Test
   void aDiskBeyondTheRolesIsASpareOnAllNodesAndTakesTheNextThatIsVacant() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk fresh = cluster.bring(disk("fresh"));
@@ -157,7 +159,7 @@ public class SharedDisksTest {
    */
   @Test
   void anArrayIsNotIdleBeforeANewDiskHasTakenTheVacantRole() throws Exception {
-    try (DiskSharers cluster = new DiskSharers(clustered(2))) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(clustered(2))) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.fail(1);
@@ -173,7 +175,7 @@ public class SharedDisksTest {
   @Test
   void aSpareThatOneNodeRefusesTakesARoleWhenThatNodeIsGone() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -194,7 +196,7 @@ public class SharedDisksTest {
   void aWriteMostlyMemberIsReadByNoNodeWhileAnotherCanBe() throws Exception {
     List<SimDisk> disks = ArrayRig.disks(2);
     ArrayRig.createArray(BitmapKind.CLUSTERED, true, disks, List.of(disks.get(0)));
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 3, 4 * CHUNK);
@@ -218,15 +220,16 @@ public class SharedDisksTest {
 
   /** By then, the node has marked the disk's in-flight writes for copying. */
   @Test
-  void aNodeThatComesTooLateToTakeADiskBackHasNothingLeftToCopy() throws Exception {
+  void aNodeThatIsTooLateToReAddADiskHasNothingLeftToCopy() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
       two.write(2L * CHUNK, 2, CHUNK);
       one.fail(1);
-      int looked = 10 + DiskSharers.SLOTS; // These reads check the disk's contents and its owner.
+      int looked =
+          10 + InProcessTestCluster.SLOTS; // These reads check the disk's contents and its owner.
       var reads = new AtomicInteger();
       two.disk(1)
           .hook(operation -> {
@@ -244,7 +247,7 @@ public class SharedDisksTest {
   @Test
   void aDiskThatWasRemovedComesBackWithWhatAnyNodeWroteMeanwhile() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -274,9 +277,9 @@ public class SharedDisksTest {
   }
 
   @Test
-  void aSpareIsRemovedOnAllNodesAndItsNumberMayBeGivenAgain() throws Exception {
+  void aSpareIsRemovedOnAllNodesAndItsNumberMayBeReused() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk fresh = cluster.bring(disk("fresh"));
@@ -295,9 +298,9 @@ public class SharedDisksTest {
 
   /** The removed disk's superblock still marks it as a spare. */
   @Test
-  void aRemovedSpareIsNoneForANodeThatComesBeforeOrAfterTheNextChange() throws Exception {
+  void aRemovedSpareIsIgnoredByANodeThatJoinsBeforeOrAfterTheNextChange() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk spare = cluster.bring(disk("spare"));
@@ -319,7 +322,7 @@ public class SharedDisksTest {
   @Test
   void aMemberInUseIsNotRemoved() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       cluster.join();
       assertThatThrownBy(() -> one.array().members().remove("disk1"))
@@ -332,7 +335,7 @@ public class SharedDisksTest {
   @Test
   void aMemberIsReplacedWhileItStaysInUse() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -353,7 +356,7 @@ public class SharedDisksTest {
   @Test
   void anArrayGetsMoreMembersWithADiskThatAllNodesHave() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk fresh = cluster.bring(disk("fresh"));
@@ -374,7 +377,7 @@ public class SharedDisksTest {
   @Test
   void aRemovedSpareDoesNotTakeTheRoleThatItsNumberHasNow() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       SimDisk spare = cluster.bring(disk("spare"));
       SimDisk other = cluster.bring(disk("other"));
@@ -394,9 +397,9 @@ public class SharedDisksTest {
 
   /** Trap T9: only the slot that is taken over records what a dead node cleared. */
   @Test
-  void whatADeadNodeHadClearedIsCopiedToADiskThatComesBack() throws Exception {
+  void chunksThatADeadNodeHadClearedAreCopiedToAReAddedDisk() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       SimDisk spare = cluster.bring(disk("spare"));
@@ -416,9 +419,9 @@ public class SharedDisksTest {
   }
 
   @Test
-  void aSpareThatOneNodeDoesNotHaveIsInTheWayOfNothingElse() throws Exception {
+  void aSpareThatOneNodeLacksBlocksNoOtherChange() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       SimDisk spare = disk("spare");
       cluster.bring(spare);
@@ -449,9 +452,9 @@ public class SharedDisksTest {
    * recovery deadlocks.
    */
   @Test
-  void disksComeInAndTheArrayGetsMoreMembersWhileAnotherNodeFillsOne() throws Exception {
+  void disksAreAddedAndTheMemberCountGrowsWhileAnotherNodeRebuilds() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 1, CHUNK);
@@ -491,9 +494,9 @@ public class SharedDisksTest {
    * again.
    */
   @Test
-  void aDiskThatComesInWhileANodeLeavesHasTheSlotOfThatNode() throws Exception {
+  void aDiskThatIsAddedWhileANodeLeavesHasTheSlotOfThatNode() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.joinIdle();
       one.fail(0);
@@ -504,7 +507,7 @@ public class SharedDisksTest {
       SimDisk fresh = cluster.bring(disk("fresh"));
       two.add(fresh);
       awaitThat("it receives", () -> two.state(fresh.name()).receives());
-      var slot = Candidate.read(fresh).metadata().readSlot(fresh, one.slot());
+      var slot = CandidateDisk.read(fresh).metadata().readSlot(fresh, one.slot());
       assertThat(slot.dirtyRanges()).isEqualTo(cluster.slot(1, one.slot()).dirtyRanges());
       assertThat(slot.dirtyRanges()).isNotEmpty();
     }
@@ -513,7 +516,7 @@ public class SharedDisksTest {
   @Test
   void aNodeThatStopsGivesNoSpareARole() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       SimDisk spare = cluster.bring(disk("spare"));
       one.add(spare);
@@ -531,9 +534,9 @@ public class SharedDisksTest {
   }
 
   @Test
-  void aDeadDiskIsRemovedAlsoWhereItCannotBeRead() throws Exception {
+  void aDeadDiskIsRemovedEvenWhereItCannotBeRead() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       two.disk(1).breaks(IoFailure.GONE);
@@ -550,9 +553,9 @@ public class SharedDisksTest {
    * number.
    */
   @Test
-  void aStaleDiskWhoseNumberIsAnothersIsNoMemberToWhoComesWithIt() throws Exception {
+  void aJoiningNodeDoesNotTreatAStaleDiskWithAReusedNumberAsAMember() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       one.write(0, 1, CHUNK);
       one.fail(1);

@@ -15,11 +15,11 @@ import static io.mirrorctl.core.array.SharedRig.start;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ArrayStatus;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
@@ -44,7 +44,7 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests a node that dies while it changes the members of an array that other nodes use. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedSenderDeathTest {
   /** The change that the sender makes. */
@@ -100,7 +100,7 @@ class SharedSenderDeathTest {
     if (change == Change.SPARE) {
       ArrayRig.createArray(BitmapKind.CLUSTERED, disks.subList(0, 2), disks.get(2));
     }
-    DiskSharers cluster = DiskSharers.starting(disks);
+    InProcessTestCluster cluster = InProcessTestCluster.starting(disks);
     TestNode one = cluster.joinIdle();
     TestNode two = cluster.joinIdle();
     TestNode three = cluster.joinIdle();
@@ -163,7 +163,7 @@ class SharedSenderDeathTest {
     }
     end(start(work));
     AtomicBoolean over = new AtomicBoolean();
-    var burial = start(() -> buryIfItDies(cluster, one, over));
+    var burial = start(() -> handleDeathIfItOccurs(cluster, one, over));
     begun.complete(null);
     finish(writer);
     assertThat(two.isDead()).as("%s at %s: %s", change, step, two).isFalse();
@@ -221,7 +221,8 @@ class SharedSenderDeathTest {
    * Handles the node's death if it occurs. The node may reach the fatal step only when it
    * automatically assigns a vacant role to the spare.
    */
-  private static void buryIfItDies(DiskSharers cluster, TestNode node, AtomicBoolean over)
+  private static void handleDeathIfItOccurs(
+      InProcessTestCluster cluster, TestNode node, AtomicBoolean over)
       throws IOException, InterruptedException {
     while (!node.isDead() && !over.get()) {
       Thread.sleep(1);
@@ -259,8 +260,8 @@ class SharedSenderDeathTest {
   }
 
   /** Makes the node die so that only the given disk receives its superblock. */
-  private static void dieUnlessDisk(DiskSharers cluster, TestNode node, int only, long before)
-      throws IOException {
+  private static void dieUnlessDisk(
+      InProcessTestCluster cluster, TestNode node, int only, long before) throws IOException {
     for (int disk = 0; disk < 3; disk++) {
       if (disk != only) {
         node.disk(disk)
@@ -279,7 +280,7 @@ class SharedSenderDeathTest {
   }
 
   private static void assertAgreement(
-      String when, DiskSharers cluster, TestNode one, TestNode other) throws IOException {
+      String when, InProcessTestCluster cluster, TestNode one, TestNode other) throws IOException {
     MemberSet set = ArrayInternals.of(one.array()).members().current();
     MemberSet same = ArrayInternals.of(other.array()).members().current();
     assertThat(same.events()).as(when).isEqualTo(set.events());

@@ -15,8 +15,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.mirrorctl.core.GiveUp;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
-import io.mirrorctl.core.array.DiskSharers;
-import io.mirrorctl.core.array.RefusedElsewhere;
+import io.mirrorctl.core.array.InProcessTestCluster;
+import io.mirrorctl.core.array.RefusedByPeerException;
 import io.mirrorctl.core.array.SharedRig;
 import io.mirrorctl.core.array.TestNode;
 import io.mirrorctl.core.block.SectorRange;
@@ -53,7 +53,7 @@ class SharedSizeTest {
     }
   }
 
-  private static void assertSize(DiskSharers cluster, long sectors) {
+  private static void assertSize(InProcessTestCluster cluster, long sectors) {
     for (TestNode node : cluster.nodes()) {
       if (!node.isDead()) {
         assertThat(node.array().status().sizeSectors()).as("on %s", node).isEqualTo(sectors);
@@ -62,9 +62,10 @@ class SharedSizeTest {
     }
   }
 
-  private static void assertSlotsCover(DiskSharers cluster, long sectors) throws IOException {
+  private static void assertSlotsCover(InProcessTestCluster cluster, long sectors)
+      throws IOException {
     for (int disk = 0; disk < 2; disk++) {
-      for (int slot = 0; slot < DiskSharers.SLOTS; slot++) {
+      for (int slot = 0; slot < InProcessTestCluster.SLOTS; slot++) {
         assertThat(cluster.slot(disk, slot).geometry().syncSizeSectors())
             .as("slot %d of disk %d", slot, disk)
             .isEqualTo(sectors);
@@ -73,9 +74,9 @@ class SharedSizeTest {
   }
 
   @Test
-  void allNodesAndSlotsGetTheNewSizeAndWhatIsNewIsMadeEqual() throws Exception {
+  void allNodesAndSlotsGetTheNewSizeAndTheNewRegionIsResynced() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
@@ -104,7 +105,7 @@ class SharedSizeTest {
   @Test
   void anArrayWhoseNewPartIsKnownToBeEqualIsNotCopied() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode _ = cluster.join();
       long full = one.array().status().sizeSectors();
@@ -119,7 +120,7 @@ class SharedSizeTest {
   @Test
   void aDiskThatIsTooSmallOnAnotherNodeIsNamedAndNothingIsChanged() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
@@ -128,7 +129,7 @@ class SharedSizeTest {
       two.disk(1).shows(ArrayRig.DISK_BYTES - CHUNK);
       assertThatThrownBy(() -> size(one, full))
           .isInstanceOfSatisfying(
-              RefusedElsewhere.class,
+              RefusedByPeerException.class,
               e -> {
                 assertThat(e.slot()).isEqualTo(two.slot());
                 assertThat(e.reason()).contains("disk1 is too small");
@@ -144,9 +145,9 @@ class SharedSizeTest {
 
   /** A13: the node that is copying yields, and then continues with the new size. */
   @Test
-  void anArrayGrowsWhileAnotherNodeFillsAMember() throws Exception {
+  void anArrayGrowsWhileAnotherNodeRebuildsAMember() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
@@ -177,7 +178,7 @@ class SharedSizeTest {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = clustered(2);
-      DiskSharers cluster = new DiskSharers(disks);
+      InProcessTestCluster cluster = new InProcessTestCluster(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       long full = one.array().status().sizeSectors();
@@ -216,12 +217,12 @@ class SharedSizeTest {
   @Tag("slow")
   @ParameterizedTest
   @ValueSource(booleans = {true, false})
-  void whenAllDieAtAnyOperationTheDisksTellOneOfBothSizesAndEveryBit(boolean grows)
+  void whenAllNodesDieAtAnyOperationTheDisksRecordEitherSizeAndEveryBit(boolean grows)
       throws Exception {
     boolean died = true;
     for (int operations = 1; died; operations++) {
       List<SimDisk> disks = clustered(2);
-      DiskSharers cluster = new DiskSharers(disks);
+      InProcessTestCluster cluster = new InProcessTestCluster(disks);
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       long full = one.array().status().sizeSectors();
@@ -238,7 +239,7 @@ class SharedSizeTest {
       two.die("the end");
       cluster.bury(one);
       cluster.bury(two);
-      DiskSharers next = new DiskSharers(disks);
+      InProcessTestCluster next = new InProcessTestCluster(disks);
       TestNode three = next.join();
       long size = three.array().status().sizeSectors();
       assertThat(size).isIn(SMALL, full);

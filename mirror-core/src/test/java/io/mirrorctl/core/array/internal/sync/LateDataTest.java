@@ -95,7 +95,7 @@ class LateDataTest {
   }
 
   @Test
-  void whatNobodyHasTakenOverIsCopiedFromWhereItIsRead() throws Exception {
+  void dataThatNoNodeHasTakenOverIsCopiedFromTheMemberThatServesReads() throws Exception {
     assertThat(copied(false)).isEqualTo("1111");
   }
 }

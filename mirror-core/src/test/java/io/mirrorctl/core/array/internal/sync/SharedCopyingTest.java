@@ -14,12 +14,12 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.mirrorctl.core.GiveUp;
-import io.mirrorctl.core.Silent;
+import io.mirrorctl.core.SuppressLogging;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.ArrayInternals;
 import io.mirrorctl.core.array.ArrayRig;
 import io.mirrorctl.core.array.ClusterPort;
-import io.mirrorctl.core.array.DiskSharers;
+import io.mirrorctl.core.array.InProcessTestCluster;
 import io.mirrorctl.core.array.MemberState;
 import io.mirrorctl.core.array.NodeLock;
 import io.mirrorctl.core.array.SharedRig;
@@ -40,13 +40,13 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /** Tests nodes that copy data between members while other nodes read and write. */
-@ExtendWith(Silent.class)
+@ExtendWith(SuppressLogging.class)
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SharedCopyingTest {
   @Test
-  void aWriteIntoAnotherNodesWindowWaitsAndOthersGoOn() throws Exception {
+  void aWriteIntoAnotherNodesWindowWaitsAndOtherWritesProceed() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       CompletableFuture<Void> inside;
@@ -81,7 +81,7 @@ class SharedCopyingTest {
   @Test
   void aWindowIsOpenOnlyWhenNoWriteIsInFlightThere() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       SharedRig.Stop stop = new SharedRig.Stop(disks.get(1), two.disk(1), 0, CHUNK);
@@ -106,9 +106,9 @@ class SharedCopyingTest {
    * to be returned.
    */
   @Test
-  void aParkedWriteHoldsUpNoWindowAndNoHold() throws Exception {
+  void aParkedWriteBlocksNeitherAWindowNorAHold() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       NodeLock.Ticket token = cluster.token().acquire(one);
@@ -135,9 +135,9 @@ class SharedCopyingTest {
 
   /** R19: the member on which the write failed may be the source from which other nodes copy. */
   @Test
-  void aParkedWriteIsDoneAgainWhereOldDataWasCopiedOverIt() throws Exception {
+  void aParkedWriteIsRepeatedWhereOldDataWasCopiedOverIt() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       NodeLock.Ticket token = cluster.token().acquire(one);
@@ -168,7 +168,7 @@ class SharedCopyingTest {
   @Test
   void aReAddOnOneNodeCopiesWhatEveryNodeWroteMeanwhile() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.write(0, 9, CHUNK);
@@ -188,9 +188,9 @@ class SharedCopyingTest {
   }
 
   @Test
-  void copyingEndsAlsoWhenEveryNodeWantsToDoIt() throws Exception {
+  void copyingFinishesEvenWhenEveryNodeTriesToCopy() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       TestNode three = cluster.join();
@@ -215,7 +215,7 @@ class SharedCopyingTest {
   @Test
   void aNodeThatWaitsForItsTurnToCopyCanLeave() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.join();
       try (var _ = one.beginResync()) {
@@ -229,9 +229,9 @@ class SharedCopyingTest {
   }
 
   @Test
-  void whoPausesCopyingKeepsNobodyFromWritingOrCopying() throws Exception {
+  void aNodeThatPausesCopyingDoesNotBlockWritesOrCopying() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.joinIdle();
       one.fail(1);
@@ -249,9 +249,9 @@ class SharedCopyingTest {
   }
 
   @Test
-  void aReadErrorIsMendedWhileAnotherNodeCopies() throws Exception {
+  void aReadErrorIsRepairedWhileAnotherNodeCopies() throws Exception {
     List<SimDisk> disks = clustered(3);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.join();
       TestNode two = cluster.join();
       one.fail(1);
@@ -278,9 +278,9 @@ class SharedCopyingTest {
   }
 
   @Test
-  void aReadErrorThatCannotBeMendedLeavesNoWindowBehind() throws Exception {
+  void aReadErrorThatCannotBeRepairedLeavesNoWindowBehind() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       for (SimDisk disk : disks) {
@@ -308,9 +308,9 @@ class SharedCopyingTest {
    * just replaced.
    */
   @Test
-  void whoHasARangeAndNoWindowMendsNothing() throws Exception {
+  void aNodeWithARangeButNoWindowRepairsNothing() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode _ = cluster.joinIdle();
       one.write(0, 1, 4096);
@@ -338,9 +338,9 @@ class SharedCopyingTest {
 
   /** R10: repairing a read error overwrites another node's write with old data. */
   @Test
-  void aReadErrorIsMendedBesideAnotherNodesWrites() throws Exception {
+  void aReadErrorIsRepairedDuringAnotherNodesWrites() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       for (int round = 1; round <= 30; round++) { // Stay within the error limit of a member.
@@ -365,7 +365,7 @@ class SharedCopyingTest {
   @Test
   void aReadRepairDoesNotOverwriteAnotherNodesWrite() throws Exception {
     List<SimDisk> disks = clustered(2);
-    try (DiskSharers cluster = new DiskSharers(disks)) {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(disks)) {
       TestNode one = cluster.joinIdle();
       TestNode two = cluster.joinIdle();
       ArrayInternals parts = ArrayInternals.of(one.array());

@@ -25,7 +25,7 @@ class SyncAheadTest {
   private final SplittableRandom random = new SplittableRandom(seed);
 
   @Test
-  void aPassSeesAheadWhatItWillCopyAndNothingElse() throws Exception {
+  void aPassPredictsExactlyWhatItWillCopy() throws Exception {
     for (int life = 0; life < 60; life++) {
       boolean filling = random.nextBoolean();
       int chunk = 4096 << (4 * random.nextInt(3));
@@ -35,7 +35,7 @@ class SyncAheadTest {
           MirrorArray.assemble(
               "test", disks, ArrayOptions.DEFAULT, ClusterPort.singleNode(), Env.system())) {
         if (filling) {
-          fillSome(array, disks);
+          rebuildPartially(array, disks);
         }
         needSome(array);
         compare(array);
@@ -63,7 +63,7 @@ class SyncAheadTest {
   }
 
   /** Lets a spare take a role and rebuilds it partially. */
-  private void fillSome(MirrorArray array, List<SimDisk> disks) throws IOException {
+  private void rebuildPartially(MirrorArray array, List<SimDisk> disks) throws IOException {
     array.members().fail(disks.get(1).name());
     SyncPass pass = array.sync().begin().orElseThrow();
     long end = 0;

@@ -1,0 +1,138 @@
+package io.mirrorctl.it;
+
+import io.mirrorctl.cli.soak.ArrayNodes.Incarnation;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.random.RandomGenerator.SplittableGenerator;
+
+/**
+ * A fault injector for containers. After each fault it waits until all nodes share the array again.
+ */
+final class ContainerFaultInjector {
+  private final ContainerNodes nodes;
+  private final Duration session;
+  private final SplittableGenerator random;
+
+  enum Fault {
+    /** A node's processes die, and the container engine restarts them. */
+    CRASH,
+    /** A node stalls for longer than its session timeout, as on a host that is swapping. */
+    PAUSE,
+    /** A node cannot reach ZooKeeper or any other host for longer than its session timeout. */
+    CUT_FROM_ZOOKEEPER,
+    /**
+     * The leader of the ensemble is killed, and is restarted once the other servers have elected a
+     * new leader.
+     */
+    LOSE_THE_LEADER,
+    /** All nodes are replaced by new containers, one after the other. */
+    UPGRADE,
+    /** One node cannot reach a disk that the other nodes can reach. */
+    CUT_FROM_A_DISK,
+    /** A disk server dies, and the container engine restarts it. */
+    DISK_SERVER_CRASH
+  }
+
+  /** The faults that apply when the members are files. */
+  static final List<Fault> ON_FILES =
+      List.of(
+          Fault.CRASH, Fault.PAUSE, Fault.CUT_FROM_ZOOKEEPER, Fault.LOSE_THE_LEADER, Fault.UPGRADE);
+
+  /** The faults that apply when the members are on disk servers. */
+  static final List<Fault> ON_SERVERS =
+      List.of(Fault.CUT_FROM_A_DISK, Fault.DISK_SERVER_CRASH, Fault.PAUSE, Fault.CRASH);
+
+  ContainerFaultInjector(ContainerNodes nodes, Duration session, SplittableGenerator random) {
+    this.nodes = nodes;
+    this.session = session;
+    this.random = random;
+  }
+
+  void inject(Fault blow) throws IOException, InterruptedException {
+    int victim = random.nextInt(nodes.count());
+    ServiceContainer node = nodes.node(victim);
+    Incarnation life = life(victim);
+    long since = System.nanoTime();
+    switch (blow) {
+      case CRASH -> {
+        node.crash();
+        awaitRemoval(life, "it is dead");
+      }
+      case PAUSE -> {
+        node.pause();
+        awaitRemoval(life, "it sleeps");
+        node.resume();
+      }
+      case CUT_FROM_ZOOKEEPER -> {
+        node.disconnect("ensemble");
+        awaitRemoval(life, "it is cut off");
+        node.connect("ensemble");
+      }
+      case LOSE_THE_LEADER -> {
+        ServiceContainer leader = nodes.leader();
+        leader.kill();
+        nodes.leader();
+        leader.startAgain();
+      }
+      case UPGRADE -> {
+        for (int next = 0; next < nodes.count(); next++) {
+          nodes.replace(next);
+          nodes.awaitAll();
+        }
+      }
+      case CUT_FROM_A_DISK -> {
+        String path = random.nextBoolean() ? "storage-a" : "storage-b";
+        node.disconnect(path);
+        awaitRemoval(life, "it does not reach a disk");
+        node.connect(path);
+      }
+      case DISK_SERVER_CRASH -> {
+        nodes.service(random.nextBoolean() ? "disk-a" : "disk-b").crash();
+        Thread.sleep(session); // The disk may return before or after the nodes fail it.
+      }
+    }
+    nodes.awaitAll();
+    nodes.await("all disks are in sync", this::reAddDisks);
+    System.out.printf(
+        "ContainersIT: %s of %s, all well after %d s%n",
+        blow, node.name(), Duration.ofNanos(System.nanoTime() - since).toSeconds());
+  }
+
+  private Incarnation life(int node) throws InterruptedException {
+    var life = new AtomicReference<Optional<Incarnation>>();
+    nodes.await(
+        nodes.node(node).name() + " is in the cluster",
+        () -> {
+          life.set(nodes.incarnation(node));
+          return life.get().isPresent();
+        });
+    return life.get().orElseThrow();
+  }
+
+  /**
+   * Waits until the other nodes continue without this incarnation. The node's next incarnation may
+   * have started by then.
+   */
+  private void awaitRemoval(Incarnation life, String why) throws InterruptedException {
+    nodes.await("the others go on without %s, as %s".formatted(life, why), () -> nodes.isOut(life));
+  }
+
+  /** Re-adds the disks that all nodes had lost, which is an operator's task. */
+  private boolean reAddDisks() throws InterruptedException {
+    try {
+      for (ArrayDetail.Member member : nodes.detail(0).members()) {
+        if (member.state().equals("faulty")) {
+          nodes.change(0, new NodeRequest.ReAdd(ContainerNodes.ARRAY, member.path()));
+        }
+      }
+      return nodes.detail(0).members().stream().allMatch(m -> m.state().equals("in-sync"));
+    } catch (IOException e) {
+      return false; // The node or the disk is unavailable.
+    }
+  }
+}

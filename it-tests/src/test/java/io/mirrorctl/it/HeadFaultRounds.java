@@ -1,0 +1,113 @@
+package io.mirrorctl.it;
+
+import io.mirrorctl.core.Seeds;
+import io.mirrorctl.node.targets.TargetMode;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.SplittableRandom;
+
+/**
+ * A test driver in which initiators use LUNs that two nodes serve together, as multipath does,
+ * while faults are injected into one node after the other. No acknowledged write may be lost.
+ * {@code -Dcrash.seed=N} selects different random choices.
+ */
+final class HeadFaultRounds {
+  private static final long SEED = Long.getLong("crash.seed", 1);
+
+  /** The size in bytes of a disk that is read completely after each fault. */
+  private static final long SMALL = 6 << 20;
+
+  private final JointHeads heads;
+  private final List<SharedLun> luns;
+  private final SplittableRandom random = new SplittableRandom(SEED);
+
+  /** A fault and the head that it affects. */
+  private record Round(HeadFault trouble, int victim) {}
+
+  private HeadFaultRounds(JointHeads heads, List<SharedLun> luns) {
+    this.heads = heads;
+    this.luns = luns;
+  }
+
+  /**
+   * Injects these faults into the heads in turn. When all {@link Seeds} are run, each head gets
+   * each fault.
+   */
+  static void run(Path directory, HeadFault... troubles) throws IOException, InterruptedException {
+    run(directory, (Seeds.areAll() ? 2 : 1) * troubles.length, List.of(troubles));
+  }
+
+  /**
+   * Injects each of these faults into each head, if there are enough rounds, and then further
+   * faults.
+   *
+   * @param directory the directory for all files; its path must be short enough for a socket
+   */
+  static void run(Path directory, int rounds, List<HeadFault> troubles)
+      throws IOException, InterruptedException {
+    var luns = new ArrayList<SharedLun>();
+    try (JointHeads heads = JointHeads.start(directory, List.of(TargetMode.values()), SMALL)) {
+      for (JointHeads.Lun lun : heads.luns()) {
+        luns.add(SharedLun.connect(heads, lun));
+      }
+      new HeadFaultRounds(heads, luns).run(choose(rounds, troubles));
+      heads.stopAndVerify();
+    } finally {
+      luns.forEach(SharedLun::close);
+    }
+  }
+
+  private static List<Round> choose(int count, List<HeadFault> troubles) {
+    var random = new SplittableRandom(SEED);
+    var rounds = new ArrayList<Round>();
+    for (int turn = 0; turn < 2 && rounds.size() < count; turn++) {
+      for (int i = 0; i < troubles.size(); i++) {
+        rounds.add(new Round(troubles.get(i), (i + turn) % 2));
+      }
+    }
+    while (rounds.size() < count) {
+      rounds.add(new Round(troubles.get(random.nextInt(troubles.size())), random.nextInt(2)));
+    }
+    Collections.shuffle(rounds, random);
+    return rounds.subList(0, count);
+  }
+
+  private void run(List<Round> rounds) throws IOException, InterruptedException {
+    for (int i = 0; i < rounds.size(); i++) {
+      Round round = rounds.get(i);
+      boolean disksFail = random.nextInt(3) == 0 && round.trouble != HeadFault.WITHOUT_DISKS;
+      long took = run(round, disksFail);
+      System.out.printf(
+          "HeadRounds: round %d, n%d %s%s: the other one serves alone after %d ms%n",
+          i + 1, round.victim + 1, round.trouble, disksFail ? ", disks fail" : "", took);
+    }
+  }
+
+  private long run(Round round, boolean disksFail) throws IOException, InterruptedException {
+    luns.forEach(lun -> lun.start(random.split()));
+    luns.forEach(SharedLun::awaitWrites);
+    if (disksFail) {
+      heads.failDisks();
+    }
+    luns.forEach(SharedLun::hurry);
+    long begun = System.nanoTime();
+    round.trouble.begin(heads, round.victim);
+    round.trouble.awaitFailover(heads, round.victim);
+    long took = Duration.ofNanos(System.nanoTime() - begun).toMillis();
+    luns.forEach(SharedLun::awaitWrites);
+    heads.clearDiskFaults();
+    luns.forEach(SharedLun::hurry);
+    round.trouble.end(heads, round.victim);
+    luns.forEach(SharedLun::hurry);
+    heads.awaitDisks();
+    heads.awaitAllUp();
+    for (SharedLun lun : luns) {
+      lun.stopAndCheck();
+    }
+    return took;
+  }
+}

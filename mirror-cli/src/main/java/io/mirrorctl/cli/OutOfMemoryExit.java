@@ -1,0 +1,42 @@
+package io.mirrorctl.cli;
+
+import java.lang.foreign.FunctionDescriptor;
+import java.lang.foreign.Linker;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.SymbolLookup;
+import java.lang.foreign.ValueLayout;
+
+/**
+ * A signal handler that gives a process that runs out of memory a distinct exit status. No Java
+ * code is reliable at that point, and the JVM's own mechanism exits with status 3, which has
+ * another meaning in mirrorctl. The launcher therefore makes the JVM send a signal to itself. The
+ * handler of that signal is the C function {@code _exit}, which receives the signal number and uses
+ * it as the exit status.
+ */
+final class OutOfMemoryExit {
+  /**
+   * The system property that contains the signal number, if the launcher has configured a signal.
+   */
+  private static final String SIGNAL_PROPERTY = "mirrorctl.memory-signal";
+
+  private OutOfMemoryExit() {}
+
+  @SuppressWarnings("restricted") // The purpose of this class is to call a C function.
+  static void prepare() {
+    Integer signal = Integer.getInteger(SIGNAL_PROPERTY);
+    if (signal == null) {
+      return;
+    }
+    Linker linker = Linker.nativeLinker();
+    SymbolLookup library = linker.defaultLookup();
+    var handle =
+        linker.downcallHandle(
+            library.find("signal").orElseThrow(),
+            FunctionDescriptor.of(ValueLayout.ADDRESS, ValueLayout.JAVA_INT, ValueLayout.ADDRESS));
+    try {
+      var _ = (MemorySegment) handle.invokeExact((int) signal, library.find("_exit").orElseThrow());
+    } catch (Throwable t) {
+      throw new AssertionError("calling signal", t);
+    }
+  }
+}

@@ -1,0 +1,57 @@
+package io.mirrorctl.cli.command.array;
+
+import io.mirrorctl.cli.command.base.ShutdownHook;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import java.io.IOException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * Ends a check or repair gracefully when a signal interrupts the command. The handler asks the node
+ * to cancel the operation, and keeps the process alive until the findings so far have been printed.
+ */
+final class ScrubInterruptHandler implements AutoCloseable {
+  /** The time within which a healthy node responds. */
+  private static final long TIMEOUT_SECONDS = 10;
+
+  private final NodeClient node;
+  private final String array;
+  private final CompletableFuture<ExitCode> end = new CompletableFuture<>();
+  private final ShutdownHook hook;
+
+  ScrubInterruptHandler(NodeClient node, String array) {
+    this.node = node;
+    this.array = array;
+    this.hook = new ShutdownHook("mirror-break-off", this::interrupted);
+  }
+
+  private void interrupted() {
+    try {
+      var _ = node.ask(NodeRequest.Sync.cancelling(array));
+      Runtime.getRuntime().halt(end.get(TIMEOUT_SECONDS, TimeUnit.SECONDS).code());
+    } catch (IOException | ExecutionException | TimeoutException e) {
+      end.cancel(false); // The process exits as it normally does after a signal.
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Records that all output has been printed and that the process should exit with the given
+   * status, which is returned.
+   */
+  ExitCode ends(ExitCode code) {
+    end.complete(code);
+    return code;
+  }
+
+  @Override
+  public void close() {
+    end.cancel(false); // This has no effect if the exit status has already been set.
+    hook.close();
+  }
+}

@@ -1,0 +1,174 @@
+package io.mirrorctl.cli.command.config;
+
+import com.google.common.collect.ImmutableList;
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
+import java.nio.charset.Charset;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.FileSystemException;
+import java.nio.file.Path;
+import java.util.HashSet;
+import java.util.Set;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import tools.jackson.core.JacksonException;
+import tools.jackson.core.JsonToken;
+import tools.jackson.core.ObjectReadContext;
+import tools.jackson.core.StreamReadConstraints;
+import tools.jackson.dataformat.yaml.YAMLFactory;
+import tools.jackson.dataformat.yaml.YAMLParser;
+
+/**
+ * Parses a configuration file. The file is in YAML, of which only tables, lists and plain values
+ * are used.
+ */
+final class ConfigFileParser {
+  private static final int MAX_DEPTH = 8;
+
+  private static final Pattern PLACE = Pattern.compile("line ([0-9]{1,9}), column");
+  private static final YAMLFactory YAML =
+      YAMLFactory.builder()
+          .streamReadConstraints(StreamReadConstraints.builder().maxNestingDepth(MAX_DEPTH).build())
+          .build();
+
+  private final Path file;
+  private final YAMLParser parser;
+
+  private ConfigFileParser(Path file, YAMLParser parser) {
+    this.file = file;
+    this.parser = parser;
+  }
+
+  /**
+   * Reads the top-level table of the file.
+   *
+   * @throws CommandException if the file does not contain a valid table; the message names the file
+   *     and the line
+   */
+  static ConfigValue.Table read(Path file) throws IOException {
+    try (YAMLParser parser =
+        (YAMLParser) YAML.createParser(ObjectReadContext.empty(), text(file))) {
+      return new ConfigFileParser(file, parser).all();
+    } catch (CharacterCodingException e) {
+      throw new CommandException(
+          ExitCode.USAGE, file + ": is neither UTF-8 nor UTF-16; save it as UTF-8", e);
+    } catch (JacksonException e) {
+      throw new CommandException(
+          ExitCode.USAGE, "%s line %d: is not YAML: %s".formatted(file, line(e), problem(e)), e);
+    }
+  }
+
+  private static String text(Path file) throws IOException {
+    try {
+      byte[] bytes = SmallFile.read(file);
+      return charset(bytes).newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
+    } catch (CharacterCodingException e) {
+      throw e;
+    } catch (FileSystemException e) {
+      throw new CommandException(
+          ExitCode.FAILED,
+          "configuration file %s; check its path".formatted(CommandFailure.of(e).text()),
+          e);
+    } catch (IOException e) {
+      throw new CommandException(
+          ExitCode.USAGE, "%s: is not a configuration file: %s".formatted(file, e.getMessage()), e);
+    }
+  }
+
+  /** Returns UTF-16 if the bytes begin with its byte order mark, and UTF-8 otherwise. */
+  private static Charset charset(byte[] bytes) {
+    int mark = bytes.length < Character.BYTES ? 0 : ByteBuffer.wrap(bytes).getChar();
+    boolean isMarked = mark == 0xfeff || mark == 0xfffe;
+    return isMarked ? StandardCharsets.UTF_16 : StandardCharsets.UTF_8;
+  }
+
+  /**
+   * Returns the line that caused the parse error, which is not always the parser's current
+   * position.
+   */
+  private static int line(JacksonException e) {
+    Matcher place = PLACE.matcher(e.getOriginalMessage());
+    if (place.find()) {
+      return Integer.parseInt(place.group(1));
+    }
+    return e.getLocation() == null ? 1 : Math.max(1, e.getLocation().getLineNr());
+  }
+
+  /**
+   * Returns the last unindented line of the parser's message. The earlier lines describe the
+   * context, and the indented lines give the location.
+   */
+  private static String problem(JacksonException e) {
+    return e.getOriginalMessage()
+        .lines()
+        .filter(line -> !line.isEmpty() && !Character.isWhitespace(line.charAt(0)))
+        .reduce((_, last) -> last)
+        .orElse("it cannot be read");
+  }
+
+  private ConfigValue.Table all() throws CommandException {
+    if (parser.nextToken() == null) {
+      return new ConfigValue.Table(new ConfigValue.Location(file, 1), ImmutableMap.of());
+    }
+    ConfigValue root = value("the file");
+    if (!(root instanceof ConfigValue.Table table)) {
+      throw root.place()
+          .wrong(
+              "lines of the form KEY: VALUE are expected, with an ordinary space after"
+                  + " the colon");
+    }
+    if (parser.nextToken() != null) {
+      throw place()
+          .wrong("a second document begins here; the file must contain only one YAML document");
+    }
+    return table;
+  }
+
+  private ConfigValue value(String key) throws CommandException {
+    ConfigValue.Location place = place();
+    if (parser.isCurrentAlias()) {
+      throw place.wrong(
+          key
+              + ": YAML anchors and aliases are not supported; write the value out, or"
+              + " quote it if it begins with *");
+    }
+    return switch (parser.currentToken()) {
+      case START_OBJECT -> table(place);
+      case START_ARRAY -> {
+        var items = ImmutableList.<ConfigValue>builder();
+        while (parser.nextToken() != JsonToken.END_ARRAY) {
+          items.add(value(key));
+        }
+        yield new ConfigValue.Items(place, items.build());
+      }
+      case VALUE_NULL -> new ConfigValue.Empty(place);
+      case VALUE_STRING, VALUE_NUMBER_INT, VALUE_NUMBER_FLOAT, VALUE_TRUE, VALUE_FALSE ->
+          new ConfigValue.Scalar(place, parser.getString());
+      default -> throw place.wrong(key + ": text, a number, true or false is expected");
+    };
+  }
+
+  private ConfigValue.Table table(ConfigValue.Location place) throws CommandException {
+    var values = ImmutableMap.<String, ConfigValue>builder();
+    Set<String> keys = new HashSet<>();
+    while (parser.nextToken() != JsonToken.END_OBJECT) {
+      String key = parser.currentName();
+      if (!keys.add(key)) {
+        throw place().wrong(key + ": appears more than once; remove the duplicate");
+      }
+      parser.nextToken();
+      values.put(key, value(key));
+    }
+    return new ConfigValue.Table(place, values.buildOrThrow());
+  }
+
+  private ConfigValue.Location place() {
+    return new ConfigValue.Location(file, parser.currentTokenLocation().getLineNr());
+  }
+}

@@ -1,0 +1,163 @@
+package io.mirrorctl.cli.command.config;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.ImmutableSet;
+import com.google.common.collect.Sets;
+import io.mirrorctl.cli.command.iscsi.TargetCommand;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.WantedTarget;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import picocli.CommandLine;
+import picocli.CommandLine.Model.OptionSpec;
+import picocli.CommandLine.ParameterException;
+
+/**
+ * The parser for the {@code targets} key of a node's configuration file. The keys of a target, a
+ * LUN and an initiator are the options of {@code target create}, {@code target map} and {@code
+ * target allow} respectively, and those commands parse them.
+ */
+public final class TargetConfigParser {
+  private static final String TARGETS = "targets";
+  private static final String NAME = "name";
+  private static final String LUNS = "luns";
+  private static final String INITIATORS = "initiators";
+
+  /**
+   * The keys of a target that are not command-line options, with their descriptions in Markdown.
+   */
+  public static final ImmutableMap<String, String> KEYS =
+      ImmutableMap.of(
+          NAME,
+          "The target's name, such as `iqn.2026-01.com.example:disks`.",
+          LUNS,
+          "A list of array names, or of entries with the LUN keys below. Any other LUN"
+              + " of the target is removed. LUNs that remain keep their reservations.",
+          INITIATORS,
+          "A list of the initiators that may log in, as names or as entries with the"
+              + " keys below. No other initiator may log in.");
+
+  private static final ImmutableSet<String> OPTIONS = ImmutableSet.of("mode", "balanced");
+
+  /**
+   * The options that are valid only on the command line, because they confirm a one-time decision
+   * or locate the node.
+   */
+  public static final ImmutableSet<String> COMMAND_LINE_ONLY =
+      ImmutableSet.of("socket", "moved", "copy");
+
+  private TargetConfigParser() {}
+
+  /** Reads the value of {@code targets}. */
+  static List<WantedTarget> read(ConfigValue value) throws CommandException {
+    List<WantedTarget> all = new ArrayList<>();
+    for (ConfigValue item : items(TARGETS, value)) {
+      WantedTarget target = target(item);
+      if (all.stream().anyMatch(other -> other.name().equals(target.name()))) {
+        throw item.error(TARGETS, "%s is listed twice".formatted(target.name()));
+      }
+      all.add(target);
+    }
+    return all;
+  }
+
+  private static WantedTarget target(ConfigValue value) throws CommandException {
+    if (!(value instanceof ConfigValue.Table table)
+        || !(table.values().get(NAME) instanceof ConfigValue.Scalar name)) {
+      throw value.error(TARGETS, "a target has no name; add name: IQN");
+    }
+    List<String> words = new ArrayList<>();
+    words.add(name.text());
+    for (Map.Entry<String, ConfigValue> entry : table.values().entrySet()) {
+      String key = entry.getKey();
+      if (OPTIONS.contains(key)) {
+        words.addAll(option(new TargetCommand.Create(), TARGETS, key, entry.getValue()));
+      } else if (!KEYS.containsKey(key)) {
+        throw entry
+            .getValue()
+            .error(
+                TARGETS + "." + key,
+                "is not known; the valid keys are "
+                    + String.join(", ", Sets.union(KEYS.keySet(), OPTIONS)));
+      }
+    }
+    var made = (TargetChange.Create) change(new TargetCommand.Create(), words, name, NAME);
+    String iqn = made.target();
+    List<TargetChange.Map> luns = new ArrayList<>();
+    for (ConfigValue lun : items(table, LUNS)) {
+      luns.add((TargetChange.Map) change(new TargetCommand.MapLun(), "array", iqn, lun, LUNS));
+    }
+    List<TargetChange.Allow> initiators = new ArrayList<>();
+    for (ConfigValue initiator : items(table, INITIATORS)) {
+      initiators.add(
+          (TargetChange.Allow) change(new TargetCommand.Allow(), NAME, iqn, initiator, INITIATORS));
+    }
+    return new WantedTarget(iqn, made.mode(), luns, initiators);
+  }
+
+  private static List<ConfigValue> items(ConfigValue.Table table, String key)
+      throws CommandException {
+    ConfigValue value = table.values().get(key);
+    return value == null ? List.of() : items(TARGETS + "." + key, value);
+  }
+
+  private static List<ConfigValue> items(String key, ConfigValue value) throws CommandException {
+    return switch (value) {
+      case ConfigValue.Items items -> items.values();
+      case ConfigValue.Scalar word -> List.of(word);
+      default -> throw value.unexpected(key, "a list");
+    };
+  }
+
+  /**
+   * Returns the change that a command would make for one list item.
+   *
+   * @param what the key that holds the command's parameter after the target; a scalar item is the
+   *     value of that key
+   */
+  private static TargetChange change(
+      TargetCommand.Change command, String what, String iqn, ConfigValue value, String key)
+      throws CommandException {
+    List<String> words = new ArrayList<>();
+    words.add(iqn);
+    if (value instanceof ConfigValue.Scalar word) {
+      words.add(word.text());
+    } else if (value instanceof ConfigValue.Table table
+        && table.values().get(what) instanceof ConfigValue.Scalar named) {
+      words.add(named.text());
+      for (Map.Entry<String, ConfigValue> entry : table.values().entrySet()) {
+        if (!entry.getKey().equals(what)) {
+          words.addAll(option(command, TARGETS + "." + key, entry.getKey(), entry.getValue()));
+        }
+      }
+    } else {
+      throw value.error(TARGETS + "." + key, "an item lacks the key %s".formatted(what));
+    }
+    return change(command, words, value, key);
+  }
+
+  private static List<String> option(
+      TargetCommand.Change command, String above, String key, ConfigValue value)
+      throws CommandException {
+    OptionSpec option = new CommandLine(command).getCommandSpec().findOption("--" + key);
+    String place = above + "." + key;
+    if (option == null || COMMAND_LINE_ONLY.contains(key)) {
+      throw value.error(
+          place, "is not known here; the valid keys are the options of mirrorctl target");
+    }
+    return NodeConfigFile.arguments(option, key, place, value);
+  }
+
+  private static TargetChange change(
+      TargetCommand.Change command, List<String> words, ConfigValue value, String key)
+      throws CommandException {
+    try {
+      var _ = new CommandLine(command).parseArgs(words.toArray(String[]::new));
+      return command.change(words.getFirst());
+    } catch (ParameterException | IllegalArgumentException e) {
+      throw value.error(TARGETS + "." + key, e.getMessage());
+    }
+  }
+}

@@ -1,0 +1,108 @@
+package io.mirrorctl.cli.command.server;
+
+import com.google.common.base.Throwables;
+import io.mirrorctl.cli.command.base.ServerLifecycle;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.node.answer.CommandFailure;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.process.Node;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * Manages the node of this process from its start until the signal that terminates the process. If
+ * a signal arrives during startup, the node finishes the array that it is assembling and then
+ * stops. That may depend on other nodes and never complete, so it has a timeout.
+ */
+final class NodeLifecycle {
+  private static final System.Logger LOG = System.getLogger(NodeLifecycle.class.getName());
+  private static final Duration RETRY_PAUSE = Duration.ofMillis(500);
+  private static final long START_TIMEOUT_SECONDS = 30;
+
+  private final Console console;
+  private final CompletableFuture<Node> node = new CompletableFuture<>();
+  private volatile boolean ending;
+
+  NodeLifecycle(Console console) {
+    this.console = console;
+  }
+
+  Node start(NodeConfig config) throws IOException, InterruptedException {
+    try {
+      Node started = startWhenZooKeeperIsUp(config);
+      node.complete(started);
+      return started;
+    } catch (IOException | RuntimeException | Error e) {
+      if (ending) {
+        node.cancel(false);
+        // The node was asked to stop, so the failed start need not be reported.
+        new CountDownLatch(1).await();
+      }
+      throw e;
+    } finally {
+      node.cancel(false); // This has no effect after a successful start.
+    }
+  }
+
+  /**
+   * Starts the node, and retries while ZooKeeper is unavailable. Hosts boot in any order, so
+   * ZooKeeper may come up long after this node.
+   */
+  private Node startWhenZooKeeperIsUp(NodeConfig config) throws IOException, InterruptedException {
+    Env env = Env.system();
+    while (true) {
+      try {
+        return Node.start(config, env, () -> ending);
+      } catch (IOException e) {
+        if (ending || Throwables.getCausalChain(e).stream().noneMatch(NodeLifecycle::isOutage)) {
+          throw e;
+        }
+        LOG.log(Level.WARNING, "{0}. The node keeps trying", e.getMessage());
+        env.sleep(RETRY_PAUSE);
+      }
+    }
+  }
+
+  private static boolean isOutage(Throwable failure) {
+    return failure instanceof StoreException e
+        && (e.kind() == StoreException.Kind.UNREACHABLE
+            || e.kind() == StoreException.Kind.NO_QUORUM);
+  }
+
+  /**
+   * Called when the process is about to exit, either because of a signal or because the node did
+   * not start.
+   */
+  void end() {
+    boolean failed = node.isCancelled();
+    ending = true;
+    Node started;
+    try {
+      started = node.copy().orTimeout(START_TIMEOUT_SECONDS, TimeUnit.SECONDS).join();
+    } catch (CancellationException | CompletionException e) {
+      if (e.getCause() instanceof TimeoutException) {
+        console.fail(
+            new CommandFailure(
+                ExitCode.FAILED,
+                "the node was told to stop during startup and did not stop within %d s; it exits as if it had been killed"
+                    .formatted(START_TIMEOUT_SECONDS)));
+        ServerLifecycle.halt(1);
+      }
+      if (!failed) {
+        ServerLifecycle.halt(0);
+      }
+      return;
+    }
+    ServerStop.stop(started, console);
+  }
+}

@@ -1,0 +1,221 @@
+package io.mirrorctl.cli.command.watch;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.daemon.NodeEvent;
+import java.io.IOException;
+import java.io.OutputStream;
+import java.lang.ProcessBuilder.Redirect;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Runs a shell command for each event, one at a time and in order, with the event on its standard
+ * input. Commands run asynchronously to the event stream, because a node drops a listener that
+ * blocks it. When the queue is full, further events are only counted, and a separate event reports
+ * their number to the command. A command's failure is reported and has no other effect.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class EventHookRunner implements AutoCloseable {
+  /** The command to run, with its timeout and queue limit. */
+  record Settings(String command, Duration limit, int mostWaiting) {
+    private static final int MAX_QUEUED = 1000;
+
+    Settings(String command, Duration limit) {
+      this(command, limit, MAX_QUEUED);
+    }
+  }
+
+  private final Settings settings;
+  private final Path socket;
+  private final Console console;
+  private final Env env;
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Condition idle = lock.newCondition();
+
+  /** The queued events. The lock guards this field and those that follow. */
+  private final Queue<NodeEvent> waiting = new ArrayDeque<>();
+
+  private long lost;
+  private boolean running;
+
+  /**
+   * Creates the runner.
+   *
+   * @param socket the node's control socket, for commands that query the node
+   */
+  EventHookRunner(Settings settings, Path socket, Console console, Env env) {
+    this.settings = settings;
+    this.socket = socket;
+    this.console = console;
+    this.env = env;
+  }
+
+  /** Queues the command for an event and returns immediately. */
+  void run(NodeEvent event) {
+    lock.lock();
+    try {
+      if (waiting.size() >= settings.mostWaiting()) {
+        lost++;
+        return;
+      }
+      waiting.add(event);
+      if (running) {
+        return;
+      }
+      running = true;
+    } finally {
+      lock.unlock();
+    }
+    env.io().execute(this::runAll);
+  }
+
+  private void runAll() {
+    boolean done = false;
+    try {
+      for (NodeEvent event = next(); event != null; event = next()) {
+        execute(event);
+      }
+      done = true;
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    } finally {
+      signalIdle(!done);
+    }
+  }
+
+  /**
+   * Returns the next event, or null if there is none. After null, this thread is no longer the
+   * thread that runs commands.
+   */
+  private @Nullable NodeEvent next() {
+    lock.lock();
+    try {
+      NodeEvent event = waiting.poll();
+      if (event == null && lost > 0) {
+        event = NodeEvent.lost(env.wallClock().instant(), lost);
+        lost = 0;
+      }
+      running = event != null;
+      return event;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Signals that this thread has stopped running commands. After an abnormal end no thread is
+   * running them; otherwise another thread may have taken over.
+   */
+  private void signalIdle(boolean brokenOff) {
+    lock.lock();
+    try {
+      running &= !brokenOff;
+      idle.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void execute(NodeEvent event) throws InterruptedException {
+    Process process;
+    try {
+      process = start(event);
+    } catch (IOException e) {
+      console.note("%s was not run for %s: %s", settings.command(), event.event(), e.getMessage());
+      return;
+    }
+    try {
+      env.io().execute(() -> feed(process, event));
+      if (!process.waitFor(settings.limit().toMillis(), TimeUnit.MILLISECONDS)) {
+        console.note(
+            "%s was killed for %s of %s: it was still running after %d ms; raise"
+                + " --exec-timeout to allow more time",
+            settings.command(), event.event(), event.array(), settings.limit().toMillis());
+      } else if (process.exitValue() != 0) {
+        console.note(
+            "%s exited with status %d for %s",
+            settings.command(), process.exitValue(), event.event());
+      }
+    } finally {
+      kill(process);
+    }
+  }
+
+  /**
+   * Writes the event to the command's standard input, which may block until the command reads it.
+   */
+  private static void feed(Process process, NodeEvent event) {
+    try (OutputStream input = process.getOutputStream()) {
+      input.write((event.toJson() + "\n").getBytes(UTF_8));
+    } catch (IOException e) {
+      // The command exited without reading all its input, which is allowed.
+    }
+  }
+
+  /**
+   * Kills the command and its descendants if it is still running. The background processes of a
+   * command that has exited are left alone.
+   */
+  private static void kill(Process process) {
+    if (process.isAlive()) {
+      Stream.concat(process.descendants(), Stream.of(process.toHandle()))
+          .toList()
+          .forEach(ProcessHandle::destroyForcibly);
+    }
+  }
+
+  private Process start(NodeEvent event) throws IOException {
+    // Standard output is reserved for the events.
+    List<String> words =
+        List.of(
+            "/bin/sh",
+            "-c",
+            "exec >&2\n" + settings.command() + " \"$@\"",
+            "mirrorctl",
+            event.event(),
+            event.array(),
+            event.disk().orElse(""));
+    var builder = new ProcessBuilder(words).redirectError(Redirect.INHERIT);
+    builder
+        .environment()
+        .putAll(
+            Map.of(
+                "MIRRORCTL_TIME", event.time(),
+                "MIRRORCTL_SEVERITY", event.severity().toString(),
+                "MIRRORCTL_EVENT", event.event(),
+                "MIRRORCTL_ARRAY", event.array(),
+                "MIRRORCTL_DISK", event.disk().orElse(""),
+                "MIRRORCTL_NODE", event.node().orElse(""),
+                "MIRRORCTL_ACTION", event.action().orElse(""),
+                "MIRRORCTL_MESSAGE", event.message(),
+                "MIRRORCTL_STATE", event.state() ? "true" : "",
+                "MIRRORCTL_SOCKET", socket.toString()));
+    return builder.redirectOutput(Redirect.DISCARD).start();
+  }
+
+  /** Waits until the command has run for all events. */
+  @Override
+  public void close() {
+    lock.lock();
+    try {
+      while (running) {
+        idle.awaitUninterruptibly();
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+}

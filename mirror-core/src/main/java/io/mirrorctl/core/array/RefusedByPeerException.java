@@ -1,0 +1,51 @@
+package io.mirrorctl.core.array;
+
+import java.io.IOException;
+
+/**
+ * Thrown when a change to the members of a clustered array was not made because the node of another
+ * slot cannot apply it.
+ */
+public final class RefusedByPeerException extends IOException {
+  private static final long serialVersionUID = 1L;
+
+  private final int slot;
+  private final String reason;
+  private final boolean diskNotFound;
+
+  /**
+   * Creates an exception for a refusal.
+   *
+   * @param reason the other node's human-readable reason
+   */
+  public RefusedByPeerException(int slot, String reason) {
+    this(slot, reason, false);
+  }
+
+  /** Creates an exception for a node that has not found the disk. */
+  public RefusedByPeerException(int slot) {
+    this(slot, "it cannot find the disk", true);
+  }
+
+  private RefusedByPeerException(int slot, String reason, boolean unseen) {
+    super("the node of slot %d refused: %s".formatted(slot, reason));
+    this.slot = slot;
+    this.reason = reason;
+    this.diskNotFound = unseen;
+  }
+
+  /** Returns the slot of the node that refused. */
+  public int slot() {
+    return slot;
+  }
+
+  /** Returns the node's human-readable reason. */
+  public String reason() {
+    return reason;
+  }
+
+  /** Returns whether the node has not found the disk, so that a retry may succeed. */
+  boolean isDiskNotFound() {
+    return diskNotFound;
+  }
+}

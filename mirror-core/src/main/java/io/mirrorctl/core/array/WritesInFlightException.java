@@ -1,0 +1,15 @@
+package io.mirrorctl.core.array;
+
+import java.io.IOException;
+
+/**
+ * Thrown when a disk cannot be re-added yet because writes that were sent to it earlier may still
+ * modify it.
+ */
+public final class WritesInFlightException extends IOException {
+  private static final long serialVersionUID = 1L;
+
+  public WritesInFlightException(String disk) {
+    super(disk + ": earlier writes to the disk have not returned");
+  }
+}

@@ -1,0 +1,157 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.collect.ImmutableSortedSet;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan.Placed;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+
+/**
+ * The members that the freshest superblock expects but that are unavailable or unusable. This class
+ * decides whether the array may start without them.
+ *
+ * @param placed the available disks
+ * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
+ */
+public record MissingMembers(
+    List<Placed> placed, Superblock freshest, ImmutableSortedSet<Integer> numbers) {
+
+  public static MissingMembers of(List<Placed> placed, Superblock freshest) {
+    Set<Integer> absent = new TreeSet<>();
+    for (int role = 0; role < freshest.raidDisks(); role++) {
+      freshest.holders(role).forEach(absent::add);
+    }
+    placed.stream()
+        .filter(place -> place.role() >= 0)
+        .forEach(place -> absent.remove(place.candidate().superblock().devNumber()));
+    return new MissingMembers(placed, freshest, ImmutableSortedSet.copyOf(absent));
+  }
+
+  /**
+   * Checks that the array may start without the missing members, and returns notices for the
+   * operator.
+   *
+   * @param alone whether no other node is using the array, so that no node writes to the members
+   *     that are missing here
+   * @throws ArrayException if the array must not start
+   */
+  List<String> check(ArrayOptions options, boolean alone) throws ArrayException {
+    if (alone && areAllRolesInSync()) {
+      return numbers.stream()
+          .map(number ->
+              "role %d: the disk that was to replace its member is missing; the member stays"
+                  .formatted(freshest.roleOf(number)))
+          .toList();
+    }
+    if (numbers.isEmpty()) {
+      return List.of();
+    }
+    if (!alone) {
+      throw ArrayException.refused(
+          ("other nodes have the array in use with %s, not available here%s; start it"
+                  + " with the disks that detail lists on such a node")
+              .formatted(described(), leftOut()));
+    }
+    List<String> replaced = replaced();
+    Optional<Placed> doubtful = replacing();
+    if (doubtful.isPresent()
+        && !(options.run()
+            && (options.force() || options.readOnly()))) { // Read-only access does no harm.
+      throw ArrayException.refused(
+          "%s was being replaced by another disk (%s), which is unavailable and may now hold newer data; start the array with that disk%s"
+              .formatted(
+                  doubtful.get().candidate().disk(),
+                  described(),
+                  options.run()
+                      ? ". If that disk is permanently lost, use --run --force; writes that reached"
+                          + " only that disk are then lost"
+                      : ""));
+    }
+    if (options.run()) {
+      return List.of(AssemblyNotices.WITHOUT + described());
+    }
+    throw ArrayException.refused(
+            replaced.isEmpty()
+                ? ("%d of %d members are missing or stale (%s); reconnect any missing disks and"
+                        + " try again. Otherwise, if no other node is using the array, --run starts the"
+                        + " array without them, and data that only they hold is lost when they are"
+                        + " re-added%s")
+                    .formatted(numbers.size(), freshest.raidDisks(), described(), leftOut())
+                : "%s; start the array with the replacement disk, which is currently missing"
+                    .formatted(String.join("; ", replaced)))
+        .withRemedy(
+            replaced.isEmpty()
+                ? ArrayException.Remedy.DEGRADED_START
+                : ArrayException.Remedy.UNSPECIFIED);
+  }
+
+  /**
+   * Returns whether the array has several roles and each has an in-sync member that is not a
+   * replacement. In that case no disk has continued without these members, because the superblocks
+   * of the remaining members record each removal, and the last in-sync member is never removed.
+   */
+  private boolean areAllRolesInSync() {
+    long held =
+        placed.stream()
+            .filter(Placed::isInSync)
+            .filter(place -> !place.candidate().superblock().has(Feature.REPLACEMENT))
+            .mapToInt(Placed::role)
+            .distinct()
+            .count();
+    return held > 1 && held == freshest.raidDisks();
+  }
+
+  /** Describes the available disks whose role now belongs to a missing disk. */
+  private List<String> replaced() {
+    List<String> replaced = new ArrayList<>();
+    for (Placed place : placed) {
+      AssemblyPlan.successor(place.candidate().superblock(), freshest).stream()
+          .filter(numbers::contains)
+          .forEach(_ ->
+              replaced.add(
+                  "%s: %s"
+                      .formatted(
+                          place.candidate().disk(), ((MemberState.Faulty) place.state()).cause())));
+    }
+    return replaced;
+  }
+
+  /**
+   * Returns an available member that a missing disk was about to replace. The replacement may have
+   * completed, which only the remaining members would have recorded.
+   */
+  private Optional<Placed> replacing() {
+    return placed.stream()
+        .filter(Placed::isInSync)
+        .filter(place -> !place.candidate().superblock().has(Feature.REPLACEMENT))
+        .filter(place -> freshest.holders(place.role()).anyMatch(numbers::contains))
+        .findFirst();
+  }
+
+  private String described() {
+    return numbers.stream()
+        .map(number -> "role %d, disk number %d".formatted(freshest.roleOf(number), number))
+        .collect(joining("; "));
+  }
+
+  private String leftOut() {
+    String left =
+        placed.stream()
+            .filter(place -> place.state() instanceof MemberState.Faulty)
+            .map(place ->
+                "%s: %s"
+                    .formatted(
+                        place.candidate().disk(), ((MemberState.Faulty) place.state()).cause()))
+            .collect(joining("; "));
+    return left.isEmpty() ? "" : " (" + left + ")";
+  }
+}

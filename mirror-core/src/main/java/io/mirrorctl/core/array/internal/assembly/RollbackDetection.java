@@ -1,0 +1,159 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.format.Trace;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.IntStream;
+
+/**
+ * Detects disks of an array that were rolled back to an older state, such as a snapshot. It
+ * compares the {@link Trace} of each bitmap slot, because event counts increase only when the array
+ * starts and stops.
+ *
+ * <p>A state from the period between the last trace and a crash, which is at most 5 s, is not
+ * detected. The chunks written in that period are dirty and are resynced, but newer writes to them
+ * may be lost. An array without a bitmap has no traces.
+ */
+public final class RollbackDetection {
+  private final Map<CandidateDisk, List<Trace>> bySlot = new HashMap<>();
+
+  /** Reads the traces of all slots of these disks. */
+  public static RollbackDetection read(List<CandidateDisk> candidates) throws IOException {
+    RollbackDetection traces = new RollbackDetection();
+    for (CandidateDisk candidate : candidates) {
+      traces.add(candidate);
+    }
+    return traces;
+  }
+
+  private void add(CandidateDisk candidate) throws IOException {
+    List<Trace> found = new ArrayList<>();
+    for (int slot = 0; slot < candidate.metadata().bitmapHeaders().size(); slot++) {
+      found.add(read(candidate, slot));
+    }
+    bySlot.put(candidate, found);
+  }
+
+  /**
+   * Reads one trace. An unreadable trace counts as absent, because an array does not need traces to
+   * start.
+   */
+  private static Trace read(CandidateDisk candidate, int slot) throws IOException {
+    try {
+      return candidate.metadata().readTrace(candidate.device(), slot);
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.MEDIUM) {
+        return Trace.NONE;
+      }
+      throw e;
+    }
+  }
+
+  /** Returns the highest trace of a slot on any disk, so that no trace value is reused. */
+  Trace last(int slot) {
+    return bySlot.values().stream().map(found -> of(found, slot)).reduce(Trace.NONE, Trace::max);
+  }
+
+  private static Trace of(List<Trace> found, int slot) {
+    return slot < found.size() ? found.get(slot) : Trace.NONE;
+  }
+
+  /**
+   * Schedules a rebuild of rolled-back disks from the current members. Must be called while no node
+   * writes.
+   */
+  AssemblyPlan judge(AssemblyPlan plan) {
+    List<AssemblyPlan.Placed> placed = new ArrayList<>();
+    List<String> notices = new ArrayList<>(plan.notices());
+    for (AssemblyPlan.Placed place : plan.placed()) {
+      Optional<CandidateDisk> newer = newerThan(place, plan);
+      if (newer.isEmpty()) {
+        placed.add(place);
+        continue;
+      }
+      boolean covered = isCovered(place.candidate(), newer.get());
+      placed.add(
+          new AssemblyPlan.Placed(place.candidate(), place.role(), rebuildState(place, covered)));
+      notices.add(
+          "rebuilding%s: %s is in an older state than %s, as if restored from a snapshot"
+              .formatted(
+                  covered ? " only the changed chunks" : "",
+                  place.candidate().disk(),
+                  newer.get().disk()));
+    }
+    return plan.with(placed, notices);
+  }
+
+  private Optional<CandidateDisk> newerThan(AssemblyPlan.Placed place, AssemblyPlan plan) {
+    return place.state().receives()
+        ? plan.placed().stream()
+            .filter(AssemblyPlan.Placed::isInSync)
+            .map(AssemblyPlan.Placed::candidate)
+            .filter(other -> isOlder(place.candidate(), other))
+            .findFirst()
+        : Optional.empty();
+  }
+
+  private boolean isOlder(CandidateDisk one, CandidateDisk other) {
+    long events = one.superblock().events();
+    long others = other.superblock().events();
+    if (!isTraced(one) && isTraced(other)) {
+      // A node that starts an array writes a trace before the event count increases.
+      return events < others;
+    }
+    return events <= others && isOlderInAnySlot(one, other) && !isOlderInAnySlot(other, one);
+  }
+
+  private boolean isTraced(CandidateDisk candidate) {
+    return bySlot.get(candidate).stream().anyMatch(Trace::isKnown);
+  }
+
+  private boolean isOlderInAnySlot(CandidateDisk one, CandidateDisk other) {
+    List<Trace> own = bySlot.get(one);
+    List<Trace> others = bySlot.get(other);
+    return IntStream.range(0, Math.min(own.size(), others.size()))
+        .anyMatch(slot -> own.get(slot).isOlderThan(others.get(slot)));
+  }
+
+  private static MemberState rebuildState(AssemblyPlan.Placed place, boolean covered) {
+    if (place.state() instanceof MemberState.Recovering r) {
+      return covered ? r : new MemberState.Recovering(0, false, r.replacement());
+    }
+    return new MemberState.Recovering(0, covered, false);
+  }
+
+  /**
+   * Returns whether the bitmap of a current member covers everything that an older state lacks,
+   * because no bit has been cleared for anything written since.
+   */
+  private boolean isCovered(CandidateDisk older, CandidateDisk current) {
+    List<Trace> own = bySlot.get(older);
+    List<Trace> others = bySlot.get(current);
+    boolean isTraced = isTraced(older);
+    for (int slot = 0; slot < others.size(); slot++) {
+      Trace mine = of(own, slot);
+      if (isTraced && mine.number() < others.get(slot).cleared()) {
+        return false;
+      }
+    }
+    return older.superblock().events() >= current.eventsCleared();
+  }
+
+  /**
+   * Performs the check of {@link #isCovered} for a disk that returns to a running array.
+   *
+   * @param current an in-sync member in its current state
+   */
+  public boolean isCoveredNow(CandidateDisk older, CandidateDisk current) throws IOException {
+    add(current);
+    return isCovered(older, current);
+  }
+}

@@ -1,0 +1,130 @@
+package io.mirrorctl.core.array.internal.assembly;
+
+import static java.util.stream.Collectors.joining;
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.format.Superblock;
+import java.util.Collections;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.stream.IntStream;
+
+/**
+ * Detects split brain from the superblocks alone: groups of members that each continued without the
+ * other.
+ */
+public final class SplitBrainDetection {
+  private SplitBrainDetection() {}
+
+  /**
+   * Refuses two groups of members that each continued without the other. Both may hold acknowledged
+   * writes, and no counter shows which writes should be kept.
+   */
+  static void check(List<AssemblyPlan.Placed> placed, Superblock freshest) throws ArrayException {
+    String current =
+        placed.stream()
+            .filter(AssemblyPlan.Placed::isInSync)
+            .map(place -> place.candidate().disk())
+            .collect(joining(", "));
+    Set<CandidateDisk> connected = connected(placed);
+    for (AssemblyPlan.Placed place : placed) {
+      Superblock own = place.candidate().superblock();
+      boolean wentOnAlone =
+          own.isActive()
+              && (!connected.contains(place.candidate()) || continuedInstead(own, freshest));
+      if (wentOnAlone) {
+        throw ArrayException.refused(
+            ("%s (events %d) and %s (events %d) each continued without the other, so"
+                    + " both may hold newer data and cannot be merged; first assemble each side"
+                    + " alone with --readonly --run and copy what you need. Then assemble the"
+                    + " side to keep with --run, run zero-superblock on the other and add it;"
+                    + " changes that only the other side holds are lost")
+                .formatted(place.candidate().disk(), own.events(), current, freshest.events()));
+      }
+      boolean sameEventsOtherRoles =
+          place.role() >= 0
+              && own.events() == freshest.events()
+              && !sameRoles(
+                  own,
+                  freshest) // One superblock may still mark a member as leaving although it has
+              // stayed.
+              && !sameRoles(own.settled(), freshest.settled());
+      if (sameEventsOtherRoles) {
+        throw ArrayException.refused(
+            ("%s has the same events (%d) as the other members but other roles, so their"
+                    + " histories have diverged; first assemble each side alone with --readonly --run"
+                    + " and copy what you need. Then assemble one side with --run; changes that only"
+                    + " the other side holds are lost when it is added again")
+                .formatted(place.candidate().disk(), own.events()));
+      }
+    }
+  }
+
+  /**
+   * Returns the members in use, and the members that one of them may have removed. A member is only
+   * ever removed by another member that it knew, so a member that knows none of them has continued
+   * on its own. An unavailable member gets the benefit of the doubt.
+   */
+  private static Set<CandidateDisk> connected(List<AssemblyPlan.Placed> placed) {
+    Set<CandidateDisk> connected = new HashSet<>();
+    Set<Integer> strangers = new HashSet<>();
+    for (AssemblyPlan.Placed place : placed) {
+      strangers.add(place.candidate().superblock().devNumber());
+    }
+    boolean grown = true;
+    while (grown) {
+      grown = false;
+      for (AssemblyPlan.Placed place : placed) {
+        Superblock own = place.candidate().superblock();
+        boolean inUse = !(place.state() instanceof MemberState.Faulty);
+        if ((inUse || otherMembers(own).anyMatch(number -> !strangers.contains(number)))
+            && connected.add(place.candidate())) {
+          strangers.remove(own.devNumber());
+          grown = true;
+        }
+      }
+    }
+    return connected;
+  }
+
+  /**
+   * Returns whether the freshest superblock records an unfinished change without this disk, while
+   * this disk's superblock records an array without the freshest disk. This disk's event count may
+   * still be lower, because a change may take several attempts.
+   */
+  private static boolean continuedInstead(Superblock own, Superblock freshest) {
+    return freshest.isLeaving(own.devNumber())
+        && own.roleOf(freshest.devNumber()) >= own.raidDisks();
+  }
+
+  /** Returns the numbers of the members that a superblock lists besides its own disk. */
+  private static IntStream otherMembers(Superblock own) {
+    return IntStream.range(0, own.devRoles().length())
+        .filter(number -> number != own.devNumber() && own.roleOf(number) < own.raidDisks());
+  }
+
+  /**
+   * Returns whether a disk that left an array may have been used on its own since. That is the case
+   * if the array that its superblock describes had no other member, or none in the roles that are
+   * now in sync.
+   */
+  public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
+    Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());
+    return others.isEmpty()
+        || (!rolesNow.contains(own.role()) && Collections.disjoint(others, rolesNow));
+  }
+
+  private static boolean sameRoles(Superblock one, Superblock other) {
+    int length = Math.max(one.devRoles().length(), other.devRoles().length());
+    for (int number = 0; number < length; number++) {
+      if (one.roleOf(number) != other.roleOf(number)) {
+        return false;
+      }
+    }
+    return true;
+  }
+}

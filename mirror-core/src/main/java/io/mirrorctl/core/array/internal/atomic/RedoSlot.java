@@ -1,0 +1,121 @@
+package io.mirrorctl.core.array.internal.atomic;
+
+import com.google.common.hash.HashCode;
+import com.google.common.hash.Hashing;
+import io.mirrorctl.core.array.internal.io.ArrayData;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.RedoArea;
+import io.mirrorctl.core.format.RedoCodec;
+import io.mirrorctl.core.format.RedoEntry;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * A slot in an array's {@link RedoArea}, which holds at most one atomic write. The caller must hold
+ * the lock on its {@link #range}.
+ */
+final class RedoSlot {
+  /** A block of zeroes. Its position must not be changed. */
+  static final ByteBuffer ZEROES = ByteBuffer.allocate(RedoArea.BLOCK_BYTES).asReadOnlyBuffer();
+
+  private final ArrayData data;
+  private final RedoArea area;
+  private final int number;
+  private final UUID array;
+
+  RedoSlot(ArrayData data, RedoArea area, int number, UUID array) {
+    this.data = data;
+    this.area = area;
+    this.number = number;
+    this.array = array;
+  }
+
+  SectorRange range() {
+    return SectorRange.coveringBytes(
+        area.place(number), (long) RedoArea.BLOCK_BYTES + area.mostBytes());
+  }
+
+  /**
+   * Stores a write durably.
+   *
+   * @param block a header of {@link RedoArea#BLOCK_BYTES}, which this method fills in, followed by
+   *     the data
+   * @param offset the array offset of the data
+   */
+  void put(ByteBuffer block, long offset, long nowMillis) throws IOException {
+    ByteBuffer written = block.slice(RedoArea.BLOCK_BYTES, block.limit() - RedoArea.BLOCK_BYTES);
+    var entry = new RedoEntry(offset, written.remaining(), nowMillis, hash(written));
+    RedoCodec.encodeInto(block.duplicate().position(0), entry, number, array);
+    data.continueWrite(area.place(number), block.duplicate().position(0));
+  }
+
+  private static HashCode hash(ByteBuffer data) {
+    return Hashing.sha256().newHasher().putBytes(data.duplicate()).hash();
+  }
+
+  /**
+   * Returns the destination of the write that is stored in this slot, or an empty range if there is
+   * none.
+   */
+  SectorRange target() throws IOException {
+    ByteBuffer block = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
+    return RedoCodec.entry(block, number, area, array)
+        .map(entry -> SectorRange.coveringBytes(entry.offset(), entry.length()))
+        .orElse(new SectorRange(0, 0));
+  }
+
+  /** A handler for a stored write that may not have been written in place. */
+  @FunctionalInterface
+  interface WriteHandler {
+    void with(long offset, ByteBuffer data) throws IOException;
+  }
+
+  /**
+   * Passes the stored write, if there is one, to the handler. An incomplete record is ignored,
+   * because none of its data has been written in place.
+   */
+  void read(WriteHandler use) throws IOException {
+    read(use, false);
+  }
+
+  /**
+   * Like {@link #read}, but first copies the record to all members, for a caller that replays the
+   * write. The member that was read may have the only copy, and could be lost during the replay.
+   */
+  void readForAll(WriteHandler use) throws IOException {
+    read(use, true);
+  }
+
+  private void read(WriteHandler use, boolean forAll) throws IOException {
+    ByteBuffer head = data.readHeld(area.place(number), RedoArea.BLOCK_BYTES);
+    Optional<RedoEntry> entry = RedoCodec.entry(head.duplicate(), number, area, array);
+    if (entry.isEmpty()) {
+      return;
+    }
+    int length = entry.get().length();
+    ByteBuffer written = data.readHeld(area.place(number) + RedoArea.BLOCK_BYTES, length);
+    if (hash(written).equals(entry.get().hash())) {
+      if (forAll) {
+        copyToAllMembers(
+            ByteBuffer.allocate(head.limit() + length).put(head).put(written.duplicate()).flip());
+      }
+      use.with(entry.get().offset(), written);
+    }
+  }
+
+  private void copyToAllMembers(ByteBuffer block) throws IOException {
+    try {
+      data.continueWrite(area.place(number), block);
+    } catch (DeviceException e) {
+      // Even if the record cannot be written here, writing the data in place may succeed.
+    }
+  }
+
+  /** Clears this slot durably on all members, whatever each of them held. */
+  void clear() throws IOException {
+    data.continueWrite(area.place(number), ZEROES.duplicate());
+  }
+}

@@ -1,0 +1,23 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.format.ChecksumArea;
+
+/**
+ * The components that maintain and use the checksums of an array. They exist only while checksums
+ * are enabled.
+ */
+public record ActiveChecksums(
+    ChecksumTable table,
+    ChecksumStorage storage,
+    ChecksumWriter keeper,
+    ChecksumLookup lookup,
+    ChecksumCoverage coverage,
+    SharedReads sharedReads,
+    ChecksumVerifier verifier) {
+
+  /** Returns the current area, which changes when the array grows. */
+  public ChecksumArea area() {
+    return table.area();
+  }
+}

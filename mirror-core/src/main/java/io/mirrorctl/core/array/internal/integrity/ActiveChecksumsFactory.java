@@ -1,0 +1,106 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.integrity.ChecksumVerifier.CorruptionReporter;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.checksum.ReadHints;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantReadWriteLock;
+
+/** Creates the {@link ActiveChecksums} of an array each time its checksums are turned on. */
+public final class ActiveChecksumsFactory {
+  /**
+   * The memory budget for checksums that are not stored yet, and a separate budget of the same size
+   * for cached pages. At its maximum the cache covers 67 GB of data; the budget is lower if the
+   * heap is small.
+   */
+  private static final long BUDGET_BYTES =
+      Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);
+
+  private final ArrayAccess access;
+  private final UUID uuid;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage slotStorage;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final MemberImages.Reader images;
+
+  public ActiveChecksumsFactory(
+      ArrayAccess access,
+      UUID uuid,
+      MemberChanges members,
+      IoGate gate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage slotStorage,
+      ExpectedDisks expected,
+      ClusterPort cluster,
+      Env env,
+      MemberImages.Reader images) {
+    this.access = access;
+    this.uuid = uuid;
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.slotStorage = slotStorage;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.images = images;
+  }
+
+  /** Creates the components for a checksum area, with no page marked. */
+  ActiveChecksums create(ChecksumArea area, CorruptionReporter wrongData) {
+    // A shared array uses most of the cache for read hints. It uses the rest while this node holds
+    // the permit to copy.
+    long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
+    Ticker ticker = env.ticker();
+    var hints = new ReadHints(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);
+    var table = new ChecksumTable(area, BUDGET_BYTES, cacheBytes);
+    var storage =
+        new ChecksumStorage(uuid, members, gate, writes, bitmap, expected, env, table::area);
+    var pages = new ReentrantReadWriteLock();
+    var lookup =
+        new ChecksumLookup(members, writes, bitmap, cluster, env, table, storage, pages.readLock());
+    return new ActiveChecksums(
+        table,
+        storage,
+        new ChecksumWriter(
+            access,
+            members,
+            writes,
+            bitmap,
+            slotStorage,
+            cluster,
+            env,
+            table,
+            storage,
+            pages.writeLock(),
+            hints::evict),
+        lookup,
+        new ChecksumCoverage(cluster.slot(), table, storage, hints),
+        new SharedReads(
+            table,
+            storage,
+            hints,
+            new MemberComparison(members, gate, env.io()),
+            new PageReadThrottle(ticker)),
+        new ChecksumVerifier(
+            access, members, gate, writes, bitmap, cluster, images, lookup, wrongData));
+  }
+}

@@ -1,0 +1,417 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import com.google.common.base.Ticker;
+import com.google.common.collect.ImmutableMap;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.ReadRepair;
+import io.mirrorctl.core.array.internal.io.ReplacementCheck;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.BlockChecksums;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.ChecksumArea;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Consumer;
+import java.util.function.LongPredicate;
+import java.util.function.Predicate;
+
+/**
+ * Compares the members with valid checksums, repairs corrupt copies (invariant I14), and records
+ * what remains in the {@link DamageLog}.
+ *
+ * <ul>
+ *   <li>If a member matches, the others are rewritten from it.
+ *   <li>If none matches and all readable copies are equal, the checksum itself may be wrong.
+ *       Clients receive the data, and the block is reported as damaged.
+ *   <li>If none matches and the copies differ, clients receive an error.
+ * </ul>
+ *
+ * <p>In the last two cases the checksum is kept, because an offline member may hold the correct
+ * data.
+ *
+ * <p>Threading: any thread. The caller holds the range, and a window if the array is shared.
+ */
+public final class ChecksumVerifier implements ReplacementCheck {
+  private final ArrayAccess access;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final ClusterPort cluster;
+  private final MemberImages.Reader reader;
+  private final ChecksumLookup lookup;
+  private final CorruptionReporter wrongData;
+
+  ChecksumVerifier(
+      ArrayAccess access,
+      MemberChanges members,
+      IoGate gate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      ClusterPort cluster,
+      MemberImages.Reader reader,
+      ChecksumLookup lookup,
+      CorruptionReporter wrongData) {
+    this.access = access;
+    this.members = members;
+    this.gate = gate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.cluster = cluster;
+    this.reader = reader;
+    this.lookup = lookup;
+    this.wrongData = wrongData;
+  }
+
+  /**
+   * The result of comparing the members' copies with their checksums.
+   *
+   * @param values the valid checksums
+   * @param wrong for each block, the members whose copy does not match
+   */
+  public record Evaluation(BlockChecksums values, SortedMap<Long, List<Leg>> wrong) {}
+
+  /** Compares the copies with the valid checksums. */
+  public Evaluation judge(MemberImages copies) throws IOException {
+    BlockChecksums values = lookup.authoritative(copies.range(), false);
+    if (cluster.isShared() && !copies.mismatches(values).isEmpty()) {
+      values = lookup.authoritative(copies.range(), true);
+    }
+    return new Evaluation(values, copies.mismatches(values));
+  }
+
+  /** Reads at most one read unit from all in-sync members. */
+  MemberImages read(SectorRange range) throws IOException {
+    return reader.read(range, false);
+  }
+
+  /** Verifies and repairs at most one read unit. */
+  void mend(SectorRange range) throws IOException {
+    try (MemberImages copies = read(range)) {
+      if (!copies.mismatches(lookup.expected(range)).isEmpty()) {
+        mend(copies, judge(copies));
+      }
+    }
+  }
+
+  /** Repairs corrupt copies in the images and, unless the array is read-only, on the members. */
+  public void mend(MemberImages copies, Evaluation judgement) throws IOException {
+    Map<Long, ByteBuffer> correct = new HashMap<>();
+    for (long block : judgement.wrong().keySet()) {
+      correctCopy(block, copies.copiesOf(block), judgement.values().get(block))
+          .ifPresent(data -> correct.put(block, data));
+    }
+    LongPredicate isUnresolved =
+        block -> judgement.wrong().containsKey(block) && !correct.containsKey(block);
+    for (SectorRange run :
+        ChecksumBlocks.where(copies.range(), isUnresolved.and(copies::areEqualAt)).ranges()) {
+      wrongData.unresolved(run, false);
+    }
+    for (SectorRange run :
+        ChecksumBlocks.where(copies.range(), isUnresolved.and(b -> !copies.areEqualAt(b)))
+            .ranges()) {
+      wrongData.unresolved(run, true);
+    }
+    for (Leg leg : copies.images().keySet()) {
+      for (SectorRange run : copies.deviations(leg, correct)) {
+        wrongData.found(leg.member(), run, replace(copies, leg, run, correct));
+      }
+    }
+    record(copies, judgement.values());
+  }
+
+  /**
+   * Returns a copy of the block that matches the checksum, if there is one. A valid checksum proves
+   * that the block is unchanged, so even a member that is being rebuilt may supply it.
+   */
+  private Optional<ByteBuffer> correctCopy(long block, Map<Leg, ByteBuffer> inSync, int checksum)
+      throws IOException {
+    Optional<Leg> source = SourceChoice.matching(inSync, checksum);
+    if (source.isPresent()) {
+      return source.map(inSync::get);
+    }
+    Map<Leg, ByteBuffer> recovering = readRecovering(block);
+    return SourceChoice.matching(recovering, checksum).map(recovering::get);
+  }
+
+  /** Reads a block from the members that are being rebuilt. */
+  Map<Leg, ByteBuffer> readRecovering(long block) throws IOException {
+    return readBlock(block, Leg::isRecovering);
+  }
+
+  /** Reads a block from the selected members, omitting those that cannot read it. */
+  private Map<Leg, ByteBuffer> readBlock(long block, Predicate<Leg> wanted) throws IOException {
+    Map<Leg, ByteBuffer> copies = new LinkedHashMap<>();
+    long offset = block * BLOCK_BYTES;
+    gate.enter();
+    try {
+      for (Leg leg : members.current().receiving()) {
+        if (wanted.test(leg)
+            && !members.isCondemned(leg.member())
+            && leg.member().canRead(offset, BLOCK_BYTES)) {
+          ByteBuffer data = ByteBuffer.allocate(BLOCK_BYTES);
+          if (LegIo.attempt(leg, _ -> leg.member().read(offset, data.duplicate())).isEmpty()) {
+            copies.put(leg, data);
+          }
+        }
+      }
+    } finally {
+      gate.exit();
+    }
+    return copies;
+  }
+
+  /**
+   * Verifies the data that is about to replace unreadable sectors of one block, and corrects it if
+   * another member matches the checksum.
+   *
+   * @return false if the data is corrupt, so that the unreadable copy may be the only correct one
+   */
+  @Override
+  public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
+      throws IOException {
+    long block = offset / BLOCK_BYTES;
+    SectorRange range = ChecksumBlocks.sectorsOf(block);
+    int checksum = lookup.authoritative(range, false).get(block);
+    if (checksum == BlockChecksums.NONE || BlockChecksums.of(offset, data).get(block) == checksum) {
+      return true;
+    }
+    checksum = lookup.authoritative(range, true).get(block);
+    Map<Leg, ByteBuffer> copies =
+        readBlock(block, leg -> leg.isInSync() && !unreadable.contains(leg.member()));
+    if (checksum == BlockChecksums.NONE || copies.isEmpty()) {
+      return true;
+    }
+    Optional<ByteBuffer> correct = correctCopy(block, copies, checksum);
+    correct.ifPresentOrElse(
+        copy -> ChecksumBlocks.copyOverlap(range.startBytes(), copy, offset, data),
+        () ->
+            wrongData.damage.compared(
+                BadBlockLog.EMPTY, BadBlockLog.EMPTY, BadBlockLog.of(range), BadBlockLog.EMPTY));
+    return correct.isPresent();
+  }
+
+  /** Updates the damage log with the current state of the images, given their valid checksums. */
+  public void record(MemberImages copies, BlockChecksums values) {
+    SectorRange range = copies.range();
+    SortedMap<Long, List<Leg>> wrong = copies.mismatches(values);
+    int count = copies.images().size();
+    if ((count == 0 && !copies.isHole())
+        || (wrong.isEmpty() && copies.areEqual() && !wrongData.damage.isListed(range))) {
+      return;
+    }
+    BadBlockLog damaged =
+        ChecksumBlocks.where(
+            range, block -> wrong.containsKey(block) && wrong.get(block).size() == count);
+    // Members are expected to differ where a resync is pending.
+    BadBlockLog differing =
+        ChecksumBlocks.where(
+            range,
+            block ->
+                !copies.areEqualAt(block)
+                    && !bitmap.mayDiffer(
+                        ChecksumBlocks.sectorsOf(block).start()
+                            / bitmap.geometry().chunkSectors()));
+    wrongData.damage.compared(
+        BadBlockLog.of(range),
+        ChecksumBlocks.where(range, block -> values.get(block) != BlockChecksums.NONE),
+        damaged,
+        differing.without(damaged));
+  }
+
+  /**
+   * Replaces blocks in a member's image, and returns whether they were also written to the member.
+   */
+  boolean replace(MemberImages copies, Leg leg, SectorRange run, Map<Long, ByteBuffer> data)
+      throws IOException {
+    for (long block : ChecksumBlocks.within(run)) {
+      copies.blocks(leg, block, 1).put(data.get(block).duplicate());
+    }
+    try {
+      return !access.isReadOnly() && rewrite(leg.member(), run, copies.slice(leg, run));
+    } finally {
+      wrongData.stamps.changed(run);
+    }
+  }
+
+  /**
+   * Overwrites a member's corrupt copy, and returns whether that succeeded. No bitmap bit is
+   * needed: if the write is interrupted, the checksum still identifies the corrupt member. A member
+   * that does not retain the written data is failed.
+   */
+  private boolean rewrite(Member member, SectorRange range, ByteBuffer right) throws IOException {
+    Optional<LegIo.Failure> failure;
+    gate.enter();
+    try {
+      Optional<Leg> leg = members.readable(member);
+      if (leg.isEmpty()) {
+        return false;
+      }
+      failure = LegIo.attempt(leg.get(), _ -> ReadRepair.overwrite(member, range, right));
+    } finally {
+      gate.exit();
+    }
+    if (failure.isPresent()) {
+      writes.lose(failure.get());
+      members.awaitSettled();
+    }
+    return failure.isEmpty();
+  }
+
+  /**
+   * Copies the correct data into a client's buffer, for all blocks that have a checksum.
+   *
+   * @param blocks a range of whole blocks, at most one read unit long, that the buffer covers fully
+   *     or in part
+   * @param offset the array offset that corresponds to the buffer's position
+   * @throws DeviceException if the members differ and none matches the checksum
+   */
+  void correct(SectorRange blocks, long offset, ByteBuffer into) throws IOException {
+    for (SectorRange part : members.current().splitAtBadBlocks(BadBlockLog.of(blocks))) {
+      try (MemberImages copies = reader.read(part, false)) {
+        Evaluation judgement = judge(copies);
+        mend(copies, judgement);
+        long end = (part.startBytes() + part.lengthBytes()) / BLOCK_BYTES;
+        for (long block = Math.ceilDiv(part.startBytes(), BLOCK_BYTES); block < end; block++) {
+          if (judgement.values().get(block) != BlockChecksums.NONE && !copies.images().isEmpty()) {
+            copyToClient(copies, block, offset, into);
+          }
+        }
+      }
+    }
+  }
+
+  /**
+   * Copies one block into a client's buffer. The images have already been repaired, so they differ
+   * only where no member matches the checksum.
+   */
+  private static void copyToClient(MemberImages copies, long block, long offset, ByteBuffer into)
+      throws DeviceException {
+    long start = block * BLOCK_BYTES;
+    if (!copies.areEqualAt(block)) {
+      throw new DeviceException(
+          IoFailure.MEDIUM,
+          "sectors %s differ between the disks, and none matches its checksum"
+              .formatted(SectorRange.coveringBytes(start, BLOCK_BYTES)));
+    }
+    ByteBuffer right = copies.blocks(copies.images().keySet().iterator().next(), block, 1);
+    ChecksumBlocks.copyOverlap(start, right, offset, into);
+  }
+
+  /**
+   * Counts and reports the blocks that did not match their checksums since the array was assembled.
+   * At most one event per minute is reported for each combination of event type and disk.
+   *
+   * <p>Threading: any thread.
+   */
+  public static final class CorruptionReporter {
+    private static final System.Logger LOG = System.getLogger(ChecksumVerifier.class.getName());
+    private static final long REPORT_INTERVAL_NANOS = TimeUnit.MINUTES.toNanos(1);
+
+    private final String name;
+    private final Consumer<ArrayEvent> events;
+    private final Ticker ticker;
+    private final Map<String, Long> byDisk = new TreeMap<>();
+    private final Map<List<Object>, Long> lastReported = new HashMap<>();
+    private long unresolved;
+
+    private final DamageLog damage;
+    private final ChangeStamps stamps = new ChangeStamps();
+
+    CorruptionReporter(String name, Consumer<ArrayEvent> events, Ticker ticker, DamageLog damage) {
+      this.damage = damage;
+      this.name = name;
+      this.events = events;
+      this.ticker = ticker;
+    }
+
+    public ChangeStamps stamps() {
+      return stamps;
+    }
+
+    /** Counts a block that a member returned corrupt once, and correctly when it was read again. */
+    void misread(Member member, SectorRange range) {
+      found(member, range, false);
+      if (isDue(List.of("misread", member.disk()))) {
+        LOG.log(
+            System.Logger.Level.WARNING,
+            "{0}: {1} returned data that did not match its checksum at sectors {2}, but a second read was correct; check the cable, the controller and the memory",
+            name,
+            member.disk(),
+            range);
+      }
+    }
+
+    /** Counts blocks that were corrupt on one member and correct on another. */
+    void found(Member member, SectorRange range, boolean isCorrected) {
+      String disk = member.disk();
+      damage.countWrongBlocks(member.uuid(), blocks(range));
+      synchronized (this) {
+        byDisk.merge(disk, blocks(range), Long::sum);
+      }
+      if (isCorrected) {
+        report(new ArrayEvent.WrongDataCorrected(disk, range), disk);
+      }
+    }
+
+    /** Counts and reports blocks for which no member matches the checksum. */
+    void unresolved(SectorRange range, boolean disksDiffer) {
+      synchronized (this) {
+        unresolved += blocks(range);
+      }
+      report(
+          disksDiffer ? new ArrayEvent.WrongData(range) : new ArrayEvent.ChecksumMismatch(range),
+          "");
+    }
+
+    private static long blocks(SectorRange range) {
+      return range.lengthBytes() / ChecksumArea.BLOCK_BYTES;
+    }
+
+    private void report(ArrayEvent event, String disk) {
+      if (isDue(List.of(event.getClass(), disk))) {
+        events.accept(event);
+      }
+    }
+
+    private synchronized boolean isDue(List<Object> kind) {
+      long now = ticker.read();
+      if (now - lastReported.getOrDefault(kind, now - REPORT_INTERVAL_NANOS)
+          < REPORT_INTERVAL_NANOS) {
+        return false;
+      }
+      lastReported.put(kind, now);
+      return true;
+    }
+
+    synchronized ImmutableMap<String, Long> byDisk() {
+      return ImmutableMap.copyOf(byDisk);
+    }
+
+    synchronized long unresolved() {
+      return unresolved;
+    }
+  }
+}

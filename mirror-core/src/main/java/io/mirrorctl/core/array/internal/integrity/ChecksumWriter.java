@@ -1,0 +1,317 @@
+package io.mirrorctl.core.array.internal.integrity;
+
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.checksum.ChecksumTable;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec.Page;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.BitSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.SortedMap;
+import java.util.TreeMap;
+import java.util.concurrent.locks.Lock;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.IntConsumer;
+import java.util.function.IntPredicate;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Writes this node's marks (flags for outdated checksum pages) and notes (checksums that are only
+ * in memory) to the members, so that every valid checksum on disk matches the data (invariant I13).
+ * There is no journal. Three rules maintain the invariant:
+ *
+ * <ul>
+ *   <li>A bitmap bit is cleared only when the marks of all pages that cover writes to its chunk are
+ *       durable.
+ *   <li>A mark is cleared only when its page is durable on all members and has received no new
+ *       note.
+ *   <li>Pages change only while every role is in sync, and a member that is rebuilt receives all
+ *       pages.
+ * </ul>
+ *
+ * <p>Threading: any thread, outside the I/O gate. On a shared array, only the node that holds the
+ * permit to copy may call {@link #store}.
+ */
+final class ChecksumWriter {
+  /**
+   * The distance in pages below which pending pages are written in one request, together with the
+   * pages between them.
+   */
+  private static final int MERGE_DISTANCE_PAGES = 32;
+
+  /** The number of updated pages after which a batch ends and the members are flushed. */
+  private static final int MAX_PAGES_PER_FLUSH = 2048;
+
+  private final ArrayAccess access;
+  private final MemberChanges members;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage slotStorage;
+  private final ClusterPort cluster;
+  private final Env env;
+
+  private final ChecksumTable table;
+  private final ChecksumStorage storage;
+  private final Lock changingPages;
+  private final IntConsumer onPageChange;
+
+  /** Whether pages must not change, because they are being moved. */
+  private volatile boolean frozen;
+
+  /** Serializes the writing of marks, so that older marks never overwrite newer ones. */
+  private final ReentrantLock marking = new ReentrantLock();
+
+  /**
+   * The epoch in which the members received all marks that have not changed since. Guarded by
+   * {@code marking}.
+   */
+  private @Nullable Epoch marksWritten;
+
+  /**
+   * The page at which the next call of {@link #store} resumes, so that every page is eventually
+   * reached.
+   */
+  private volatile int cursor;
+
+  /**
+   * The event count and the number of member losses. While neither changes, every member retains
+   * all writes that it receives.
+   */
+  private record Epoch(long events, long losses) {}
+
+  /**
+   * Creates a writer for the given table.
+   *
+   * @param changingPages the lock that excludes threads that use the stored pages to decide which
+   *     copy is correct
+   */
+  ChecksumWriter(
+      ArrayAccess access,
+      MemberChanges members,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage slotStorage,
+      ClusterPort cluster,
+      Env env,
+      ChecksumTable table,
+      ChecksumStorage storage,
+      Lock changingPages,
+      IntConsumer onPageChange) {
+    this.onPageChange = onPageChange;
+    this.access = access;
+    this.members = members;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.slotStorage = slotStorage;
+    this.cluster = cluster;
+    this.env = env;
+
+    this.table = table;
+    this.storage = storage;
+    this.changingPages = changingPages;
+  }
+
+  private Epoch epoch() {
+    return new Epoch(members.current().events(), writes.losses());
+  }
+
+  /**
+   * Returns whether pages may be written now. This requires the same conditions as clearing bitmap
+   * bits.
+   */
+  boolean mayStore() {
+    return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
+  }
+
+  /** Stops or resumes the storing of pages. No page is being written when this returns. */
+  void freeze(boolean value) {
+    changingPages.lock();
+    try {
+      frozen = value;
+    } finally {
+      changingPages.unlock();
+    }
+  }
+
+  /** Writes the marks that a member may lack. The next flush makes them durable. */
+  void writeMarks() throws IOException {
+    writeMarks(false);
+  }
+
+  private void writeMarks(boolean durable) throws IOException {
+    marking.lock();
+    try {
+      Epoch now = epoch();
+      boolean all = durable || !now.equals(marksWritten);
+      marksWritten = null;
+      ChecksumArea area;
+      do {
+        area = table.area();
+        storage.writeMarks(area, cluster.slot(), table.takeMarks(all), _ -> true, durable);
+        all = true;
+      } while (!area.equals(table.area()));
+      marksWritten = now;
+    } finally {
+      marking.unlock();
+    }
+  }
+
+  /** Reads the marks of a slot from the members and adds them to this node's marks in memory. */
+  void load(int slot) throws IOException {
+    table.forget(storage.readMarks(slot));
+  }
+
+  /** Makes this node's marks durable, and only then clears the marks of the given slots. */
+  void replace(List<Integer> slots) throws IOException {
+    writeMarks(true);
+    ChecksumArea area;
+    do {
+      area = table.area();
+      var none = new TreeMap<Integer, BitSet>();
+      for (int index = 0; index < area.markBlocks(); index++) {
+        none.put(index, new BitSet());
+      }
+      for (int slot : slots) {
+        storage.writeMarks(area, slot, none, _ -> true, true);
+      }
+    } while (!area.equals(table.area()));
+  }
+
+  /**
+   * Writes pending pages and clears their marks, if pages may be written now.
+   *
+   * @param wanted selects the pages to write
+   * @param nanos the time limit, after which no further write is started
+   */
+  void store(IntPredicate wanted, long nanos) throws IOException {
+    long began = env.ticker().read();
+    int start = cursor;
+    if (storeFrom(start, table.area().pages(), wanted, began, nanos)) {
+      boolean _ = storeFrom(0, start, wanted, began, nanos);
+    }
+  }
+
+  /**
+   * Stores the pending pages from {@code from} to {@code end}, and returns whether it reached the
+   * end.
+   */
+  private boolean storeFrom(int from, int end, IntPredicate wanted, long began, long nanos)
+      throws IOException {
+    int first = next(from, end, wanted);
+    while (first >= 0) {
+      Epoch before = epoch();
+      if (!mayStore() || env.ticker().read() - began > nanos) {
+        return false;
+      }
+      List<ChecksumTable.Draft> drafts = new ArrayList<>();
+      do {
+        int last = lastMergeablePage(first, end, wanted);
+        drafts.addAll(write(first, last - first + 1));
+        cursor = last + 1;
+        first = next(last + 1, end, wanted);
+      } while (first >= 0
+          && drafts.size() < MAX_PAGES_PER_FLUSH
+          && env.ticker().read() - began <= nanos);
+      writes.flushReceivers();
+      if (mayStore() && epoch().equals(before)) {
+        drafts.forEach(table::stored);
+      }
+      writeMarks();
+    }
+    return true;
+  }
+
+  private int next(int from, int end, IntPredicate wanted) {
+    int page = table.nextPending(from);
+    while (page >= 0 && page < end && !wanted.test(page)) {
+      page = table.nextPending(page + 1);
+    }
+    return page < end ? page : -1;
+  }
+
+  private int lastMergeablePage(int first, int end, IntPredicate wanted) {
+    int limit = Math.min(end, first + ChecksumStorage.MAX_BLOCKS);
+    int last = first;
+    int next = first;
+    while (next >= 0) {
+      last = next;
+      next = next(last + 1, Math.min(limit, last + MERGE_DISTANCE_PAGES), wanted);
+    }
+    return last;
+  }
+
+  private List<ChecksumTable.Draft> write(int first, int count) throws IOException {
+    changingPages.lock();
+    try {
+      if (frozen) {
+        return List.of();
+      }
+      List<ChecksumTable.Draft> drafts = new ArrayList<>();
+      List<Page> pages = new ArrayList<>();
+      for (ChecksumStorage.StoredPage found : storage.readPages(first, count)) {
+        Optional<ChecksumTable.Draft> draft = table.draft(first + pages.size(), found.newest());
+        draft.ifPresent(drafts::add);
+        pages.add(draft.map(ChecksumTable.Draft::page).orElse(found.newest()));
+      }
+      storage.writePages(first, pages, _ -> true);
+      for (int i = 0; i < count; i++) {
+        table.cache(first + i, pages.get(i));
+        onPageChange.accept(first + i);
+      }
+      return drafts;
+    } finally {
+      changingPages.unlock();
+    }
+  }
+
+  /**
+   * Returns whether the data that a page covers has not been written for several seconds, so that
+   * its bitmap bits are clear.
+   */
+  boolean isIdle(int page) {
+    SectorRange range = table.area().rangeOf(page);
+    return !bitmap.isAnyDirty(range);
+  }
+
+  /**
+   * Copies the next pages to the members that are being rebuilt or, after the last page, the marks
+   * of all slots. The existing checksums of those members may be outdated, even if they were
+   * re-added using the bitmap.
+   *
+   * @return the page at which to continue, or -1 if the copy is complete
+   */
+  int copyFrom(int first) throws IOException {
+    if (first < table.area().pages()) {
+      int count = Math.min(ChecksumStorage.MAX_BLOCKS, table.area().pages() - first);
+      changingPages.lock();
+      try {
+        List<Page> pages =
+            storage.readPages(first, count).stream()
+                .map(ChecksumStorage.StoredPage::newest)
+                .toList();
+        storage.writePages(first, pages, Leg::isRecovering);
+      } finally {
+        changingPages.unlock();
+      }
+      return first + count;
+    }
+    for (int slot = 0; slot < table.area().slots(); slot++) {
+      SortedMap<Integer, BitSet> marks = new TreeMap<>();
+      for (int index = 0; index < table.area().markBlocks(); index++) {
+        marks.put(index, storage.readMarks(slot, index));
+      }
+      storage.writeMarks(table.area(), slot, marks, Leg::isRecovering, false);
+    }
+    return -1;
+  }
+}

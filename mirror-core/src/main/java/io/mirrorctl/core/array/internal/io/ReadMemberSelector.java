@@ -1,0 +1,142 @@
+package io.mirrorctl.core.array.internal.io;
+
+import io.mirrorctl.core.array.ReadPolicy;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Predicate;
+
+/**
+ * The selector of the members to which a read goes. It applies the {@link ReadPolicy} to the
+ * members that hold the data.
+ */
+public final class ReadMemberSelector {
+  private final MemberChanges members;
+  private final RangeLock ranges;
+  private final WriteIntentBitmap bitmap;
+  private final ReadSelection policy;
+
+  public ReadMemberSelector(
+      ReadSelection policy, MemberChanges members, RangeLock ranges, WriteIntentBitmap bitmap) {
+    this.members = members;
+    this.ranges = ranges;
+    this.bitmap = bitmap;
+    this.policy = policy;
+  }
+
+  /** A contiguous range of bytes that is read from one member. */
+  public record Part(Leg leg, long offset, long length) {}
+
+  /**
+   * Splits a range into at most the given number of parts, starting at the offset.
+   *
+   * @param unsettled whether the members are known to possibly differ in the range; if false, this
+   *     method checks
+   */
+  public List<Part> parts(MemberSet set, long offset, long length, int most, boolean unsettled)
+      throws IOException {
+    List<Part> parts = new ArrayList<>(2);
+    long at = offset;
+    while (at < offset + length) {
+      long end = Math.min(endOfRun(set, at), offset + length);
+      boolean settled = !unsettled && isSettled(set, at, end - at);
+      Leg leg = reader(set, at, end - at, settled);
+      Part last = parts.isEmpty() ? null : parts.getLast();
+      if (last != null && last.leg().member() == leg.member()) {
+        parts.set(parts.size() - 1, new Part(leg, last.offset(), last.length() + end - at));
+      } else if (parts.size() == most) {
+        return parts;
+      } else {
+        parts.add(new Part(leg, at, end - at));
+      }
+      at = end;
+    }
+    return parts;
+  }
+
+  /**
+   * Returns the end of the run that the policy reads from one member. Near bad blocks, each small
+   * piece is a separate run.
+   */
+  private static long endOfRun(MemberSet set, long at) {
+    if (set.inSync().size() == 1) {
+      return Long.MAX_VALUE;
+    }
+    long unit = ReadSelection.UNIT_BYTES;
+    long start = at / unit * unit;
+    boolean bad = set.inSync().stream().anyMatch(leg -> !leg.member().isGood(start, unit));
+    long run = bad ? BadBlocks.PIECE_BYTES : unit;
+    return (at / run + 1) * run;
+  }
+
+  private Leg reader(MemberSet set, long offset, long length, boolean settled) throws IOException {
+    long unitNumber = offset / ReadSelection.UNIT_BYTES;
+    Predicate<Leg> usable = leg -> isUsable(leg, offset, length);
+    Predicate<Leg> better =
+        settled
+            ? leg -> !policy.dependsOnSettled() || !leg.member().device().isLagging()
+            : leg -> leg.member().isGood(offset, length);
+    long bytes = BadBlocks.PIECE_BYTES;
+    long start = offset / bytes * bytes;
+    long end = Math.ceilDiv(offset + length, bytes) * bytes;
+    Predicate<Leg> best = // Prefer the member from which a resync would copy these pieces.
+        settled ? better : leg -> leg.member().isGood(start, end - start);
+    Optional<Leg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
+    return reader
+        .or(() -> policy.choose(set, unitNumber, settled, usable.and(better)))
+        .or(() -> policy.choose(set, unitNumber, settled, usable))
+        .orElseThrow(() ->
+            new DeviceException(
+                IoFailure.MEDIUM,
+                "sectors %s are in the bad-block log of every in-sync member"
+                    .formatted(SectorRange.coveringBytes(offset, length))));
+  }
+
+  private boolean isUsable(Leg leg, long offset, long length) {
+    return leg.member().canRead(offset, length) && !members.isCondemned(leg.member());
+  }
+
+  /**
+   * Returns whether another responsive member holds the same data, so that the read need not wait
+   * for this member. Where other nodes may be writing, this cannot be known.
+   */
+  boolean hasAlternative(MemberSet set, Part part) {
+    return set.inSync().size() > 1
+        && policy.dependsOnSettled()
+        && isSettled(set, part.offset(), part.length())
+        && set.inSync().stream()
+            .filter(leg -> leg.member() != part.leg().member())
+            .anyMatch(leg ->
+                isUsable(leg, part.offset(), part.length()) && !leg.member().device().isLagging());
+  }
+
+  /**
+   * Returns whether all in-sync members hold the same data in the range, or whether that does not
+   * matter because the policy would choose the same member anyway; see {@link ReadPolicy}.
+   */
+  boolean isSettled(MemberSet set, long offset, long length) {
+    if (set.inSync().size() == 1 || !policy.dependsOnSettled()) {
+      return true;
+    }
+    SectorRange range = SectorRange.coveringBytes(offset, length);
+    return ranges.isFree(range) && !bitmap.isAnyNeeded(range);
+  }
+
+  /**
+   * Returns whether the part may contain a write that a condemned member lacks. Until the loss of
+   * that member is recorded on disk, a restart could read its old data.
+   */
+  boolean mayBeUndone(MemberSet set, Part part) {
+    return set.inSync().size() > 1
+        && (!policy.dependsOnSettled() || !isSettled(set, part.offset(), part.length()));
+  }
+}

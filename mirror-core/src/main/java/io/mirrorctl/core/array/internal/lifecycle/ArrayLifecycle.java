@@ -1,0 +1,408 @@
+package io.mirrorctl.core.array.internal.lifecycle;
+
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ArrayOptions;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.assembly.Assembly;
+import io.mirrorctl.core.array.internal.assembly.AssemblyNotices;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.assembly.MissingMembers;
+import io.mirrorctl.core.array.internal.atomic.RedoReplay;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.UnresponsiveDisks;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.array.internal.ownership.OwnershipClaims;
+import io.mirrorctl.core.array.internal.ownership.SharedDiskVerifier;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.format.ClaimOwner;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
+import java.util.function.LongSupplier;
+
+/**
+ * Manages the period during which this node uses an array, from start to stop. A clustered array is
+ * claimed before anything else is written to its members. After the period has ended, this node
+ * writes nothing more to them.
+ *
+ * <p>Threading: {@link #begin} must be called first; the other methods may be called from any
+ * thread.
+ */
+public final class ArrayLifecycle {
+  private static final System.Logger LOG = System.getLogger(ArrayLifecycle.class.getName());
+
+  private final String name;
+  private final UUID uuid;
+  private final BitmapKind kind;
+  private final IoGate gate;
+  private final ArrayHalt halt;
+  private final MemberWrites writes;
+  private final MetadataAreas areas;
+  private final ExpectedDisks expected;
+  private final ProposedChange proposed;
+  private final Consumer<ArrayEvent> events;
+  private final Env env;
+  private final ArrayChecksums checksums;
+  private final ArrayStart start;
+  private final ArrayStop stop;
+  private final MemberChanges members;
+  private final ClusterPort cluster;
+  private final ArrayOptions options;
+  private final RedoReplay replay;
+  private final BitmapDaemon daemon;
+  private final UnresponsiveDisks silent;
+  private final LongSupplier clientRequests;
+  private long requests;
+
+  /** Whether clients made requests between the last two disk checks. */
+  private boolean isBusy;
+
+  private final Optional<OwnershipClaims> claims;
+  private volatile AssemblyNotices notices;
+  private final ReentrantLock ending = new ReentrantLock();
+  private final Runnable afterCleanStop;
+  private boolean ended;
+  private volatile boolean keptAll;
+  private volatile boolean isOverruled;
+
+  public ArrayLifecycle(
+      String name,
+      UUID uuid,
+      BitmapKind kind,
+      ArrayOptions options,
+      MemberChanges members,
+      IoGate gate,
+      ArrayHalt halt,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      MetadataAreas areas,
+      ExpectedDisks expected,
+      ProposedChange proposed,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster,
+      Env env,
+      Assembly assembly,
+      ArrayChecksums checksums,
+      RedoReplay replay,
+      ArrayStart start,
+      ArrayStop stop,
+      Runnable afterCleanStop,
+      UnresponsiveDisks silent,
+      LongSupplier clientRequests) {
+    this.name = name;
+    this.uuid = uuid;
+    this.kind = kind;
+    this.gate = gate;
+    this.halt = halt;
+    this.writes = writes;
+    this.areas = areas;
+    this.expected = expected;
+    this.proposed = proposed;
+    this.events = events;
+    this.env = env;
+    this.members = members;
+    this.cluster = cluster;
+    this.options = options;
+    this.checksums = checksums;
+    this.replay = replay;
+    this.stop = stop;
+    this.start = start;
+    this.afterCleanStop = afterCleanStop;
+    this.silent = silent;
+    this.clientRequests = clientRequests;
+    this.notices = new AssemblyNotices(assembly.notices(), assembly.members());
+    this.daemon = new BitmapDaemon(this::checkDisks, bitmap, this::tick, env);
+    this.claims = claims();
+  }
+
+  private Optional<OwnershipClaims> claims() {
+    if (kind != BitmapKind.CLUSTERED || options.readOnly()) {
+      return Optional.empty();
+    }
+    Optional<ClusterPort.Claimant> claimant =
+        cluster.isShared()
+            ? cluster.claimant()
+            : options.claimedBy().map(node -> new StandaloneClaimant(node, env, this::halt));
+    return claimant.map(
+        of -> new OwnershipClaims(uuid, members, areas, expected, cluster, env, of));
+  }
+
+  /** Halts the array. Used only for an array that is not halted through a cluster. */
+  private void halt(String reason) {
+    halt.run(reason);
+    events.accept(new ArrayEvent.Overruled(reason));
+  }
+
+  /**
+   * Stops all I/O, like {@link #overruled}, because another owner has changed the array's members.
+   * The ownership records identify that owner.
+   */
+  public void changedByOtherOwner(String reason) {
+    claims.ifPresent(OwnershipClaims::checkNow);
+    if (claims.filter(OwnershipClaims::isOverruled).isEmpty()) {
+      overruled(reason);
+    }
+  }
+
+  /**
+   * Stops all I/O because this node no longer owns the array's disks. All requests fail, and
+   * nothing more is written.
+   */
+  public void overruled(String reason) {
+    if (isOverruled) {
+      return;
+    }
+    isOverruled = true;
+    cluster.claimant().ifPresentOrElse(node -> node.overruled(reason), () -> halt(reason));
+  }
+
+  /**
+   * Checks the member disks. While clients are idle, a disk is left alone unless it is known to be
+   * unreachable.
+   */
+  private void checkDisks() {
+    silent.poll();
+    long now = clientRequests.getAsLong();
+    isBusy = now != requests;
+    if (!isBusy) {
+      return;
+    }
+    requests = now;
+    var how =
+        cluster.isShared() ? ExpectedDisks.CheckLevel.PATIENT : ExpectedDisks.CheckLevel.BRIEF;
+    for (Leg leg : members.current().receiving()) {
+      try {
+        expected.check(leg, how);
+      } catch (DeviceException e) {
+        LOG.log(Level.DEBUG, "{0} has failed: {1}", leg.member(), e.getMessage());
+      }
+    }
+  }
+
+  /**
+   * Prepares the array for clients.
+   *
+   * @throws ArrayException if another owner is using the array
+   */
+  public void begin(Assembly assembly) throws IOException {
+    boolean count = assembly.plan().keepsChecksums();
+    if (options.readOnly()) {
+      var _ = checksums.begin(checksums.find(count), count);
+      loadDamage();
+      finishAtomicWrites(assembly);
+      return;
+    }
+    refuseStale(assembly.plan());
+    if (claims.isPresent()) {
+      claim(claims.get());
+    }
+    boolean begun = false;
+    try {
+      // Start renewing the claims now, because a hung disk can delay the remaining steps.
+      claims.ifPresent(OwnershipClaims::begin);
+      Optional<ChecksumCodec.Label> label = checksums.find(count);
+      recordStart();
+      start.run(assembly);
+      notices = notices.and(checksums.begin(label, count));
+      loadDamage();
+      finishAtomicWrites(assembly);
+      daemon.start();
+      begun = true;
+    } finally {
+      if (!begun) {
+        daemon.close();
+        claims.ifPresent(OwnershipClaims::release);
+      }
+    }
+  }
+
+  private void refuseStale(AssemblyPlan plan) throws IOException {
+    if (!cluster.otherSlots().isEmpty() || (options.run() && options.force())) {
+      return;
+    }
+    Map<String, Superblock> disks = new LinkedHashMap<>();
+    for (Leg leg : members.current().inSync()) {
+      disks.put(leg.member().disk(), leg.member().superblock());
+    }
+    Map<UUID, Long> eventCounts =
+        members.current().legs().stream()
+            .map(Leg::member)
+            .collect(toImmutableMap(Member::uuid, member -> member.superblock().events()));
+    boolean membersMissing = !MissingMembers.of(plan.placed(), plan.freshest()).numbers().isEmpty();
+    cluster.refuseStale(new ClusterPort.AvailableDisks(eventCounts, disks, membersMissing));
+  }
+
+  /**
+   * Records the start in the cluster. The first node records the members before it writes their
+   * superblocks with the next event count. In the opposite order, a crash could leave a disk that
+   * no longer lists the missing members, while the cluster still allows a start from those members.
+   */
+  private void recordStart() throws IOException {
+    MemberSet set = members.current();
+    boolean alone = cluster.otherSlots().isEmpty();
+    MemberSet started = alone ? set.withEvents(set.events() + 1) : set;
+    cluster.recordStart(started.inSyncMembers());
+  }
+
+  private void claim(OwnershipClaims own) throws IOException {
+    boolean alone = cluster.otherSlots().isEmpty();
+    if (!alone) {
+      new SharedDiskVerifier(uuid, members, areas, cluster, env).check();
+    }
+    List<String> told = own.take(alone, options.force());
+    notices = notices.and(told);
+  }
+
+  private void loadDamage() throws IOException {
+    if (checksums.kept().isPresent()) {
+      checksums.damage().refresh();
+    }
+  }
+
+  private void tick() throws IOException {
+    checksums.work().tick(isBusy);
+    checksums.damage().tick();
+  }
+
+  private void finishAtomicWrites(Assembly assembly) throws IOException {
+    replay.run(assembly.plan().keepsRedo());
+    notices = notices.and(replay.notices());
+  }
+
+  /** Returns the notices from the start of the array that still apply. */
+  public ImmutableList<String> notices() {
+    return notices.at(members.current());
+  }
+
+  /**
+   * Records that the node of the given slot is dead and that this node is now responsible for its
+   * unfinished work.
+   */
+  public void adopted(int slot) {
+    claims.ifPresent(own -> own.adopted(slot));
+  }
+
+  /**
+   * Notifies the array that another node is joining and is checking whether this node uses the same
+   * disks.
+   */
+  public void expecting() {
+    claims.ifPresent(OwnershipClaims::renewFrequently);
+  }
+
+  /**
+   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A
+   * pending interrupt is deferred until the work is done.
+   */
+  public void end() throws IOException {
+    ending.lock();
+    try {
+      if (ended) {
+        return;
+      }
+      ended = true;
+      boolean interrupted = Thread.interrupted();
+      daemon.close();
+      proposed.release(); // No client is left, and the following steps wait for all writes.
+      try {
+        boolean isOurs = !isOverruled && claims.filter(OwnershipClaims::isOverruled).isEmpty();
+        if (!options.readOnly() && isOurs) {
+          stop.run();
+          afterCleanStop.run();
+          keptAll = !writes.isDoubtful() && !writes.hasLost();
+        }
+      } finally {
+        try {
+          leave();
+        } finally {
+          if (interrupted) {
+            Thread.currentThread().interrupt();
+          }
+        }
+      }
+    } finally {
+      ending.unlock();
+    }
+  }
+
+  private void leave() throws IOException {
+    try {
+      gate.close();
+      proposed.close();
+      claims.ifPresent(OwnershipClaims::release);
+      events.accept(new ArrayEvent.Stopped());
+    } finally {
+      closeDevices();
+    }
+  }
+
+  private void closeDevices() throws IOException {
+    IOException first = null;
+    for (Leg leg : members.current().legs()) {
+      try {
+        leg.member().close();
+      } catch (IOException e) {
+        first = e;
+      }
+    }
+    if (first != null) {
+      throw new DeviceException(
+          IoFailure.OTHER, "closing " + name + ": " + first.getMessage(), first);
+    }
+  }
+
+  /** Returns whether the array has stopped with all client writes on stable storage. */
+  public boolean stoppedDurably() {
+    return keptAll;
+  }
+
+  /** The claimant for a node that uses a clustered array alone. */
+  private static final class StandaloneClaimant implements ClusterPort.Claimant {
+    private final ClaimOwner owner;
+    private final Consumer<String> overruled;
+
+    StandaloneClaimant(String node, Env env, Consumer<String> overruled) {
+      this.owner = ClaimOwner.alone(env.randomUuid(), node);
+      this.overruled = overruled;
+    }
+
+    @Override
+    public ClaimOwner owner() {
+      return owner;
+    }
+
+    @Override
+    public long epoch() {
+      return 0;
+    }
+
+    @Override
+    public void overruled(String reason) {
+      overruled.accept(reason);
+    }
+  }
+}

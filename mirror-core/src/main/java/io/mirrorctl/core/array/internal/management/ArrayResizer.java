@@ -1,0 +1,278 @@
+package io.mirrorctl.core.array.internal.management;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.Members;
+import io.mirrorctl.core.array.internal.atomic.RedoReservation;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.MemberLayout;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+
+/**
+ * Changes the size of an array. This node's bitmap always covers at least the size that the
+ * superblocks record: it grows before them and shrinks after them. A crash therefore leaves either
+ * the old or the new size, with every bit that is needed. No node copies data during a resize.
+ */
+public final class ArrayResizer {
+  private static final System.Logger LOG = System.getLogger(ArrayResizer.class.getName());
+
+  private static final long MIN_SECTORS_WITH_CHECKSUMS =
+      ChecksumArea.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
+
+  private final MemberChanges members;
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final SyncGate syncGate;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final Superblocks superblocks;
+  private final ClusterPort cluster;
+  private final ArrayChecksums checksums;
+  private final RedoReservation redo;
+
+  public ArrayResizer(
+      ArrayAccess access,
+      BitmapKind kind,
+      LargestSector unit,
+      MemberChanges members,
+      RangeLock ranges,
+      SyncGate syncGate,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      ClusterPort cluster,
+      ArrayChecksums checksums,
+      RedoReservation redo) {
+    this.access = access;
+    this.kind = kind;
+    this.unit = unit;
+    this.ranges = ranges;
+    this.syncGate = syncGate;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.superblocks = superblocks;
+    this.cluster = cluster;
+    this.members = members;
+    this.checksums = checksums;
+    this.redo = redo;
+  }
+
+  /** Implements {@link Members#largestSize}. */
+  public long largest() throws IOException {
+    return wholeUnits(checksums.largestArray(smallest().sectors()));
+  }
+
+  /** A disk and the number of array sectors for which it has room. */
+  private record DiskCapacity(Leg leg, long sectors) {}
+
+  private DiskCapacity smallest() throws IOException {
+    DiskCapacity smallest = null;
+    for (Leg leg : members.current().notFaulty()) {
+      var room = new DiskCapacity(leg, leg.member().measureDataSectors());
+      smallest = smallest == null || room.sectors < smallest.sectors ? room : smallest;
+    }
+    if (smallest == null) {
+      throw ArrayException.failed("the array has no member left");
+    }
+    return smallest;
+  }
+
+  private long wholeUnits(long sectors) {
+    long step = Math.max(2, unit.sectors());
+    return sectors / step * step;
+  }
+
+  /** Implements {@link Members#growSize}. */
+  public void resize(long sectors, boolean force, boolean assumeClean) throws IOException {
+    access.checkWritable();
+    if (checksums.kept().isEmpty() || sectors > members.current().sizeSectors()) {
+      resizeNow(sectors, force, assumeClean);
+    } else if (check(members.current(), sectors, force).syncSizeSectors()
+        != members.current().sizeSectors()) {
+      checksums.whileShrinking(() -> resizeNow(sectors, force, assumeClean));
+    }
+  }
+
+  private void resizeNow(long sectors, boolean force, boolean assumeClean) throws IOException {
+    syncGate.runWhileNotCopying(() -> {
+      MemberSet set = members.current();
+      BitmapGeometry next = check(set, sectors, force);
+      if (sectors > set.sizeSectors()) {
+        checksums.whileGrowing(sectors, () -> grow(set, next, assumeClean));
+      } else if (sectors < set.sizeSectors()) {
+        shrink(set, next);
+      }
+    });
+  }
+
+  /**
+   * Rejects a size that the array cannot have, and otherwise returns the bitmap geometry for that
+   * size.
+   */
+  public BitmapGeometry check(MemberSet set, long sectors, boolean force) throws IOException {
+    DiskCapacity smallest = smallest();
+    long largest = wholeUnits(checksums.largestArray(smallest.sectors()));
+    redo.checkNone();
+    if (sectors > largest) {
+      throw ArrayException.failed(
+          "%d sectors do not fit: %s".formatted(sectors, capacityAdvice(smallest.leg(), largest)));
+    }
+    if (sectors < set.sizeSectors() && !force) {
+      throw ArrayException.refused(
+          "shrinking the array from %s to %s loses all data beyond the new end; shrink the file system or partitions on it first, and only then repeat the command with --force; a GPT must be repaired with sgdisk -e afterwards"
+              .formatted(
+                  size(set.sizeSectors() * SectorRange.SECTOR_BYTES),
+                  size(sectors * SectorRange.SECTOR_BYTES)));
+    }
+    if (sectors < (checksums.kept().isEmpty() ? 1 : MIN_SECTORS_WITH_CHECKSUMS)) {
+      throw ArrayException.failed("a size of %d sectors is too small".formatted(sectors));
+    }
+    BitmapGeometry next = new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
+    checkBitmapFits(set, next);
+    cluster.checkSize(sectors);
+    return next;
+  }
+
+  private String capacityAdvice(Leg smallest, long largest) {
+    String disk = smallest.member().disk();
+    return smallest.state() instanceof MemberState.Spare
+        ? "%1$s, a spare, has room for %2$d; mirrorctl remove %3$s %1$s removes it"
+            .formatted(disk, largest, access.name())
+        : "%1$s has room for %2$d; mirrorctl replace %3$s %1$s --with DISK replaces it with a larger disk"
+            .formatted(disk, largest, access.name());
+  }
+
+  private void checkBitmapFits(MemberSet set, BitmapGeometry next) throws ArrayException {
+    if (!next.isSupported()) {
+      throw ArrayException.failed(
+          "a bitmap of %d chunks is not supported; %s"
+              .formatted(next.chunks(), largerChunks(next)));
+    }
+    if (kind == BitmapKind.NONE || next.strideBytes() == bitmap.geometry().strideBytes()) {
+      return;
+    }
+    for (Leg leg : set.legs()) {
+      Superblock own = leg.member().superblock();
+      BitmapArea area = SlotStorage.area(own, next, 1);
+      long limit =
+          own.bblogSize() > 0 && own.superOffset() + own.bblogOffset() > area.startSector()
+              ? own.superOffset() + own.bblogOffset()
+              : own.dataOffset();
+      if (kind == BitmapKind.CLUSTERED || area.range().end() > limit) {
+        throw ArrayException.failed(
+            "the bitmap of %d chunks does not fit before the data of %s; %s"
+                .formatted(next.chunks(), leg.member().disk(), largerChunks(next)));
+      }
+    }
+  }
+
+  /**
+   * Returns advice on switching to the smallest chunk size with which the bitmap needs no more
+   * space than it does now.
+   */
+  private String largerChunks(BitmapGeometry next) {
+    long now = members.current().sizeSectors();
+    long chunk = next.chunkBytes();
+    BitmapGeometry larger;
+    do {
+      chunk *= 2;
+      larger = new BitmapGeometry(next.syncSizeSectors(), chunk);
+    } while (!larger.isSupported()
+        || larger.strideBytes() > new BitmapGeometry(now, chunk).strideBytes());
+    if (chunk > MemberLayout.MAX_CHUNK_BYTES) {
+      return "no bitmap has chunks that are large enough; mirrorctl grow %s --bitmap none removes the bitmap"
+          .formatted(access.name());
+    }
+    return "increase its chunk size first (now %s): mirrorctl grow %s --bitmap %s --bitmap-chunk %s"
+        .formatted(
+            size(next.chunkBytes()),
+            access.name(),
+            kind == BitmapKind.CLUSTERED ? "clustered" : "internal",
+            size(chunk));
+  }
+
+  private static String size(long bytes) {
+    return bytes % (1 << 20) == 0 ? (bytes >> 20) + "M" : (bytes >> 10) + "K";
+  }
+
+  private void grow(MemberSet set, BitmapGeometry next, boolean assumeClean) throws IOException {
+    boolean grown = false;
+    try {
+      storage.geometry(next);
+      bitmap.resize(next, assumeClean);
+      change(set, next);
+      grown = true;
+    } finally {
+      if (!grown) {
+        restoreBitmapSize();
+      }
+    }
+  }
+
+  /**
+   * Restores the bitmap to the size of the array after a failed grow. If that fails too, the array
+   * is being stopped, and the next node that assembles it uses the size in the superblocks.
+   */
+  private void restoreBitmapSize() {
+    var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
+    try {
+      bitmap.resize(now, true);
+      storage.geometry(now);
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING, "cannot restore the bitmap to the size of the array: {0}", e.getMessage());
+    }
+  }
+
+  /**
+   * Shrinks the array while no write is in flight beyond the new end. Writes that are waiting can
+   * no longer reach that range.
+   */
+  private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
+    try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {
+      change(set, next);
+      bitmap.resize(next, true);
+      storage.geometry(next);
+    }
+  }
+
+  /**
+   * Records the new size in the superblocks. The state is checked again, because a change that a
+   * dead node had started may have been completed in the meantime.
+   */
+  private void change(MemberSet before, BitmapGeometry next) throws IOException {
+    long sectors = next.syncSizeSectors();
+    members.change(now -> {
+      boolean covered = bitmap.geometry().syncSizeSectors() >= sectors;
+      if (now.sizeSectors() != before.sizeSectors() || !covered) {
+        throw ArrayException.failed("another node has changed the size meanwhile; try again");
+      }
+      if (checksums.isEnabled()
+          && superblocks.resizeListener(now, now.withSize(sectors)).isEmpty()) {
+        throw ArrayException.failed("another node has changed the checksums meanwhile; try again");
+      }
+      redo.checkNone(); // Check again, because a redo area may have been reserved in the meantime.
+      return now.withSize(sectors);
+    });
+  }
+}

@@ -1,0 +1,18 @@
+package io.mirrorctl.core.array.internal.management;
+
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import java.io.IOException;
+
+/**
+ * Additional checks for a re-add that no operator has requested. A check rejects the re-add by
+ * throwing an exception.
+ */
+public interface ReAddGuard {
+  ReAddGuard NONE = new ReAddGuard() {};
+
+  /** Checks the disk before anything is written to it. */
+  default void inspect(CandidateDisk disk, boolean coveredByBitmap) throws IOException {}
+
+  /** Checks that the re-add is still wanted, while no other node can change the members. */
+  default void confirm() throws IOException {}
+}

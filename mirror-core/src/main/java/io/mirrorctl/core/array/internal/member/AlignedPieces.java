@@ -1,0 +1,23 @@
+package io.mirrorctl.core.array.internal.member;
+
+import java.io.IOException;
+
+/** Divides a byte range into aligned pieces. */
+public final class AlignedPieces {
+  private AlignedPieces() {}
+
+  /** An operation on one piece. */
+  public interface Operation {
+    void on(long offset, long length) throws IOException;
+  }
+
+  /** Runs an operation on each piece. Pieces end at multiples of their size. */
+  public static void forEach(long start, long end, long size, Operation operation)
+      throws IOException {
+    for (long at = start; at < end; ) {
+      long pieceEnd = Math.min(end, (at / size + 1) * size);
+      operation.on(at, pieceEnd - at);
+      at = pieceEnd;
+    }
+  }
+}

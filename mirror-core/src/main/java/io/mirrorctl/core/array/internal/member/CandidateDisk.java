@@ -1,0 +1,179 @@
+package io.mirrorctl.core.array.internal.member;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
+import io.mirrorctl.core.format.BitmapHeader;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.content.DiskReuseDetector;
+import io.mirrorctl.core.format.content.UnrecognizedPartitionData;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A disk that may become a member of an array that is being assembled.
+ *
+ * @param device the open device
+ * @param metadata the metadata read from the start of the disk
+ * @param superblock the valid superblock in that metadata
+ */
+public record CandidateDisk(BlockDevice device, MemberMetadata metadata, Superblock superblock) {
+  private static final String UNNAMED = "an MBR partition table with data that no other member has";
+
+  /** Reads the metadata of a disk, and rejects a disk that cannot be a member. */
+  public static CandidateDisk read(BlockDevice device) throws IOException {
+    return of(device, MemberMetadata.read(device));
+  }
+
+  /**
+   * Creates a candidate from metadata that has already been read, and rejects a disk that cannot be
+   * a member.
+   *
+   * @param metadata the metadata read from the start of the disk
+   */
+  public static CandidateDisk of(BlockDevice device, MemberMetadata metadata)
+      throws ArrayException {
+    return switch (metadata.superblock()) {
+      case SuperblockReadResult.Valid valid ->
+          new CandidateDisk(device, metadata, valid.superblock());
+      case SuperblockReadResult.Absent absent ->
+          throw ArrayException.failed(
+              "%s: not a member of an array: %s".formatted(device.name(), absent.reason()));
+      case SuperblockReadResult.Corrupt corrupt ->
+          throw ArrayException.failed(
+              ("%s: superblock is corrupt: %s is %s, expected %s; omit this disk (--run starts"
+                      + " a degraded array), and verify your data before you add the disk again, because"
+                      + " the rebuild overwrites it")
+                  .formatted(device.name(), corrupt.field(), corrupt.found(), corrupt.expected()));
+      case SuperblockReadResult.Unsupported unsupported ->
+          throw ArrayException.failed(
+              "%s: cannot be assembled: %s".formatted(device.name(), unsupported.reason()));
+    };
+  }
+
+  /**
+   * Reads a disk for an array that is being assembled, like {@link #read}. Also rejects a disk that
+   * may have been reused for other data since it was a member.
+   *
+   * @param force whether to accept such a disk anyway
+   */
+  public static CandidateDisk admit(BlockDevice device, boolean force) throws IOException {
+    CandidateDisk candidate = read(device);
+    Optional<String> owner =
+        force ? Optional.empty() : DiskReuseDetector.find(device, candidate.metadata());
+    if (owner.isPresent()) {
+      throw candidate.foreignDataError(owner.get());
+    }
+    return candidate;
+  }
+
+  /** Returns the exception that rejects the disk because it may contain foreign data. */
+  private ArrayException foreignDataError(String what) {
+    return ArrayException.refused(
+            ("%s has %s, which may be newer than its md superblock; omit this disk to keep"
+                    + " that data. Otherwise, --force uses the disk as a member, and that data is"
+                    + " lost%s")
+                .formatted(
+                    disk(),
+                    what,
+                    metadata.bitmapKind() == BitmapKind.CLUSTERED
+                        ? "; --force also takes the array from other nodes, which destroys data if they"
+                            + " still write to it"
+                        : ""))
+        .withRemedy(ArrayException.Remedy.OPERATOR);
+  }
+
+  /**
+   * Rejects the disk if it has a partition with data that no other current member of the array has.
+   */
+  public void compareWith(List<CandidateDisk> all) throws IOException {
+    if (UnrecognizedPartitionData.isForeign(copy(), peerCopies(all))) {
+      throw foreignDataError(UNNAMED);
+    }
+  }
+
+  /**
+   * Returns human-readable evidence that the disk may have been reused since the array released it.
+   *
+   * @param inSync the array's current in-sync members
+   */
+  public Optional<String> laterOwner(List<Member> inSync) throws IOException {
+    Optional<String> owner = DiskReuseDetector.find(device, metadata);
+    List<UnrecognizedPartitionData.Copy> others =
+        inSync.stream()
+            .map(member -> new UnrecognizedPartitionData.Copy(member.device(), member.superblock()))
+            .toList();
+    return owner.isEmpty() && UnrecognizedPartitionData.isForeign(copy(), others)
+        ? Optional.of(UNNAMED)
+        : owner;
+  }
+
+  /**
+   * Returns whether the disk has a partition with data that no other current member has, even if
+   * that data has a recognized signature.
+   */
+  public boolean hasForeignPartition(List<CandidateDisk> all) throws IOException {
+    return UnrecognizedPartitionData.isAnyForeign(copy(), peerCopies(all));
+  }
+
+  private List<UnrecognizedPartitionData.Copy> peerCopies(List<CandidateDisk> all) {
+    return all.stream().filter(this::isPeer).map(CandidateDisk::copy).toList();
+  }
+
+  private UnrecognizedPartitionData.Copy copy() {
+    return new UnrecognizedPartitionData.Copy(device, superblock);
+  }
+
+  private boolean isPeer(CandidateDisk other) {
+    return !equals(other)
+        && other.superblock.setUuid().equals(superblock.setUuid())
+        && other.superblock.isActive()
+        && !other.superblock.has(Feature.RECOVERY_OFFSET)
+        && Math.abs(other.superblock.events() - superblock.events()) <= 1;
+  }
+
+  /**
+   * Erases the signatures of foreign data that may have been written since the disk was a member.
+   */
+  public void eraseLaterOwner() throws IOException {
+    if (DiskReuseDetector.find(device, metadata).isPresent()
+        || UnrecognizedPartitionData.isOn(copy())) {
+      DiskReuseDetector.erase(device, metadata);
+    }
+  }
+
+  /** Returns the sectors of the device that hold no valid data. */
+  public BadBlockLog badBlocks() throws ArrayException {
+    return switch (metadata.badBlockLog()) {
+      case BadBlockLogReadResult.Valid valid -> valid.log();
+      case BadBlockLogReadResult.Absent _ -> BadBlockLog.EMPTY;
+      case BadBlockLogReadResult.Corrupt corrupt ->
+          throw ArrayException.failed(
+              ("%s: its bad-block log is corrupt (%s is %s), so any of its sectors may"
+                      + " be bad; assemble the array without this disk and add it again")
+                  .formatted(disk(), corrupt.field(), corrupt.found()));
+    };
+  }
+
+  public String disk() {
+    return device.name();
+  }
+
+  /** Returns the highest events_cleared of all slots of this disk. */
+  public long eventsCleared() {
+    long cleared = 0;
+    for (BitmapHeaderReadResult read : metadata().bitmapHeaders()) {
+      if (read instanceof BitmapHeaderReadResult.Valid(BitmapHeader header)) {
+        cleared = Math.max(cleared, header.eventsCleared());
+      }
+    }
+    return cleared;
+  }
+}

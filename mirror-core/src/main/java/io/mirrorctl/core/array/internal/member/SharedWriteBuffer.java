@@ -1,0 +1,96 @@
+package io.mirrorctl.core.array.internal.member;
+
+import static com.google.common.base.Preconditions.checkState;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.AlignedBuffers;
+import java.nio.ByteBuffer;
+
+/**
+ * The data of a write, as one reference-counted copy that the requests to all members share. The
+ * copy is retained until the last request that may read it has completed, even if that request has
+ * been abandoned.
+ *
+ * <p>Threading: any thread.
+ */
+public final class SharedWriteBuffer {
+  private final ByteBuffer callers;
+  private final AlignedBuffers buffers;
+
+  /** The shared copy, or null while no request uses it. */
+  @GuardedBy("this")
+  private ByteBuffer copy;
+
+  @GuardedBy("this")
+  private int requests;
+
+  @GuardedBy("this")
+  private boolean pinned;
+
+  /**
+   * Wraps a caller's buffer.
+   *
+   * @param callers the data, from its position to its limit; it may change only after the last
+   *     request for it has been sent
+   */
+  SharedWriteBuffer(ByteBuffer callers, AlignedBuffers buffers) {
+    this.callers = callers;
+    this.buffers = buffers;
+  }
+
+  /**
+   * Returns the bytes, for uses that end before the write does: the pinned copy, or else the
+   * caller's buffer.
+   */
+  public synchronized ByteBuffer source() {
+    return (pinned ? copy : callers).duplicate();
+  }
+
+  /**
+   * Copies the bytes now, so that the checksum and all members see the same data until {@link
+   * #unpin} is called.
+   */
+  public synchronized void pin() {
+    var _ = acquire();
+    pinned = true;
+  }
+
+  /** Ends a {@link #pin}, if there is one. */
+  public synchronized void unpin() {
+    if (pinned) {
+      pinned = false;
+      release();
+    }
+  }
+
+  public int length() {
+    return callers.remaining();
+  }
+
+  /**
+   * Returns the shared copy for one more request, which must {@link #release release} it exactly
+   * once.
+   *
+   * @throws OutOfMemoryError if there is no memory for the copy, in which case there is nothing to
+   *     release
+   */
+  synchronized ByteBuffer acquire() {
+    if (requests == 0) {
+      int length = callers.remaining();
+      copy = buffers.acquire(length);
+      copy.put(0, callers, callers.position(), length);
+    }
+    requests++;
+    return copy.duplicate();
+  }
+
+  /** Releases the reference of a request for which the disk no longer reads the copy. */
+  synchronized void release() {
+    checkState(requests > 0, "the write buffer was released more often than it was acquired");
+    requests--;
+    if (requests == 0) {
+      buffers.release(copy);
+      copy = null;
+    }
+  }
+}

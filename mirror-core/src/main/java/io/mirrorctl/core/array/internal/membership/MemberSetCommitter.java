@@ -1,0 +1,458 @@
+package io.mirrorctl.core.array.internal.membership;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.RefusedByPeerException;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.IoTask;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.CondemnedMembers.Losses;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.format.BitmapGeometry;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
+
+/**
+ * The protocol that makes a set of members durable on all of them and activates it (decision 2,
+ * invariants I5 and I11). The new event count is stored in the bitmap's header, I/O is suspended,
+ * superblocks with that event count are made durable on every remaining member, the new set is
+ * activated, and I/O resumes. A member that fails in the process is removed in the same change,
+ * which then starts again.
+ *
+ * <p>Threading: {@link MemberChanges} runs one change at a time.
+ */
+public final class MemberSetCommitter {
+
+  /** The interface through which a change affects the rest of the array. */
+  public interface Durability {
+    /** Returns the bitmap geometry for an array of the given size. */
+    BitmapGeometry bitmap(long sectors);
+
+    /** Stores the event count in this node's bitmap header. Runs before I/O is suspended. */
+    void prepare(long events) throws IOException;
+
+    /**
+     * Writes the data that members must hold before any superblock has the next event count, and
+     * returns the members that could not be written.
+     *
+     * @param incomplete the members that remain in use although they lack a write
+     */
+    List<LegIo.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete);
+
+    /** Writes the superblocks, and returns the members that could not be written. */
+    List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
+
+    /** Makes the superblocks record which members are out, once all nodes have adopted the set. */
+    List<LegIo.Failure> conclude(MemberSet set);
+
+    /**
+     * Returns whether the last in-sync member can be written again, because it has only lost
+     * unflushed writes.
+     */
+    boolean canRetry(LegIo.Failure last);
+
+    /**
+     * Reports that the set has been switched. I/O is still suspended.
+     *
+     * @param incomplete the members that have lost acknowledged writes
+     */
+    void switched(MemberSet before, MemberSet after, Set<Member> incomplete);
+  }
+
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final ClusterPort cluster;
+  private volatile Durability durability;
+
+  /** The highest event count that any superblock may have. Used by one change at a time. */
+  private volatile long newestEvents;
+
+  /** Whether a disk may record a change that did not take effect. */
+  private volatile boolean halfDone;
+
+  /**
+   * The number of operations that access members while I/O is suspended on all nodes, and for which
+   * those nodes are waiting.
+   */
+  private final AtomicInteger urgent = new AtomicInteger();
+
+  /** The number of those operations that read what other nodes have written. */
+  private final AtomicInteger readings = new AtomicInteger();
+
+  MemberSetCommitter(MemberChanges members, IoGate gate, ClusterPort cluster) {
+    this.members = members;
+    this.gate = gate;
+    this.cluster = cluster;
+    this.newestEvents = members.current().events();
+  }
+
+  /** Sets the writer. Must be called before the first change. */
+  public void writeBy(Durability writer) {
+    durability = writer;
+  }
+
+  /**
+   * Makes a change. A change that fails halfway is rolled back, so that no superblock still records
+   * it.
+   */
+  MemberSet make(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
+    try {
+      return commit(step, isDone);
+    } catch (IOException | RuntimeException | Error e) {
+      if (!cluster.isShared() && halfDone) {
+        try {
+          commit(set -> set, () -> false);
+        } catch (IOException notTakenBack) {
+          e.addSuppressed(notTakenBack);
+        }
+      }
+      throw e;
+    }
+  }
+
+  private MemberSet commit(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
+    Commit commit = new Commit(step, isDone);
+    while (!commit.done) {
+      gate.checkOpen();
+      if (!cluster.isShared()) { // The bitmaps of nodes that share an array lag by design.
+        durability.prepare(newestEvents + 1);
+      }
+      cluster.transact(commit);
+      IoTask.rethrow(commit.failure);
+    }
+    return members.current();
+  }
+
+  /** A series of attempts to make a change, each with a higher event count. */
+  private final class Commit implements ClusterPort.SetChange {
+    private final MemberChanges.Step step;
+    private final BooleanSupplier isDone;
+    private boolean done;
+    private Throwable failure;
+
+    Commit(MemberChanges.Step step, BooleanSupplier isDone) {
+      this.step = step;
+      this.isDone = isDone;
+    }
+
+    @Override
+    public boolean isDone() {
+      done = done || isDone.getAsBoolean();
+      return done;
+    }
+
+    @Override
+    public long events() {
+      return newestEvents + 1;
+    }
+
+    @Override
+    public Set<Integer> failing() {
+      return Sets.union(members.condemnedNumbers(), step.failing());
+    }
+
+    @Override
+    public Set<Integer> suspects() {
+      return members.suspects();
+    }
+
+    @Override
+    public void confirm(Set<Integer> numbers) {
+      members.confirm(numbers);
+    }
+
+    @Override
+    public List<ClusterPort.Incoming> incoming() {
+      MemberSet before = members.current();
+      MemberSet next;
+      try {
+        next = next();
+        checkSpares(before, next);
+      } catch (IOException notPossible) {
+        failure = notPossible;
+        done = true;
+        return List.of();
+      }
+      return next.incoming(before).stream()
+          .map(member -> new ClusterPort.Incoming(member.devNumber(), member.uuid(), member.disk()))
+          .toList();
+    }
+
+    /**
+     * Verifies that each activated spare is still the same disk. A spare has no ownership record,
+     * so another array may have taken its disk.
+     */
+    private void checkSpares(MemberSet before, MemberSet next) throws IOException {
+      for (Leg leg : cluster.isShared() ? next.newlyReceiving(before) : List.<Leg>of()) {
+        Member member = leg.member();
+        boolean wasSpare =
+            before.find(member).filter(one -> one.state() instanceof MemberState.Spare).isPresent();
+        if (wasSpare
+            && !CandidateDisk.read(member.device())
+                .superblock()
+                .deviceUuid()
+                .equals(member.uuid())) {
+          throw ArrayException.failed(member + " is now another disk");
+        }
+      }
+    }
+
+    /** Computes the next set without holding the locks, because a step may read its disk. */
+    private MemberSet next() throws IOException {
+      Losses lost = members.unrecordedLosses();
+      return members.vacant().filledIn(step.apply(lost.appliedTo(members.current())));
+    }
+
+    @Override
+    public Set<Integer> leaving() {
+      try {
+        MemberSet next = next();
+        return members.current().legs().stream()
+            .map(Leg::member)
+            .filter(member -> !next.has(member.uuid()))
+            .map(Member::devNumber)
+            .collect(toImmutableSet());
+      } catch (IOException notPossible) { // incoming() has already reported the failure.
+        return Set.of();
+      }
+    }
+
+    @Override
+    public Optional<BitmapGeometry> resized() {
+      try {
+        long sectors = next().sizeSectors();
+        return sectors == members.current().sizeSectors()
+            ? Optional.empty()
+            : Optional.of(durability.bitmap(sectors));
+      } catch (IOException notPossible) { // incoming() has already reported the failure.
+        return Optional.empty();
+      }
+    }
+
+    @Override
+    public void refused(int slot, String reason) {
+      failure = new RefusedByPeerException(slot, reason);
+      done = true;
+    }
+
+    @Override
+    public void tooSmall(int slot, int number) {
+      Optional<String> disk = members.current().withNumber(number).map(leg -> leg.member().disk());
+      refused(slot, disk.orElse("member " + number) + " is too small on that node");
+    }
+
+    @Override
+    public void unseen(int slot) {
+      failure = new RefusedByPeerException(slot);
+      done = true;
+    }
+
+    @Override
+    public void hold() {
+      gate.hold();
+    }
+
+    @Override
+    public void alsoFailing(Set<Integer> numbers) {
+      members.condemnNumbers(numbers);
+    }
+
+    @Override
+    public void missed() {
+      members.missed();
+    }
+
+    @Override
+    public ClusterPort.Committed commit() throws IOException {
+      if (!cluster.isShared()) {
+        done = attempt(step);
+        return committed();
+      }
+      try {
+        makeDurable(step);
+      } catch (IOException | RuntimeException | Error e) {
+        failure = e;
+        if (halfDone) {
+          makeDurable(set -> set);
+        }
+      }
+      done = true;
+      return committed();
+    }
+
+    @Override
+    public Optional<ClusterPort.Committed> conclude() throws IOException {
+      return MemberSetCommitter.this.conclude();
+    }
+
+    @Override
+    public void resume() {
+      members.resume();
+    }
+  }
+
+  /**
+   * Returns an event count that no superblock has had. Later writes with other event counts get
+   * higher ones.
+   */
+  public long nextEvents() {
+    long next = newestEvents + 1;
+    newestEvents = next;
+    return next;
+  }
+
+  /**
+   * An operation that accesses members while I/O is suspended, so that all nodes are waiting for
+   * it.
+   */
+  public interface Urgent<T> {
+    T run() throws IOException;
+  }
+
+  /** Runs an urgent operation. Members that do not respond in time are abandoned. */
+  <T> T urgently(Urgent<T> work) throws IOException {
+    urgent.incrementAndGet();
+    try {
+      return work.run();
+    } finally {
+      urgent.decrementAndGet();
+    }
+  }
+
+  boolean isUrgent() {
+    return urgent.get() > 0;
+  }
+
+  /**
+   * Runs an operation like {@link #urgently}, but also abandons the last member that has all data,
+   * because the other nodes can continue without this node.
+   */
+  public <T> T reading(Urgent<T> work) throws IOException {
+    readings.incrementAndGet();
+    try {
+      return urgently(work);
+    } finally {
+      readings.decrementAndGet();
+    }
+  }
+
+  boolean isReading() {
+    return readings.get() > 0;
+  }
+
+  /**
+   * Makes the superblocks record which members are out. All nodes have adopted the set, and I/O is
+   * still suspended everywhere.
+   *
+   * @return empty on success; otherwise a member failed in the process and was removed by another
+   *     change, which all nodes must adopt before this method is called again
+   */
+  public Optional<ClusterPort.Committed> conclude() throws IOException {
+    List<LegIo.Failure> failures = urgently(() -> durability.conclude(members.current()));
+    if (failures.isEmpty()) {
+      return Optional.empty();
+    }
+    condemnAll(failures);
+    makeDurable(set -> set);
+    return Optional.of(committed());
+  }
+
+  /**
+   * Retries a change until the superblocks agree. I/O remains suspended on all nodes until then
+   * (invariant I5).
+   */
+  private void makeDurable(MemberChanges.Step wanted) throws IOException {
+    boolean agree = false;
+    while (!agree) {
+      agree = attempt(wanted);
+    }
+  }
+
+  /**
+   * Makes one attempt, and returns whether the change is durable and active. If not, a member has
+   * failed and is now condemned.
+   */
+  private boolean attempt(MemberChanges.Step step) throws IOException {
+    MemberSet before = members.current();
+    MemberChanges.Proposal proposal = members.propose(step, newestEvents + 1);
+    MemberSet next = proposal.set();
+    List<LegIo.Failure> failures;
+    try {
+      proposal.losses().acknowledge();
+      halfDone = true;
+      failures = durability.introduce(before, next, proposal.losses().incomplete());
+      if (failures
+          .isEmpty()) { // Otherwise this event count stays unused, so that no member lags by two.
+        newestEvents = next.events();
+        failures = durability.writeSuperblocks(before, next);
+      }
+      if (failures.isEmpty()) {
+        failures = members.use(next);
+      }
+    } finally {
+      members.dropProposal();
+    }
+    if (!failures.isEmpty()) {
+      condemnAll(failures);
+      return false;
+    }
+    halfDone = false;
+    durability.switched(before, next, proposal.losses().incomplete());
+    members.recorded(proposal.losses());
+    return true;
+  }
+
+  private ClusterPort.Committed committed() {
+    return new ClusterPort.Committed(
+        members.current().inSyncMembers(),
+        members.current().inSync().getFirst().member().devNumber());
+  }
+
+  /**
+   * Adopts a change that another node has made and that the members' superblocks show. I/O must be
+   * suspended.
+   *
+   * @return the members that have received no requests since they were condemned, but remain in the
+   *     set nevertheless
+   */
+  public List<Leg> adopt(MemberSet next) {
+    MemberSet before = members.current();
+    newestEvents = next.events();
+    List<Leg> spared = members.follow(next);
+    durability.switched(before, next, Set.of());
+    return spared.stream().filter(leg -> !members.isCondemned(leg.member())).toList();
+  }
+
+  /**
+   * Makes the current set durable again, with a higher event count. I/O must be suspended on all
+   * nodes.
+   */
+  public ClusterPort.Committed rewrite() throws IOException {
+    Commit commit = new Commit(set -> set, () -> false);
+    ClusterPort.Committed committed = commit.commit();
+    IoTask.rethrow(commit.failure);
+    return committed;
+  }
+
+  private void condemnAll(List<LegIo.Failure> failures) throws IOException {
+    for (LegIo.Failure failure : failures) {
+      boolean isMember = members.current().find(failure.leg().member()).isPresent();
+      if (!isMember || !(members.condemnAgain(failure) || durability.canRetry(failure))) {
+        throw new DeviceException(
+            DeviceException.kindOf(failure.cause()),
+            "superblocks cannot be written: " + failure.cause().getMessage(),
+            failure.cause());
+      }
+    }
+  }
+}

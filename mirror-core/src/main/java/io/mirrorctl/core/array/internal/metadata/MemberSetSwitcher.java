@@ -1,0 +1,237 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.io.MemberWrite;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.member.BadBlocks;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.ArrayAccess;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.MemberSetCommitter;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.DiskFailure;
+import io.mirrorctl.core.readd.FailureCause;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.Executor;
+import java.util.function.Consumer;
+
+/**
+ * Applies a change of the member set to the rest of the array: it writes the bitmap slots and
+ * superblocks, and publishes the resulting events.
+ */
+public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
+  private final ArrayAccess access;
+  private final BitmapKind kind;
+  private final MemberChanges members;
+  private final SyncGate syncGate;
+  private final MemberWrites writes;
+  private final WriteIntentBitmap bitmap;
+  private final SlotStorage storage;
+  private final Consumer<ArrayEvent> events;
+  private final ClusterPort cluster;
+  private final Superblocks superblocks;
+  private final Executor io;
+  private final Consumer<MemberSet> onSwitch;
+
+  public MemberSetSwitcher(
+      ArrayAccess access,
+      BitmapKind kind,
+      MemberChanges members,
+      SyncGate syncGate,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      Consumer<ArrayEvent> events,
+      ClusterPort cluster,
+      Env env,
+      Consumer<MemberSet> onSwitch) {
+    this.onSwitch = onSwitch;
+    this.access = access;
+    this.kind = kind;
+    this.members = members;
+    this.syncGate = syncGate;
+    this.writes = writes;
+    this.bitmap = bitmap;
+    this.storage = storage;
+    this.events = events;
+    this.cluster = cluster;
+    this.superblocks = superblocks;
+    this.io = env.io();
+  }
+
+  @Override
+  public BitmapGeometry bitmap(long sectors) {
+    return new BitmapGeometry(sectors, bitmap.geometry().chunkBytes());
+  }
+
+  @Override
+  public void prepare(long events) throws IOException {
+    bitmap.updateHeader(header -> header.toBuilder().events(events).build());
+  }
+
+  @Override
+  public List<LegIo.Failure> introduce(MemberSet before, MemberSet next, Set<Member> incomplete) {
+    if (access.isReadOnly()) {
+      return List.of();
+    }
+    if (cluster.isShared()) { // The other nodes need the causes if this one dies during the change.
+      members.failures().reportFailures(before, next);
+      members.failures().flush();
+    }
+    if (kind == BitmapKind.CLUSTERED) {
+      int slots = bitmap.header().slots();
+      next.receiving().forEach(leg -> leg.member().dropUnusedLog(slots));
+    }
+    List<LegIo.Failure> failures = writeSlots(before, next, incomplete);
+    if (failures.isEmpty()) {
+      failures = changeBitmap(next);
+    }
+    if (failures.isEmpty()) {
+      failures =
+          superblocks.resizeListener(before, next).map(one -> one.resizing(next)).orElse(List.of());
+    }
+    return failures.isEmpty() ? superblocks.catchUp(next) : failures;
+  }
+
+  @Override
+  public List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next) {
+    return access.isReadOnly() ? List.of() : superblocks.write(before, next, cluster.isShared());
+  }
+
+  @Override
+  public List<LegIo.Failure> conclude(MemberSet set) {
+    return superblocks.conclude(set);
+  }
+
+  @Override
+  public boolean canRetry(LegIo.Failure last) {
+    if (!last.isCacheLoss()) {
+      writes.doubt(last, MemberWrite.Durable.NOTHING);
+      return false;
+    }
+    return !writes.lose(last);
+  }
+
+  /**
+   * Writes a pending change of the bitmap kind, which happens at the array's last change before it
+   * stops.
+   */
+  private List<LegIo.Failure> changeBitmap(MemberSet next) {
+    Optional<BitmapChange> change = superblocks.bitmapChange();
+    if (change.isEmpty() || change.get().kind() == kind) {
+      return List.of();
+    }
+    boolean clean = superblocks.resyncOffset() == Superblock.MAX_SECTOR;
+    return LegIo.run(next.notFaulty(), leg -> change.get().write(leg.member(), next, clean), io);
+  }
+
+  private List<LegIo.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {
+    if (kind == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
+      Set<Integer> others = cluster.otherSlots(); // The nodes of these slots write their own.
+      List<LegIo.Failure> failures =
+          LegIo.run(
+              next.receiving(),
+              leg ->
+                  storage.resizeVacantSlots(
+                      leg.member(), bitmap.header(), bitmap(next.sizeSectors()), others),
+              io);
+      if (!failures.isEmpty()) {
+        return failures;
+      }
+    }
+    if (!cluster.isShared()) {
+      return List.of(); // The slot is written when the rebuild begins.
+    }
+    Set<Integer> inUse = cluster.otherSlots();
+    List<Leg> first = next.newlyReceiving(before);
+    return next.receiving().stream()
+        .filter(leg -> first.contains(leg) || incomplete.contains(leg.member()))
+        .flatMap(leg ->
+            LegIo.attempt(leg, one -> introduce(one.member(), inUse, first.contains(leg))).stream())
+        .toList();
+  }
+
+  private void introduce(Member member, Set<Integer> inUse, boolean first) throws IOException {
+    if (first) {
+      storage.introduce(member, bitmap, Optional.of(inUse));
+    } else {
+      // The member may have bits that were cleared while it received no writes, and may lack
+      // others.
+      storage.vacate(member, bitmap.header(), inUse);
+      member.exclusively(() -> storage.introduce(member, bitmap, Optional.empty()));
+    }
+  }
+
+  @Override
+  public void switched(MemberSet before, MemberSet after, Set<Member> incomplete) {
+    members.failures().reportFailures(before, after);
+    for (Leg leg : after.legs()) {
+      MemberState was = before.find(leg.member()).map(Leg::state).orElse(null);
+      if (was == null) {
+        events.accept(new ArrayEvent.MemberAdded(leg.member().disk()));
+      }
+      boolean sameKind = was != null && leg.state().getClass() == was.getClass();
+      if (!sameKind || incomplete.contains(leg.member())) {
+        changed(leg);
+      }
+      BadBlocks bad = leg.member().badBlocks();
+      boolean hasLacks = !sameKind && leg.isInSync() && !bad.isEmpty();
+      if (leg.member().logsMissingData() ? hasLacks : bad.commit()) {
+        events.accept(new ArrayEvent.BadBlocksLogged(leg.member().disk(), bad.log().sectors()));
+      }
+    }
+    for (Leg leg : before.legs()) {
+      if (!after.has(leg.member().uuid())) {
+        if (cluster.isShared()) { // A node of an earlier release does not record its removals.
+          members
+              .failures()
+              .report(
+                  leg.member().id(),
+                  new DiskFailure(FailureCause.REMOVED, before.events(), after.events()));
+        }
+        events.accept(new ArrayEvent.MemberRemoved(leg.member().disk()));
+      }
+    }
+    superblocks.resizeListener(before, after).ifPresent(Superblocks.ResizeListener::resized);
+    onSwitch.accept(after);
+    events.accept(new ArrayEvent.SuperblocksWritten(after.events()));
+    syncGate.wake();
+  }
+
+  private void changed(Leg leg) {
+    String disk = leg.member().disk();
+    if (!leg.isRecovering()) {
+      leg.member().resumeOffset(0);
+    }
+    switch (leg.state()) {
+      case MemberState.Spare _ -> {}
+      case MemberState.Recovering recovering -> {
+        if ((recovering.byBitmap() || leg.member().resumeOffset() > 0)
+            && !cluster
+                .isShared()) { // In a clustered array, the copying node does this for all slots.
+          bitmap.markDirtyNeeded();
+        }
+        events.accept(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));
+      }
+      case MemberState.InSync _ -> events.accept(new ArrayEvent.MemberInSync(disk));
+      case MemberState.Faulty faulty -> {
+        leg.member().device().leaveBehind();
+        events.accept(new ArrayEvent.MemberFailed(disk, faulty.cause()));
+      }
+    }
+  }
+}

@@ -1,0 +1,246 @@
+package io.mirrorctl.core.array.internal.metadata;
+
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.bitmap.BitmapPage;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.BitmapHeaderCodec;
+import io.mirrorctl.core.format.BitmapHeaderReadResult;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.MemberMetadata;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.format.Trace;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.Optional;
+import java.util.UUID;
+
+/**
+ * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an
+ * array expects. It only reads, and holds no lock while doing so.
+ *
+ * <p>A member in use must have the latest event count and the latest {@link Trace} of each slot,
+ * because an older state that was restored from a snapshot lacks writes. For a disk that is out of
+ * use only the UUIDs matter, because it is rebuilt when it returns.
+ */
+public final class MemberVerifier {
+  private final MemberChanges members;
+  private final WriteIntentBitmap bitmap;
+  private final int slot;
+  private final boolean isShared;
+  private final boolean isAlone;
+
+  /**
+   * Creates the check.
+   *
+   * @param bitmap the bitmap of this node's slot
+   * @param isShared whether other nodes may write too
+   * @param isAlone whether no other node may write
+   */
+  public MemberVerifier(
+      MemberChanges members,
+      WriteIntentBitmap bitmap,
+      int slot,
+      boolean isShared,
+      boolean isAlone) {
+    this.members = members;
+    this.bitmap = bitmap;
+    this.slot = slot;
+    this.isShared = isShared;
+    this.isAlone = isAlone;
+  }
+
+  /**
+   * The way in which a disk differs from the expected member.
+   *
+   * @param contents a human-readable description
+   * @param isTaken whether the disk is the member, but another process has the array in use
+   * @param isByOthers whether only writes of other nodes are missing, in which case the disk may be
+   *     the member while one of those nodes is abandoning it
+   */
+  record Mismatch(String contents, boolean isTaken, boolean isByOthers) {
+    private static Mismatch olderState(boolean isByOthers) {
+      return new Mismatch(
+          "an older state of itself, as if restored from a snapshot", false, isByOthers);
+    }
+  }
+
+  /**
+   * Returns how a disk differs from the expected member, or an empty result if it is the member.
+   *
+   * @param closely whether the traces of other nodes are checked too, if the array is clustered
+   * @throws IOException if that cannot be determined
+   */
+  Optional<Mismatch> findMismatch(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
+    Optional<Mismatch> first = find(disk, uuid, closely);
+    // Check again, because the disk may just have been written.
+    return first.isEmpty() ? first : find(disk, uuid, closely);
+  }
+
+  private Optional<Mismatch> find(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
+    MemberSet set = members.current();
+    UUID array = set.legs().getFirst().member().superblock().setUuid();
+    Optional<Leg> used =
+        set.legs().stream()
+            .filter(leg -> leg.receives() && leg.member().uuid().equals(uuid))
+            .findFirst();
+    // Read this first, because it may change.
+    Optional<Superblock> known = used.map(leg -> leg.member().superblock());
+    SuperblockReadResult read;
+    try {
+      read = MemberMetadata.readSuperblock(disk);
+      if (read instanceof SuperblockReadResult.Corrupt) {
+        // Another node may just have been writing the superblock.
+        read = MemberMetadata.readSuperblock(disk);
+      }
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.MEDIUM && hasBitmapOf(array, disk, uuid, set)) {
+        return Optional.empty(); // A bad sector does not make it a different disk.
+      }
+      throw e;
+    }
+    Optional<Superblock> own =
+        read.examinable().filter(s -> s.setUuid().equals(array) && s.deviceUuid().equals(uuid));
+    if (own.isEmpty()) {
+      return Optional.of(new Mismatch(DiskProof.describe(read, set), false, false));
+    }
+    if (used.isEmpty()) {
+      return Optional.empty();
+    }
+    if (isAlone && used.get().member().isBehind(own.get())) {
+      return Optional.of(
+          new Mismatch(
+              "changes by another node or program that has used the array in the meantime",
+              true,
+              false));
+    }
+    if (own.get().events() < known.get().events() || isRebuiltLess(own.get(), known.get())) {
+      return Optional.of(Mismatch.olderState(false));
+    }
+    return used.get().isInSync()
+        ? lackingSlot(disk, own.get(), used.get().member(), closely)
+            .map(lacking -> Mismatch.olderState(lacking != slot))
+        : Optional.empty();
+  }
+
+  private static boolean isRebuiltLess(Superblock found, Superblock known) {
+    return found.events()
+            == known.events() // Otherwise the rebuild may have restarted from the beginning.
+        && found.has(Feature.RECOVERY_OFFSET)
+        && known.has(Feature.RECOVERY_OFFSET)
+        && found.recoveryOffset() < known.recoveryOffset();
+  }
+
+  /** Returns whether the disk has the array's bitmap next to its superblock. */
+  private static boolean hasBitmapOf(UUID array, BlockDevice disk, UUID uuid, MemberSet set)
+      throws IOException {
+    Optional<Superblock> own =
+        set.legs().stream()
+            .map(leg -> leg.member().superblock())
+            .filter(superblock -> superblock.deviceUuid().equals(uuid))
+            .filter(superblock -> superblock.has(Feature.BITMAP_OFFSET))
+            .findFirst();
+    if (own.isEmpty() || disk.blockSizes().minimum() > BitmapPage.BYTES) {
+      return false;
+    }
+    long sector = own.get().superOffset() + own.get().bitmapOffset();
+    ByteBuffer page = readPage(disk::read, sector * SectorRange.SECTOR_BYTES);
+    return BitmapHeaderCodec.decode(page) instanceof BitmapHeaderReadResult.Valid valid
+        && valid.header().uuid().equals(array);
+  }
+
+  /** Returns the slot of a node whose trace is on all members but not on this disk. */
+  private Optional<Integer> lackingSlot(
+      BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
+    BitmapGeometry geometry = bitmap.geometry();
+    if (!found.has(Feature.BITMAP_OFFSET)
+        || !Trace.hasRoom(geometry.chunks())
+        || disk.blockSizes().minimum() > BitmapPage.BYTES) {
+      return Optional.empty();
+    }
+    Trace left = bitmap.trace();
+    // Read these first, because a node writes its next trace only after the previous one has
+    // reached all members.
+    long[] least =
+        closely && isShared ? onAll(member, geometry) : new long[bitmap.header().slots()];
+    least[slot] = Math.max(least[slot], left.number());
+    Optional<Integer> lacking = Optional.empty();
+    for (int other = 0; other < least.length && lacking.isEmpty(); other++) {
+      if (least[other] > 0 && isOlder(disk, found, geometry, other, least[other], left)) {
+        lacking = Optional.of(other);
+      }
+    }
+    return lacking.filter(_ ->
+        !members.isCondemned(member) // Otherwise the member is already known to have missed pages.
+            && bitmap.geometry().equals(geometry));
+  }
+
+  private boolean isOlder(
+      BlockDevice disk, Superblock found, BitmapGeometry geometry, int of, long least, Trace left)
+      throws IOException {
+    Trace its;
+    try {
+      its = readTrace(disk::read, found, geometry, of);
+    } catch (DeviceException e) {
+      if (e.failure() == IoFailure.MEDIUM) {
+        return false; // A bad sector does not make it a different disk.
+      }
+      throw e;
+    }
+    return (its.isKnown() || (of == slot && left.isKnown())) && its.number() < least;
+  }
+
+  /**
+   * Returns, for each slot, the trace that all members have, or 0 for none. It is read from a
+   * member that responds immediately.
+   */
+  private long[] onAll(Member judged, BitmapGeometry geometry) {
+    long[] least = new long[bitmap.header().slots()];
+    for (Leg leg : members.readable()) {
+      Member member = leg.member();
+      if (member != judged
+          && member.device().isResponsive()
+          && member.device().blockSizes().minimum() <= BitmapPage.BYTES) {
+        try {
+          for (int of = 0; of < least.length; of++) {
+            least[of] = readTrace(inTime(member), member.superblock(), geometry, of).before();
+          }
+          return least;
+        } catch (IOException e) {
+          Arrays.fill(least, 0); // The next member may respond.
+        }
+      }
+    }
+    return least;
+  }
+
+  private interface Read {
+    void run(long offset, ByteBuffer into) throws IOException;
+  }
+
+  private static Read inTime(Member member) {
+    return (offset, into) -> member.device().read(offset, into, true);
+  }
+
+  private static Trace readTrace(Read read, Superblock of, BitmapGeometry geometry, int slot)
+      throws IOException {
+    long last =
+        SlotStorage.area(of, geometry, slot + 1).pageOffsetBytes(slot, geometry.pages() - 1);
+    return Trace.ofPage(readPage(read, last));
+  }
+
+  private static ByteBuffer readPage(Read read, long offset) throws IOException {
+    ByteBuffer page = ByteBuffer.allocate(BitmapPage.BYTES);
+    read.run(offset, page);
+    return page.clear();
+  }
+}

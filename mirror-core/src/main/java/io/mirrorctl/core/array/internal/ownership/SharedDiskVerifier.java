@@ -1,0 +1,154 @@
+package io.mirrorctl.core.array.internal.ownership;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.metadata.MetadataAreas;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.ClaimArea;
+import io.mirrorctl.core.format.ClaimReadResult;
+import java.io.IOException;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.UUID;
+
+/**
+ * Verifies that a node's disks are the same disks that the other nodes of its cluster use. Copies
+ * of the disks have identical superblocks, and each node would continue with its own data. A copy
+ * is detected because the claims that the other nodes continually renew do not change on it.
+ */
+public final class SharedDiskVerifier {
+  /** How long a node that is able to write may leave its claim unchanged. */
+  private static final long TIMEOUT_MILLIS = 3L * OwnershipClaims.INTERVAL_MILLIS;
+
+  /**
+   * The number of polls in that time. Fewer occur if this node's I/O was held meanwhile, in which
+   * case the other nodes' I/O was held too.
+   */
+  private static final long MIN_POLLS = TIMEOUT_MILLIS / ClaimWatch.POLL_INTERVAL.toMillis();
+
+  private final UUID uuid;
+  private final MemberChanges members;
+  private final MetadataAreas areas;
+  private final Env env;
+  private final ClusterPort cluster;
+  private final ClusterPort.Claimant claimant;
+  private final Map<MemberSlot, Seen> seen = new HashMap<>();
+
+  private record MemberSlot(Member member, int slot) {}
+
+  /**
+   * A claim that has not changed.
+   *
+   * @param since the time at which it was first seen
+   */
+  private record Seen(ClaimReadResult read, long since, int looks) {
+    Seen again() {
+      return new Seen(read, since, looks + 1);
+    }
+  }
+
+  /**
+   * The conclusion from another node's claim. With several nodes, the constant that is declared
+   * first takes precedence.
+   */
+  private enum Verdict {
+    /** The claim was renewed. */
+    SAME_DISK,
+    NOT_YET_KNOWN,
+    /** The claim was not renewed, although its node was able to write. */
+    OTHER_DISK,
+    /** The claim's node is gone. */
+    NOTHING
+  }
+
+  public SharedDiskVerifier(
+      UUID uuid, MemberChanges members, MetadataAreas areas, ClusterPort cluster, Env env) {
+    this.uuid = uuid;
+    this.members = members;
+    this.areas = areas;
+    this.env = env;
+    this.cluster = cluster;
+    this.claimant = cluster.claimant().orElseThrow();
+  }
+
+  /**
+   * Checks the disks. Must be called before anything is written, while no other node joins or
+   * leaves.
+   *
+   * @throws ArrayException if one of the disks is not the disk that the other nodes use
+   */
+  public void check() throws IOException {
+    List<Member> pending = members.current().receiving().stream().map(Leg::member).toList();
+    while (!pending.isEmpty()) {
+      Map<Member, Verdict> sights = new HashMap<>();
+      for (Member member : pending) {
+        sights.put(member, poll(member));
+        if (sights.get(member) == Verdict.OTHER_DISK) {
+          throw ArrayException.refused(
+              ("%s is not the disk that other nodes have in use as this member, but"
+                      + " perhaps a copy of it: their writes do not appear on it; give this node"
+                      + " the same disk that they use")
+                  .formatted(member));
+        }
+      }
+      pending = pending.stream().filter(m -> sights.get(m) == Verdict.NOT_YET_KNOWN).toList();
+      if (!pending.isEmpty()) {
+        ClaimWatch.sleepUntilNextPoll(env, "other nodes use the same disks");
+      }
+    }
+  }
+
+  /**
+   * Polls one member. A renewal by one node is sufficient, because another node may have lost its
+   * path to the disk.
+   */
+  private Verdict poll(Member member) throws IOException {
+    Optional<ClaimArea> area = areas.claimArea(member);
+    List<ClaimReadResult> reads;
+    try {
+      reads = area.isPresent() ? area.get().read(member.device()) : List.of();
+    } catch (IOException e) {
+      return Verdict.NOTHING; // Nothing can be concluded.
+    }
+    Verdict all = Verdict.NOTHING;
+    for (int slot : cluster.otherSlots()) {
+      OptionalLong incarnation = cluster.incarnation(slot);
+      if (slot < reads.size() && incarnation.isPresent()) {
+        Verdict one = poll(new MemberSlot(member, slot), incarnation.getAsLong(), reads.get(slot));
+        all = one.compareTo(all) < 0 ? one : all;
+      }
+    }
+    return all;
+  }
+
+  private Verdict poll(MemberSlot place, long incarnation, ClaimReadResult read)
+      throws IOException {
+    long now = env.millis();
+    Seen before = seen.get(place);
+    if (before != null && !before.read().equals(read) && isOf(incarnation, read)) {
+      return Verdict.SAME_DISK;
+    }
+    Optional<ClusterPort.Renewal> renewal = claimant.renewal(incarnation);
+    if (renewal.isEmpty()) {
+      return Verdict.NOTHING;
+    }
+    Seen next = before == null || !renewal.get().holds() ? new Seen(read, now, 0) : before.again();
+    seen.put(place, next);
+    boolean couldWrite = now - renewal.get().agoMillis() - next.since() > TIMEOUT_MILLIS;
+    return couldWrite && next.looks() > MIN_POLLS ? Verdict.OTHER_DISK : Verdict.NOT_YET_KNOWN;
+  }
+
+  private boolean isOf(long incarnation, ClaimReadResult read) {
+    return read instanceof ClaimReadResult.Unsupported
+        || ClaimWatch.block(read)
+            .filter(block -> block.array().equals(uuid))
+            .filter(block -> block.owner().incarnation() == incarnation)
+            .isPresent();
+  }
+}

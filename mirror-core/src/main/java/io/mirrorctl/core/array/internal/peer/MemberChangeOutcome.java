@@ -1,0 +1,353 @@
+package io.mirrorctl.core.array.internal.peer;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.internal.assembly.AssemblyPlan;
+import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.readd.FailureCause;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalLong;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The state that the members' superblocks record after another node has changed them. It yields the
+ * member set that all nodes use from then on. Reading it changes nothing.
+ *
+ * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
+ */
+final class MemberChangeOutcome {
+  /**
+   * An event count increment that exceeds the number of attempts that successively dying nodes can
+   * make at a change before another node takes over.
+   */
+  private static final int ATTEMPTS = 1000;
+
+  /** The metadata that was read from a member. */
+  private record Found(Superblock superblock, BadBlockLog badBlocks) {}
+
+  private final MemberSet before;
+  private final ProposedChange proposed;
+  private final Map<Member, Found> found;
+  private final Superblock freshest;
+
+  /** The members that may have lost this node's writes, in their state before the change. */
+  private final List<LegIo.Failure> restarted;
+
+  private MemberChangeOutcome(
+      MemberSet before,
+      ProposedChange proposed,
+      Map<Member, Found> found,
+      Superblock freshest,
+      List<LegIo.Failure> restarted) {
+    this.before = before;
+    this.proposed = proposed;
+    this.found = found;
+    this.freshest = freshest;
+    this.restarted = restarted;
+  }
+
+  /**
+   * Reads the superblocks of all available members, including faulty members and incoming disks. If
+   * a member only needs its loss of unflushed writes to be acknowledged, this method acknowledges
+   * it; the caller must handle the {@link #losses}.
+   *
+   * @param decided the event count of a change that a live node is making; a member that
+   *     superblocks with this count mark as leaving is not read, because its disk may hang
+   */
+  static MemberChangeOutcome read(MemberSet set, ProposedChange proposed, OptionalLong decided)
+      throws ArrayException {
+    Map<Member, Found> found = new LinkedHashMap<>();
+    List<String> unread = new ArrayList<>();
+    List<LegIo.Failure> restarted = new ArrayList<>();
+    List<Leg> givenUp =
+        set.legs().stream().filter(leg -> leg.member().device().isAbandoned()).toList();
+    for (Leg leg : set.legs()) {
+      if (!givenUp.contains(leg)) {
+        read(leg, found, unread).ifPresent(restarted::add);
+      }
+    }
+    Optional<Superblock> told =
+        freshest(found)
+            .map(one -> one.events() >= decided.orElse(Long.MAX_VALUE) ? one.settled() : one);
+    for (Leg leg : givenUp) {
+      if (told.map(others -> isActive(others, leg)).orElse(true)) {
+        readAgain(leg, found, unread).ifPresent(restarted::add);
+      }
+    }
+    Optional<Superblock> freshest = freshest(found).map(Superblock::settled);
+    if (freshest.isEmpty()) {
+      throw ArrayException.failed(
+          "no member has a superblock that can be read: " + String.join("; ", unread));
+    }
+    for (Member member : proposed.incoming()) {
+      var _ = read(new Leg(member, -1, new MemberState.Spare()), found, unread);
+    }
+    return new MemberChangeOutcome(set, proposed, found, freshest.get(), restarted);
+  }
+
+  private static Optional<Superblock> freshest(Map<Member, Found> found) {
+    return Superblock.freshest(found.values().stream().map(Found::superblock));
+  }
+
+  private static boolean isActive(Superblock told, Leg leg) {
+    return told.roleOf(leg.member().devNumber()) < told.raidDisks();
+  }
+
+  /** Reads a member that this node has abandoned but that the other nodes still rely on. */
+  private static Optional<LegIo.Failure> readAgain(
+      Leg leg, Map<Member, Found> found, List<String> unread) {
+    Optional<LegIo.Failure> out = LegIo.attempt(leg, one -> one.member().device().reinstate());
+    if (out.isPresent()) {
+      unread.add(out.get().cause().getMessage());
+      return Optional.empty();
+    }
+    return read(leg, found, unread);
+  }
+
+  /**
+   * Reads a member's metadata. Returns the loss of unflushed writes, if its device had one to
+   * report.
+   */
+  private static Optional<LegIo.Failure> read(
+      Leg leg, Map<Member, Found> found, List<String> unread) {
+    Optional<LegIo.Failure> failure = LegIo.attempt(leg, one -> read(one.member(), found));
+    Optional<LegIo.Failure> loss = failure.filter(LegIo.Failure::isCacheLoss);
+    if (loss.isPresent()) {
+      leg.member().device().acknowledgeLoss();
+      failure = LegIo.attempt(leg, one -> read(one.member(), found));
+    }
+    failure.ifPresent(unreadable -> unread.add(unreadable.cause().getMessage()));
+    return loss;
+  }
+
+  private static void read(Member member, Map<Member, Found> found) throws IOException {
+    CandidateDisk candidate = CandidateDisk.read(member.device());
+    if (candidate.superblock().deviceUuid().equals(member.uuid())) {
+      found.put(member, new Found(candidate.superblock(), candidate.badBlocks()));
+    }
+  }
+
+  /**
+   * Returns the active members that may have lost this node's writes and that this change does not
+   * rebuild.
+   */
+  List<LegIo.Failure> losses(MemberSet next) {
+    List<LegIo.Failure> losses = new ArrayList<>();
+    for (LegIo.Failure loss : restarted) {
+      Leg was = loss.leg();
+      next.find(was.member())
+          .filter(leg -> was.receives() && leg.receives())
+          .filter(leg -> !(was.isInSync() && leg.isRecovering()))
+          .ifPresent(leg -> losses.add(new LegIo.Failure(leg, loss.cause())));
+    }
+    return losses;
+  }
+
+  /** Returns the member's superblock, or null if it could not be read. */
+  private @Nullable Superblock own(Member member) {
+    Found read = found.get(member);
+    return read == null ? null : read.superblock();
+  }
+
+  /** Returns the event count of the freshest superblock. */
+  long events() {
+    return freshest.events();
+  }
+
+  /** Returns whether the freshest superblock says that checksums are maintained. */
+  boolean keepsChecksums() {
+    return freshest.keepsChecksums();
+  }
+
+  /** Returns resync_offset of the freshest superblock, in sectors. */
+  long resyncOffset() {
+    return freshest.resyncOffset();
+  }
+
+  /** Returns the set that the superblocks record after a completed change. */
+  MemberSet set() throws ArrayException {
+    return set(false, events());
+  }
+
+  /**
+   * Returns the set that all nodes adopt when no node knows how far a change progressed. A member
+   * that was being re-added but whose superblock was not updated stays faulty, and an unreadable
+   * member becomes faulty. Such a member may hold metadata that the change wrote nowhere else, so
+   * the event count skips ahead of it.
+   */
+  MemberSet undecided() throws ArrayException {
+    if (events() < before.events()) {
+      throw ArrayException.failed(
+          "this node has event count %d, but the readable superblocks have only event count %d"
+              .formatted(before.events(), events()));
+    }
+    boolean allRead =
+        before.legs().stream().allMatch(leg -> leg.isFaulty() || found.containsKey(leg.member()));
+    return set(true, allRead ? events() : events() + ATTEMPTS);
+  }
+
+  private MemberSet set(boolean undecided, long events) throws ArrayException {
+    checkAllAttached();
+    List<Leg> legs = new ArrayList<>();
+    List<Leg> come = new ArrayList<>();
+    for (Member member : proposed.incoming()) {
+      arrived(member, undecided).ifPresent(come::add);
+    }
+    for (Leg leg : before.legs()) {
+      if (!isGone(leg) && !isSuperseded(leg, come)) {
+        legs.add(settled(leg, undecided));
+      }
+    }
+    legs.addAll(come);
+    ImmutableList<Leg> all = ImmutableList.copyOf(legs);
+    if (all.stream().noneMatch(Leg::isInSync)) {
+      throw ArrayException.failed("this node cannot reach any in-sync member");
+    }
+    return new MemberSet(all, freshest.raidDisks(), freshest.size(), events);
+  }
+
+  /**
+   * Returns the state of an incoming disk, or empty if its superblock does not record its arrival.
+   */
+  private Optional<Leg> arrived(Member member, boolean undecided) throws ArrayException {
+    int role = freshest.roleOf(member.devNumber());
+    Superblock own = own(member);
+    boolean told =
+        own != null && own.events() == freshest.events() && own.devNumber() == member.devNumber();
+    if (role >= freshest.raidDisks()) {
+      return told && role == Superblock.ROLE_SPARE
+          ? Optional.of(new Leg(member, -1, new MemberState.Spare()))
+          : Optional.empty();
+    }
+    if (told) {
+      return Optional.of(new Leg(member, role, AssemblyPlan.activeState(own)));
+    }
+    if (!undecided) {
+      throw ArrayException.failed(
+          member
+              + " was added by other nodes, but the superblock that they wrote cannot be read here");
+    }
+    // The role is vacant again, and the disk keeps the metadata that it has.
+    return Optional.empty();
+  }
+
+  /**
+   * Returns whether a member has been removed. A member that stays has a role, is marked faulty if
+   * it had one, or has received the new event count.
+   */
+  private boolean isGone(Leg leg) {
+    int number = leg.member().devNumber();
+    int role = freshest.roleOf(number);
+    Superblock own = own(leg.member());
+    boolean wasSpare = !leg.member().superblock().isActive();
+    return proposed.isLeaving(number)
+        && (role == Superblock.ROLE_SPARE || (role == Superblock.ROLE_FAULTY && wasSpare))
+        && (own == null ? leg.isFaulty() : own.events() < freshest.events());
+  }
+
+  /**
+   * Returns whether the member's number now belongs to another disk, or its disk is now another
+   * member.
+   */
+  private static boolean isSuperseded(Leg leg, List<Leg> come) {
+    Member old = leg.member();
+    return !leg.receives()
+        && come.stream()
+            .map(Leg::member)
+            .anyMatch(
+                other -> other.devNumber() == old.devNumber() || other.disk().equals(old.disk()));
+  }
+
+  /**
+   * Stores the superblocks and bad-block logs that were read in the member objects. Members that
+   * were added too late keep their own.
+   */
+  void applyToMembers() {
+    found.forEach((member, read) -> {
+      Superblock own = read.superblock();
+      if (before.find(member).isPresent() || own.events() == freshest.events()) {
+        member.superblock(own);
+        member.badBlocks().follow(read.badBlocks());
+      }
+    });
+  }
+
+  private void checkAllAttached() throws ArrayException {
+    for (int number = 0; number < freshest.devRoles().length(); number++) {
+      int role = freshest.roleOf(number);
+      int wanted = number;
+      if (role < freshest.raidDisks()
+          && before.withNumber(number).isEmpty()
+          && proposed.incoming().stream().noneMatch(member -> member.devNumber() == wanted)) {
+        throw ArrayException.failed(
+            "member %d (role %d) is in use on other nodes and not attached here"
+                .formatted(number, role));
+      }
+    }
+  }
+
+  private Leg settled(Leg leg, boolean undecided) throws ArrayException {
+    int role = freshest.roleOf(leg.member().devNumber());
+    if (role < freshest.raidDisks()) {
+      return new Leg(leg.member(), role, leg.state()).with(active(leg, role, undecided));
+    }
+    Superblock own = own(leg.member());
+    boolean told = own != null && own.events() == freshest.events();
+    if (leg.isFaulty() && !(told && role == Superblock.ROLE_SPARE)) {
+      return leg;
+    }
+    if (role != Superblock.ROLE_SPARE && isReplaced(leg)) {
+      return leg.with(MemberState.Faulty.REPLACED);
+    }
+    return leg.with(
+        role == Superblock.ROLE_SPARE ? new MemberState.Spare() : leg.member().failedElsewhere());
+  }
+
+  /** Returns whether the member's replacement has become in sync with this change. */
+  private boolean isReplaced(Leg leg) {
+    return before.legs().stream()
+        .filter(other ->
+            other.member() != leg.member() && other.role() == leg.role() && other.isRecovering())
+        .map(other -> own(other.member()))
+        .anyMatch(own ->
+            own != null
+                && own.isActive()
+                && AssemblyPlan.activeState(own) instanceof MemberState.InSync);
+  }
+
+  private MemberState active(Leg leg, int role, boolean undecided) throws ArrayException {
+    Superblock own = own(leg.member());
+    // A member may lag by one event if the node that made the change died before writing to it.
+    if (own != null && own.events() + 1 >= freshest.events()) {
+      return own.isActive()
+          ? AssemblyPlan.activeState(own)
+          : AssemblyPlan.activated(
+              role,
+              freshest); // The member is a spare whose superblock does not record its role yet.
+    }
+    if (!undecided) {
+      throw ArrayException.failed(
+          leg.member() + " is in use on other nodes and cannot be read here");
+    }
+    if (own == null && leg.receives()) {
+      leg.member().failed(FailureCause.UNREACHABLE);
+    }
+    return new MemberState.Faulty(
+        own == null
+            ? "could not be read after a node died in the middle of a change"
+            : "the node that was re-adding it died before the change was complete; re-add it");
+  }
+}

@@ -1,0 +1,531 @@
+package io.mirrorctl.core.array.internal.peer;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.array.ChecksumControl;
+import io.mirrorctl.core.array.ClusterPort;
+import io.mirrorctl.core.array.internal.atomic.RedoTakeover;
+import io.mirrorctl.core.array.internal.integrity.ArrayChecksums;
+import io.mirrorctl.core.array.internal.io.ArrayHalt;
+import io.mirrorctl.core.array.internal.io.MemberWrites;
+import io.mirrorctl.core.array.internal.io.RangeLock;
+import io.mirrorctl.core.array.internal.io.SuspendList;
+import io.mirrorctl.core.array.internal.lifecycle.ArrayLifecycle;
+import io.mirrorctl.core.array.internal.management.DiskPreparation;
+import io.mirrorctl.core.array.internal.management.ProposedChange;
+import io.mirrorctl.core.array.internal.member.CandidateDisk;
+import io.mirrorctl.core.array.internal.member.DiskWatchdog;
+import io.mirrorctl.core.array.internal.member.LargestSector;
+import io.mirrorctl.core.array.internal.member.Leg;
+import io.mirrorctl.core.array.internal.member.LegIo;
+import io.mirrorctl.core.array.internal.member.Member;
+import io.mirrorctl.core.array.internal.member.MemberDevice;
+import io.mirrorctl.core.array.internal.membership.IoGate;
+import io.mirrorctl.core.array.internal.membership.MemberChanges;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import io.mirrorctl.core.array.internal.membership.RemovedDisks;
+import io.mirrorctl.core.array.internal.membership.SyncGate;
+import io.mirrorctl.core.array.internal.metadata.ExpectedDisks;
+import io.mirrorctl.core.array.internal.metadata.SlotStorage;
+import io.mirrorctl.core.array.internal.metadata.Superblocks;
+import io.mirrorctl.core.bitmap.WriteIntentBitmap;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/** Executes the requests that other nodes send to a clustered array. */
+public final class SharedArrayControl implements ArrayControl {
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+
+  private final LargestSector unit;
+  private final RangeLock ranges;
+  private final SuspendList suspended;
+  private final SyncGate syncGate;
+  private final ArrayHalt halt;
+  private final MemberWrites writes;
+  private final Superblocks superblocks;
+  private final DiskWatchdog watch;
+  private final ExpectedDisks expected;
+  private final ClusterPort cluster;
+  private final Env env;
+  private final MemberChanges members;
+  private final IoGate gate;
+  private final SlotStorage storage;
+  private final WriteIntentBitmap bitmap;
+  private final ProposedChange proposed;
+  private final RemovedDisks removed;
+  private final ArrayChecksums checksums;
+  private final ArrayLifecycle use;
+  private final RedoTakeover redo;
+
+  /** Whether {@link #hold} is in effect. */
+  private final AtomicBoolean held = new AtomicBoolean();
+
+  /**
+   * The members whose failure on this node has been reported to the node that is holding this
+   * node's I/O.
+   */
+  private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
+
+  public SharedArrayControl(
+      LargestSector unit,
+      MemberChanges members,
+      IoGate gate,
+      RangeLock ranges,
+      SuspendList suspended,
+      SyncGate syncGate,
+      ArrayHalt halt,
+      MemberWrites writes,
+      WriteIntentBitmap bitmap,
+      SlotStorage storage,
+      Superblocks superblocks,
+      DiskWatchdog watch,
+      ExpectedDisks expected,
+      ProposedChange proposed,
+      ClusterPort cluster,
+      Env env,
+      RemovedDisks removed,
+      ArrayChecksums checksums,
+      RedoTakeover redo,
+      ArrayLifecycle use) {
+    this.unit = unit;
+    this.ranges = ranges;
+    this.suspended = suspended;
+    this.syncGate = syncGate;
+    this.halt = halt;
+    this.writes = writes;
+    this.superblocks = superblocks;
+    this.watch = watch;
+    this.expected = expected;
+    this.cluster = cluster;
+    this.env = env;
+    this.members = members;
+    this.gate = gate;
+    this.storage = storage;
+    this.bitmap = bitmap;
+    this.proposed = proposed;
+    this.removed = removed;
+    this.checksums = checksums;
+    this.redo = redo;
+    this.use = use;
+  }
+
+  @Override
+  public boolean reach(int number, UUID device) throws IOException {
+    Optional<Leg> leg = members.current().find(device);
+    if (leg.isEmpty()) {
+      proposed.incoming().forEach(member -> member.resumeOffset(0)); // It may be out of date.
+      return proposed.has(number, device);
+    }
+    Member member = leg.get().member();
+    if (leg.get().isFaulty() && Superblocks.isAnnouncement(member.superblock())) {
+      member.superblock(member.superblock().toBuilder().devNumber(number).build());
+    }
+    if (member.devNumber() != number) {
+      throw ArrayException.failed(
+          "%s is member %d here, not %d".formatted(member, member.devNumber(), number));
+    }
+    member.device().reinstate();
+    if (leg.get().isFaulty()) {
+      member.device().acknowledgeLoss();
+    }
+    resumeFrom(member, read(member));
+    return true;
+  }
+
+  /**
+   * Sets the sector from which the member's rebuild resumes. The node that re-adds a disk resets
+   * its checkpoint first unless the rebuild can resume there, but not every earlier release does
+   * so.
+   */
+  private void resumeFrom(Member member, Superblock own) {
+    member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
+  }
+
+  @Override
+  public void attach(int number, UUID device, BlockDevice disk) throws IOException {
+    removed.check(disk, device);
+    BlockDevice guarded = watch.guard(disk);
+    expected.add(guarded, device);
+    proposed.attach(number, device, guarded, members.current(), unit.bytes());
+    proposed.incoming().stream()
+        .filter(member -> member.uuid().equals(device))
+        .forEach(member -> resumeFrom(member, member.superblock()));
+  }
+
+  @Override
+  public Optional<String> diskWithOutstandingRequests() {
+    return removed.withRequestsInFlight(members.current()).map(Member::disk);
+  }
+
+  @Override
+  public boolean mayChange(UUID device) {
+    MemberSet set = members.current();
+    return set.find(device)
+        .map(leg -> leg.member().device().pendingWritesError().isPresent())
+        .orElseGet(() -> removed.withRequestsInFlight(set).isPresent());
+  }
+
+  @Override
+  public void prepareRemoval(int number) throws IOException {
+    Optional<Leg> leg = members.current().withNumber(number);
+    if (leg.filter(Leg::receives).isPresent()) {
+      throw ArrayException.failed(leg.get().member() + " is in use here");
+    }
+    proposed.leave(number);
+  }
+
+  @Override
+  public OptionalInt resize(BitmapGeometry next) throws IOException {
+    BitmapGeometry now = bitmap.geometry();
+    if (next.chunkBytes() != now.chunkBytes() || next.strideBytes() != now.strideBytes()) {
+      throw ArrayException.failed(
+          "the bitmap has chunks of %d bytes here".formatted(now.chunkBytes()));
+    }
+    MemberSet set = members.current();
+    for (Leg leg : set.legs()) {
+      if (!leg.isFaulty() && leg.member().measureDataSectors() < next.syncSizeSectors()) {
+        return OptionalInt.of(leg.member().devNumber());
+      }
+    }
+    if (next.syncSizeSectors() < set.sizeSectors()) {
+      proposed.cut(ranges, new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE));
+    }
+    return OptionalInt.empty();
+  }
+
+  @Override
+  public void withdraw() {
+    proposed.withdrawn();
+  }
+
+  @CanIgnoreReturnValue
+  private static Superblock read(Member member) throws IOException {
+    Superblock own = CandidateDisk.read(member.device()).superblock();
+    if (!own.deviceUuid().equals(member.uuid())) {
+      throw ArrayException.failed(member + " is another disk on this node");
+    }
+    return own;
+  }
+
+  @Override
+  public void probe(int number) throws IOException {
+    MemberSet set = members.current();
+    Leg leg =
+        set.withNumber(number)
+            .orElseThrow(
+                () -> ArrayException.failed("member %d is not attached here".formatted(number)));
+    if (!leg.receives()) {
+      throw ArrayException.failed(leg.member() + " has failed");
+    }
+    Member member = leg.member();
+    if (!member.device().isConnected()) {
+      throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
+    }
+    gate.checkOpen(); // Otherwise another node may have written to this slot since.
+    try {
+      member.exclusively(() -> {
+        read(member);
+        storage.writeFirstPage(member, bitmap);
+      });
+    } catch (DeviceException e) {
+      if (e.failure()
+          != IoFailure
+              .VOLATILE_LOSS) { // A loss of unflushed writes does not indicate a broken path.
+        throw e;
+      }
+    }
+  }
+
+  @Override
+  public boolean isBack(int number) {
+    return members.isBack(number);
+  }
+
+  @Override
+  public Optional<RemoteSessions> sessions(int number) {
+    return device(number).flatMap(MemberDevice::sessions);
+  }
+
+  @Override
+  public boolean isUnresponsive(int number) {
+    return device(number).filter(MemberDevice::isSilent).isPresent();
+  }
+
+  private Optional<MemberDevice> device(int number) {
+    return members.current().receiving().stream()
+        .map(Leg::member)
+        .filter(member -> member.devNumber() == number)
+        .map(Member::device)
+        .findFirst();
+  }
+
+  @Override
+  public Set<Integer> receiving() {
+    Set<Integer> failed = members.confirmedNumbers();
+    return members.current().receiving().stream()
+        .map(leg -> leg.member().devNumber())
+        .filter(number -> !failed.contains(number))
+        .collect(toImmutableSet());
+  }
+
+  @Override
+  public void quiesce() {
+    gate.hold();
+  }
+
+  @Override
+  public boolean canDoWithout(Set<Integer> numbers) {
+    return members.readable().stream().anyMatch(leg -> !numbers.contains(leg.member().devNumber()));
+  }
+
+  @Override
+  public Set<Integer> withAbandonedWrites() {
+    return members.current().receiving().stream()
+        .map(Leg::member)
+        .filter(member ->
+            member.device().isAbandoned() && member.device().pendingWritesError().isPresent())
+        .map(Member::devNumber)
+        .collect(toImmutableSet());
+  }
+
+  @Override
+  public void flush() {
+    boolean _ =
+        members.current().inSync().stream()
+            .filter(leg -> leg.member().device().isResponsive())
+            .anyMatch(leg -> LegIo.attempt(leg, one -> one.member().device().flush()).isEmpty());
+  }
+
+  @Override
+  public Held hold(Set<Integer> failing, boolean again) {
+    if (!again) {
+      reportedFailures.clear();
+    }
+    members.condemnNumbers(failing);
+    if (held.compareAndSet(false, true)) {
+      gate.hold();
+    } else {
+      gate.awaitDrained();
+    }
+    Set<Integer> kept = new HashSet<>(reportedFailures);
+    kept.removeAll(failing);
+    for (Leg leg : members.current().legs()) {
+      if (kept.contains(leg.member().devNumber())) {
+        awaitOutstandingRequests(leg.member());
+      }
+    }
+    Set<Integer> further = new HashSet<>(members.confirmedNumbers());
+    further.removeAll(failing);
+    reportedFailures.addAll(further);
+    recordCauses(further);
+    return new Held(further, members.hasMissed());
+  }
+
+  /**
+   * Records why the given members failed. Another node is about to fail them, and only this node
+   * knows the cause.
+   */
+  private void recordCauses(Set<Integer> numbers) {
+    MemberSet set = members.current();
+    for (Leg leg : set.receiving()) {
+      Member member = leg.member();
+      if (numbers.contains(member.devNumber())) {
+        members.failures().reportFailure(member, set.events(), set.events() + 1);
+        members.failures().flush();
+      }
+    }
+  }
+
+  /**
+   * Waits until no request is in flight on a member that this node had abandoned but that stays in
+   * the array.
+   */
+  private void awaitOutstandingRequests(Member member) {
+    try {
+      while (member.device().hasUnfinishedRequests() && !gate.isClosed()) {
+        env.sleep(POLL_INTERVAL);
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt(); // The node is halting.
+    }
+  }
+
+  @Override
+  public void settle(long events) throws IOException {
+    MemberChangeOutcome settlement = readAll(OptionalLong.of(events));
+    if (settlement.events() < events) {
+      throw ArrayException.failed(
+          "another node wrote superblocks with event count %d, but this node reads event count %d: these are not the same disks"
+              .formatted(events, settlement.events()));
+    }
+    adoptSet(settlement, settlement.set());
+    cluster.recordPeerChange(members.current().inSyncMembers());
+  }
+
+  private MemberChangeOutcome readAll(OptionalLong decided) throws IOException {
+    return members
+        .commits()
+        .reading(() -> MemberChangeOutcome.read(members.current(), proposed, decided));
+  }
+
+  /**
+   * Adopts a new member set. Every node writes its slot to a member that starts receiving writes
+   * before any I/O goes to that member.
+   */
+  private void adoptSet(MemberChangeOutcome settlement, MemberSet next) throws IOException {
+    MemberSet before = members.current();
+    settlement.applyToMembers();
+    checksums.applyPeerChange(settlement.keepsChecksums(), next);
+    if (next.sizeSectors() != before.sizeSectors()) {
+      resizeSlot(next);
+    }
+    for (Leg leg : next.newlyReceiving(before)) {
+      storage.introduce(leg.member(), bitmap, Optional.empty());
+    }
+    for (Leg leg : members.commits().adopt(next)) {
+      introduceAgain(leg);
+    }
+    settlement.losses(next).forEach(writes::lose);
+    before.legs().stream()
+        .map(Leg::member)
+        .filter(member -> next.find(member).isEmpty())
+        .forEach(member -> removed.releaseAsync(member, env.io()));
+  }
+
+  /**
+   * Writes this node's slot to a member again, because it may lack bits that were set while it
+   * received no writes.
+   */
+  private void introduceAgain(Leg leg) throws IOException {
+    Optional<LegIo.Failure> failure =
+        LegIo.attempt(
+            leg,
+            one -> {
+              one.member().device().reinstate();
+              one.member()
+                  .exclusively(() -> storage.introduce(one.member(), bitmap, Optional.empty()));
+            });
+    if (failure.isPresent() && !members.condemn(failure.get())) {
+      throw failure.get().cause();
+    }
+  }
+
+  /**
+   * Resizes this node's slot. A member on which that fails is failed; its copy still records the
+   * old size, but nothing incorrect.
+   */
+  private void resizeSlot(MemberSet next) throws IOException {
+    var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
+    storage.geometry(geometry);
+    bitmap.follow(geometry);
+    for (Leg leg : next.receiving()) {
+      LegIo.attempt(
+              leg,
+              one -> {
+                // This updates the size that the member's device reports.
+                long _ = one.member().measureDataSectors();
+                storage.introduce(one.member(), bitmap, Optional.empty());
+              })
+          .ifPresent(members::condemn);
+    }
+  }
+
+  @Override
+  public void resume() {
+    if (held.compareAndSet(true, false)) {
+      reportedFailures.clear();
+      members.resume();
+    }
+    members.settleLeftOver();
+  }
+
+  @Override
+  public Optional<ClusterPort.Committed> agree(Set<Integer> failing) throws IOException {
+    MemberChangeOutcome settlement = readAll(OptionalLong.empty());
+    MemberSet next = settlement.undecided();
+    if (next.inSync().stream().allMatch(leg -> failing.contains(leg.member().devNumber()))) {
+      return Optional.empty();
+    }
+    superblocks.resyncOffset(settlement.resyncOffset());
+    adoptSet(settlement, next);
+    members.condemnNumbers(failing);
+    return Optional.of(members.commits().rewrite());
+  }
+
+  @Override
+  public Optional<ClusterPort.Committed> conclude() throws IOException {
+    return members.commits().conclude();
+  }
+
+  @Override
+  public void suspend(int slot, List<SectorRange> windows) {
+    suspended.suspend(slot, windows);
+    if (windows.isEmpty()) {
+      syncGate.wake();
+      members.settleLeftOver(); // The node that refused a spare may be gone.
+    }
+  }
+
+  @Override
+  public void adopt(int slot) throws IOException {
+    try {
+      checksums.adopt(slot);
+      storage.load(slot, bitmap);
+      storage.keepEventsCleared(bitmap);
+      bitmap.rewriteAll();
+      storage.clear(slot, bitmap.header());
+      use.adopted(slot);
+    } finally {
+      syncGate.wake(); // This also applies if another node has to finish the takeover.
+    }
+  }
+
+  @Override
+  public void finishWrite(int slot, Set<Integer> gone) throws IOException {
+    redo.finish(slot, gone);
+  }
+
+  @Override
+  public void expect() {
+    use.expecting();
+  }
+
+  @Override
+  public void rewrite(int writer) throws IOException {
+    bitmap.rewriteAll();
+    if (writer != storage.slot()) {
+      return;
+    }
+    superblocks.rewrite(members.current()).forEach(members::condemn);
+  }
+
+  @Override
+  public void halt(String reason) {
+    halt.run(reason);
+  }
+
+  @Override
+  public ChecksumControl checksums() {
+    return checksums;
+  }
+}

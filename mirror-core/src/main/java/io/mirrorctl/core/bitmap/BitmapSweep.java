@@ -1,0 +1,181 @@
+package io.mirrorctl.core.bitmap;
+
+import io.mirrorctl.core.format.BitmapHeader;
+import java.io.IOException;
+import java.util.OptionalLong;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * The periodic sweep that clears the bits of chunks that have been idle for a while.
+ *
+ * <p>The counter of an idle chunk is 2. One pass lowers it to 1, and a later pass lowers it to 0
+ * and clears the bit. Only a pass returns a counter to 1, so a counter that is 1 both before and
+ * after the members are flushed had no write and no copy in between. Everything ever written to the
+ * chunk is then on stable storage on all members. The same holds if the counter became 1 in between
+ * because the bit was set {@linkplain SequentialWritePredictor ahead}, since nothing has then been
+ * written since the bit was clear.
+ *
+ * <p>A pass writes a {@link io.mirrorctl.core.format.Trace} to the members if a write has ended
+ * since the previous pass, and before it clears bits. A disk that was reverted to an earlier state
+ * therefore either has an older trace, or lacks only the data written since the last pass.
+ *
+ * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one
+ * page of counters at a time.
+ */
+final class BitmapSweep {
+  private final ReentrantLock lock;
+  private final DurableSlot slot;
+  private final ChunkCounters counters;
+  private final BitmapStorage storage;
+  private final TraceScheduler trail;
+
+  BitmapSweep(
+      ReentrantLock lock,
+      DurableSlot slot,
+      ChunkCounters counters,
+      BitmapStorage storage,
+      TraceScheduler trail) {
+    this.lock = lock;
+    this.slot = slot;
+    this.counters = counters;
+    this.storage = storage;
+    this.trail = trail;
+  }
+
+  /** Lowers every idle counter by one step, and writes the pages in which bits were cleared. */
+  void pass() throws IOException {
+    boolean isQuiet = !trail.writeTraces();
+    step(anyToClear() ? prepareToClear() : OptionalLong.empty());
+    lock.lock();
+    try {
+      slot.writeCleared();
+      if (isQuiet) {
+        // Do this before the check, so that any writer counted from now on sees the idle state.
+        slot.markIdle();
+        if (counters.isWritingFrom(0) || trail.isDue()) {
+          slot.markActive(); // The data of those writers may be newer than all traces.
+        }
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Lowers every idle counter to zero if clearing is currently allowed, and waits until no page
+   * write is in flight.
+   */
+  void passToTheEnd() throws IOException {
+    step(OptionalLong.empty());
+    pass();
+    lock.lock();
+    try {
+      slot.awaitEnd();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private boolean anyToClear() {
+    for (int number = 0; number < counters.pages(); number++) {
+      CounterPage page = counters.page(number);
+      for (int i = 0; page != null && page.isPending() && i < CounterPage.CHUNKS; i++) {
+        if (page.word(i) == 1) {
+          return true;
+        }
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Makes everything durable that must be durable before bits are cleared. Returns the event count
+   * at which bits may be cleared, or empty if they may not.
+   */
+  private OptionalLong prepareToClear() throws IOException {
+    OptionalLong events = clearableAtEvents();
+    if (events.isEmpty()) {
+      return events;
+    }
+    storage.flushMembers();
+    lock.lock();
+    try {
+      if (!storage.clearableAtEvents().equals(events)) {
+        return OptionalLong.empty();
+      }
+      if (slot.isTraced()) {
+        slot.advance(); // A member that has this trace also has the flushed data.
+        if (!storage.clearableAtEvents().equals(events)) {
+          // A member that was failed meanwhile lacks this trace, and would look like a snapshot.
+          return OptionalLong.empty();
+        }
+        slot.clearsBehindTrace();
+      }
+      if (slot.isTraced() || !slot.isClearedAtLeast(events.getAsLong())) {
+        slot.updateHeader(header -> clearedAtLeast(events.getAsLong(), header));
+      }
+      return events;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private static BitmapHeader clearedAtLeast(long events, BitmapHeader header) {
+    return header.toBuilder().eventsCleared(Math.max(events, header.eventsCleared())).build();
+  }
+
+  private OptionalLong clearableAtEvents() {
+    lock.lock();
+    try {
+      return storage.clearableAtEvents();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void step(OptionalLong permission) {
+    for (int number = 0; number < counters.pages(); number++) {
+      CounterPage page = counters.page(number);
+      if (page != null && page.isPending()) {
+        lock.lock();
+        try {
+          step(number, page, permission);
+        } finally {
+          lock.unlock();
+        }
+      }
+    }
+  }
+
+  /** Lowers the idle counters of one page. The caller must hold the lock. */
+  private void step(int number, CounterPage page, OptionalLong permission) {
+    if (counters.page(number) != page) {
+      return; // The array has shrunk.
+    }
+    boolean mayClear =
+        permission.isPresent()
+            && storage.clearableAtEvents().equals(permission)
+            && slot.isClearedAtLeast(permission.getAsLong());
+    page.beginSweep();
+    boolean inUse = false;
+    boolean idle = false;
+    for (int i = 0; i < CounterPage.CHUNKS; i++) {
+      int word = page.word(i);
+      if (word == 1 && mayClear && page.clear(i)) {
+        slot.clear((long) number * CounterPage.CHUNKS + i);
+        continue;
+      }
+      if (word == 2) {
+        page.age(i);
+      }
+      inUse |= word != 0;
+      idle |= word == 1 || word == 2;
+    }
+    if (idle) {
+      page.wakeSweep();
+    }
+    if (!inUse) {
+      counters.removePage(number);
+    }
+  }
+}

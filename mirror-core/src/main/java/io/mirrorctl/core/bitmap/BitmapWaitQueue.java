@@ -1,0 +1,98 @@
+package io.mirrorctl.core.bitmap;
+
+import io.mirrorctl.core.block.AioEngine;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.env.Env;
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * The asynchronous writes that are waiting for their bits to become durable. Writes whose bits
+ * become durable together are started together.
+ *
+ * <p>Threading: the caller must hold the bitmap's lock, except for {@link #begin} and {@link
+ * #beginAsync}.
+ */
+final class BitmapWaitQueue {
+  private static final System.Logger LOG = System.getLogger(BitmapWaitQueue.class.getName());
+
+  private record Parked(BooleanSupplier durable, BitmapWaiter write) {}
+
+  private final Env env;
+  private final List<Parked> parked = new ArrayList<>();
+
+  /** The writes that have finished waiting, each of which needs a batch. */
+  private final Queue<Consumer<Batch>> ready = new ConcurrentLinkedQueue<>();
+
+  BitmapWaitQueue(Env env) {
+    this.env = env;
+  }
+
+  void add(BooleanSupplier durable, BitmapWaiter write) {
+    parked.add(new Parked(durable, write));
+  }
+
+  /** Returns the number of writes that are waiting for pages. */
+  int size() {
+    return parked.size();
+  }
+
+  /** Called when pages have become durable. */
+  void pagesWritten() {
+    parked.removeIf(one -> {
+      boolean durable = one.durable.getAsBoolean();
+      if (durable) {
+        ready.add(one.write::marked);
+      }
+      return durable;
+    });
+  }
+
+  /**
+   * Called when pages could not be written. All waiting writes fall back to waiting on a thread,
+   * whichever pages they need.
+   */
+  void failed() {
+    parked.forEach(one -> ready.add(_ -> one.write.unmarked()));
+    parked.clear();
+  }
+
+  /** Starts the writes that are ready. May block for as long as a file system is frozen. */
+  void begin() {
+    Consumer<Batch> next = ready.poll();
+    if (next == null) {
+      return;
+    }
+    Batch batch = batch();
+    while (next != null) {
+      try {
+        next.accept(batch);
+      } catch (RuntimeException | Error e) { // The other writes must still be started.
+        LOG.log(Level.ERROR, "failed to start the first write of a chunk", e);
+      }
+      next = batch.hasRoom() ? ready.poll() : null;
+    }
+    beginAsync();
+    batch.submitAndDeliver();
+  }
+
+  private static Batch batch() {
+    try {
+      return AioEngine.ofThreadThatMayWait();
+    } catch (OutOfMemoryError e) { // Requests to files are executed on threads in the meantime.
+      return Batch.withoutFiles();
+    }
+  }
+
+  /** Runs {@link #begin} on another thread, for a caller that must not block. */
+  void beginAsync() {
+    if (!ready.isEmpty()) {
+      env.ioWhenPossible(this::begin);
+    }
+  }
+}

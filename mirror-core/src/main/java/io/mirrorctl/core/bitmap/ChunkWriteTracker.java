@@ -1,0 +1,207 @@
+package io.mirrorctl.core.bitmap;
+
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.env.Invariant;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Tracks the writes in flight in each chunk, and makes each write wait until its bits are durable.
+ *
+ * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep
+ * for two reasons. First, a counter changes from zero only under the lock. A chunk is therefore
+ * either counted here with compare-and-set, after which the sweep cannot clear it, or has its bit
+ * set again under the lock. Second, a bit stops being stable only when an image without the bit is
+ * encoded, under the lock, while the chunk's counter is zero. A bit that is seen to be stable after
+ * the chunk was counted therefore stays stable.
+ *
+ * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot
+ * deadlock.
+ */
+final class ChunkWriteTracker {
+  private final ReentrantLock lock;
+  private final Condition room;
+  private final ChunkCounters counters;
+  private final DurableSlot slot;
+  private final SequentialWritePredictor ahead;
+  private final Runnable asking = this::requestPageWrite;
+
+  ChunkWriteTracker(
+      ReentrantLock lock,
+      ChunkCounters counters,
+      DurableSlot slot,
+      SequentialWritePredictor ahead) {
+    this.lock = lock;
+    this.room = lock.newCondition();
+    this.counters = counters;
+    this.slot = slot;
+    this.ahead = ahead;
+  }
+
+  /** Counts a client's write in the given chunks, and returns when their bits are durable. */
+  void start(long first, long last) throws IOException {
+    start(first, last, ahead.mayAdvanceSequence(last));
+  }
+
+  /**
+   * Like {@link #start(long, long)}, but the caller decides whether the write takes part in
+   * sequence prediction.
+   *
+   * @param leads whether the write may advance a sequence
+   */
+  void start(long first, long last, boolean leads) throws IOException {
+    count(first, last);
+    if (!slot.isIdle() && slot.bits().areStable(first, last)) {
+      if (leads) {
+        ahead.advance(first, last);
+      }
+      return;
+    }
+    boolean durable = false;
+    lock.lock();
+    try {
+      if (leads) {
+        ahead.setBits(first, last);
+      }
+      slot.markActive();
+      slot.awaitDurable(first, last);
+      durable = true;
+    } finally {
+      lock.unlock();
+      if (!durable) {
+        end(first, last, false);
+      }
+    }
+  }
+
+  /**
+   * Counts a write in the given chunks if their bits are already durable. Otherwise does nothing
+   * and returns false.
+   */
+  boolean tryStart(long first, long last) {
+    if (slot.isIdle() || !slot.bits().areStable(first, last)) {
+      return false;
+    }
+    boolean leads = ahead.mayAdvanceSequence(last);
+    long chunk = first;
+    while (chunk <= last && counters.begin(chunk)) {
+      chunk++;
+    }
+    boolean counted = chunk > last;
+    boolean started = !slot.isIdle() && counted && slot.bits().areStable(first, last);
+    if (!started) {
+      end(first, chunk - 1, false);
+    } else if (leads) {
+      ahead.advance(first, last);
+    }
+    return started;
+  }
+
+  /**
+   * Counts a write in the given chunks, and writes their bits on the next {@link Batch#submit}.
+   *
+   * @param write notified when the bits are durable
+   * @return false, with nothing done, if the write has to wait for something other than its bits
+   */
+  boolean startFirst(long first, long last, Batch batch, BitmapWaiter write) {
+    boolean leads = ahead.mayAdvanceSequence(last);
+    if (!lock.tryLock()) { // The lock may be held while pages are written to a hung disk.
+      return false;
+    }
+    try {
+      if (slot.isIdle() || slot.bits().areStable(first, last)) {
+        return false;
+      }
+      long chunk = first;
+      while (chunk <= last && tryCount(chunk)) {
+        chunk++;
+      }
+      if (chunk <= last) {
+        end(first, chunk - 1, false);
+        return false;
+      }
+      if (leads) {
+        ahead.setBits(first, last);
+      }
+      slot.whenDurable(first, last, write);
+    } finally {
+      lock.unlock();
+    }
+    batch.onSubmit(asking);
+    return true;
+  }
+
+  private void requestPageWrite() {
+    boolean go;
+    lock.lock();
+    try {
+      go = slot.requestWrite();
+    } finally {
+      lock.unlock();
+    }
+    if (go) {
+      slot.startWriter();
+    }
+  }
+
+  private void count(long first, long last) throws InterruptedIOException {
+    long chunk = first;
+    try {
+      for (; chunk <= last; chunk++) {
+        if (!counters.begin(chunk)) {
+          countUnderLock(chunk);
+        }
+      }
+    } finally {
+      if (chunk <= last) {
+        end(first, chunk - 1, false);
+      }
+    }
+  }
+
+  private void countUnderLock(long chunk) throws InterruptedIOException {
+    lock.lock();
+    try {
+      while (!tryCount(chunk)) {
+        room.await();
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw new InterruptedIOException("interrupted while waiting to write chunk " + chunk);
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /**
+   * Counts a writer, or returns false if the counter is saturated. The caller must hold the lock.
+   */
+  private boolean tryCount(long chunk) {
+    if (!counters.isZero(chunk)) {
+      return counters.begin(chunk);
+    }
+    slot.set(chunk);
+    counters.ensurePageOf(chunk).beginFirst(ChunkCounters.indexOf(chunk));
+    return true;
+  }
+
+  /** Records the end of a write in the given chunks. */
+  void end(long first, long last, boolean needed) {
+    boolean madeRoom = false;
+    for (long chunk = first; chunk <= last; chunk++) {
+      CounterPage page = counters.pageOf(chunk);
+      Invariant.check(page != null, "a write of chunk %d ended that never started", chunk);
+      madeRoom |= page.end(ChunkCounters.indexOf(chunk), needed);
+    }
+    if (madeRoom) {
+      lock.lock();
+      try {
+        room.signalAll();
+      } finally {
+        lock.unlock();
+      }
+    }
+  }
+}

@@ -1,0 +1,399 @@
+package io.mirrorctl.core.block;
+
+import io.mirrorctl.core.block.AioContext.ContextPool;
+import io.mirrorctl.core.env.Env;
+import java.io.Closeable;
+import java.lang.System.Logger.Level;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.RejectedExecutionException;
+
+/**
+ * The engine that submits direct I/O to the kernel in batches, using Linux AIO. One thread delivers
+ * the completions, except those that a submitting thread {@linkplain Batch#submitAndDeliver waits
+ * for} itself.
+ *
+ * <p>A killed process does not disappear until the kernel has completed its submitted requests, so
+ * its file locks outlast all of its writes.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class AioEngine implements Closeable {
+  private static final System.Logger LOG = System.getLogger(AioEngine.class.getName());
+
+  /**
+   * The maximum number of requests in flight in this process. By default a host allows 65,536 for
+   * all processes together, and fewer may be left.
+   */
+  private static final int MAX_REQUESTS = 2048;
+
+  private static final int MIN_REQUESTS = 128;
+
+  /**
+   * The maximum wait for a second completion, in nanoseconds. A mirrored write produces two
+   * completions at about the same time.
+   */
+  private static final long COALESCE_NANOS = 200_000;
+
+  /**
+   * How long a thread waits for the requests that it submitted itself. Few requests take longer.
+   */
+  private static final long OWN_WAIT_NANOS = 20_000_000;
+
+  private final AioContext.Listener ends = this::end;
+  private final AioContext common;
+  private final ContextPool own = new ContextPool(16, 64);
+  private final ContextPool busy = new ContextPool(512, 8);
+  private final Env env;
+  private volatile boolean closing;
+
+  /**
+   * The process-wide instance, once it has been needed. Simulations therefore never use the host's
+   * AIO capacity.
+   */
+  private static volatile Optional<AioEngine> begun = Optional.empty();
+
+  private final AioRequestTable places;
+
+  /** The batches that are being submitted to several files that may block their threads. */
+  private final Set<AioBatch> submitting = ConcurrentHashMap.newKeySet();
+
+  /** A callback for the completion of one request. */
+  interface Completion {
+    /** Called with the number of bytes transferred, or the negated errno. */
+    void ended(int result);
+  }
+
+  /** The completions that remain after {@link #deliverSome}. */
+  enum Remaining {
+    NOTHING,
+    /** More completions remain for the next call. */
+    MORE,
+    /** Another thread waits for the remaining completions. */
+    TOLD_ELSEWHERE
+  }
+
+  private AioEngine(AioContext common, Env env) {
+    this.common = common;
+    this.places = new AioRequestTable(common.requests());
+    this.env = env;
+  }
+
+  /**
+   * Starts an engine with its own completion thread.
+   *
+   * @throws DeviceException if this host does not allow Linux AIO or a new thread, or other
+   *     programs have used up its AIO capacity
+   */
+  public static AioEngine start(Env env) throws DeviceException {
+    var submissions = new AioEngine(largest(), env);
+    try {
+      env.io().execute(submissions::runCompletionLoop);
+    } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+      submissions.close();
+      throw new DeviceException(
+          IoFailure.OTHER, "no thread is available to receive I/O completions", noThread);
+    }
+    return submissions;
+  }
+
+  /** Creates the largest context for which the host has capacity left. */
+  private static AioContext largest() throws DeviceException {
+    for (int requests = MAX_REQUESTS; requests > MIN_REQUESTS; requests /= 2) {
+      try {
+        return new AioContext(requests);
+      } catch (DeviceException refused) {
+        LOG.log(
+            Level.DEBUG,
+            "cannot set up Linux AIO for {0} requests: {1}",
+            requests,
+            refused.getMessage());
+      }
+    }
+    return new AioContext(MIN_REQUESTS);
+  }
+
+  /** Returns an empty batch for threads that must not block. */
+  public Batch batch() {
+    return new AioBatch(this, false);
+  }
+
+  /**
+   * Returns an empty batch that also accepts writes to files. Its {@link Batch#submit} may block
+   * for as long as a file system is frozen. Requests to other disks still start in the meantime,
+   * provided that {@link #assistBlockedThreads} is called periodically.
+   */
+  public Batch batchThatMayWait() {
+    return new AioBatch(this, true);
+  }
+
+  /** Returns the process-wide engine, or empty if this host does not allow Linux AIO. */
+  public static Optional<AioEngine> ofProcess() {
+    return Shared.ALL;
+  }
+
+  /**
+   * Returns the reason why there is no {@linkplain #ofProcess process-wide engine}, or empty if
+   * there is one.
+   */
+  public static Optional<String> refusal() {
+    return Shared.REFUSAL;
+  }
+
+  /**
+   * Assists threads that have been blocked by one disk since the last call. It submits their
+   * remaining requests, and delivers the completions that they would deliver themselves.
+   */
+  public void assistBlockedThreads() {
+    for (AioBatch held : submitting) {
+      if (held.isBlocked()) {
+        try {
+          env.io()
+              .execute(() -> {
+                held.deliverAvailable(ends);
+                var rest = new AioBatch(this, true);
+                held.moveRest(rest);
+                rest.submit();
+              });
+        } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+          LOG.log(
+              Level.WARNING,
+              "no thread is available for requests that are queued behind a disk",
+              noThread);
+        }
+      }
+    }
+  }
+
+  /**
+   * Calls {@link #assistBlockedThreads} on the process-wide engine, if that engine has been
+   * started.
+   */
+  public static void assistBlockedThreadsOfProcess() {
+    begun.ifPresent(AioEngine::assistBlockedThreads);
+  }
+
+  Set<AioBatch> submitting() {
+    return submitting;
+  }
+
+  /** The holder of the process-wide engine, which lasts as long as the process. */
+  private static final class Shared {
+    private static final Optional<AioEngine> ALL;
+    private static final Optional<String> REFUSAL;
+
+    static {
+      Optional<String> refusal = Optional.empty();
+      try {
+        begun = Optional.of(start(Env.system()));
+        LOG.log(Level.INFO, "disk I/O by Linux AIO");
+      } catch (DeviceException e) { // Rethrowing would permanently prevent all I/O in this process.
+        refusal = Optional.of(e.getMessage());
+        LOG.log(Level.WARNING, "disk I/O by threads, as Linux AIO is refused: {0}", e.getMessage());
+      }
+      ALL = begun;
+      REFUSAL = refusal;
+    }
+
+    private static final ThreadLocal<Optional<Batch>> BATCH =
+        ThreadLocal.withInitial(() -> ALL.map(AioEngine::batch));
+    private static final ThreadLocal<Batch> BLOCKING_BATCH =
+        ThreadLocal.withInitial(
+            () -> ALL.map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles));
+  }
+
+  /**
+   * Returns the calling thread's own batch, which must be left empty after use. A virtual thread
+   * lives for only one task, so its batch does not support files.
+   *
+   * @return the batch, or empty if this host does not allow Linux AIO
+   */
+  public static Optional<Batch> ofThread() {
+    return Thread.currentThread().isVirtual()
+        ? Optional.of(Batch.withoutFiles())
+        : Shared.BATCH.get();
+  }
+
+  /**
+   * Returns the calling thread's own batch of the kind that {@link #batchThatMayWait} creates,
+   * which must be left empty after use. If that kind is unavailable, the batch does not support
+   * files.
+   */
+  public static Batch ofThreadThatMayWait() {
+    return Thread.currentThread().isVirtual() ? Batch.withoutFiles() : Shared.BLOCKING_BATCH.get();
+  }
+
+  /** Returns the context for requests whose completions the engine's thread delivers. */
+  AioContext common() {
+    return common;
+  }
+
+  /** Returns the contexts for requests whose submitting thread delivers their completions. */
+  ContextPool own() {
+    return own;
+  }
+
+  /**
+   * Returns the contexts for requests whose submitting thread delivers completions while it submits
+   * more.
+   */
+  ContextPool busy() {
+    return busy;
+  }
+
+  AioRequestTable places() {
+    return places;
+  }
+
+  /**
+   * Completes a request that has finished or was never started. Never throws, because other
+   * completions follow.
+   */
+  void end(int place, int result) {
+    try {
+      places.get(place).ended().ended(result);
+    } catch (RuntimeException | Error e) {
+      CompletionBurst.report("the completion callback of a request failed", e);
+    }
+    if (places.free(place) == 0 && closing) {
+      synchronized (places) {
+        places.notifyAll();
+      }
+    }
+  }
+
+  private void runCompletionLoop() {
+    var together = new CompletionCoalescer();
+    int count;
+    do {
+      int wanted = together.wanted(common.inFlight());
+      count = common.deliver(wanted, wanted > 1 ? COALESCE_NANOS : 0, ends);
+      together.recordResult(wanted, count);
+    } while (count >= 0 || Errno.EINTR.is(count));
+  }
+
+  /**
+   * Delivers the completions of the requests that the calling thread has submitted to its own
+   * context. If some take long, another thread waits for them, so that no disk blocks the calling
+   * thread.
+   */
+  void deliverOwn(AioContext context, ContextPool from) {
+    if (context.deliverAll(OWN_WAIT_NANOS, ends)) {
+      from.give(context);
+    } else {
+      deliverOnOtherThread(context, from);
+    }
+  }
+
+  /**
+   * Delivers some completions of the requests that the calling thread has submitted to one of the
+   * {@link #busy} contexts. If none arrives in time, another thread waits for them.
+   *
+   * @param nanos how long to wait for a completion
+   * @return what remains; unless more completions remain for the next call, the caller no longer
+   *     owns the context
+   */
+  Remaining deliverSome(AioContext context, long nanos) {
+    int all = context.inFlight();
+    // Only a thread that has nothing else to do may wait for several completions.
+    int wanted = nanos > COALESCE_NANOS ? CompletionCoalescer.of(all) : 1;
+    int told = wanted > 1 ? context.deliver(wanted, COALESCE_NANOS, ends) : 0;
+    if (told == 0 && all > 0) {
+      told = context.deliver(1, nanos, ends);
+    }
+    if (context.inFlight() == 0) {
+      busy.give(context);
+      return Remaining.NOTHING;
+    }
+    if (told != 0) {
+      return Remaining.MORE;
+    }
+    deliverOnOtherThread(context, busy);
+    return Remaining.TOLD_ELSEWHERE;
+  }
+
+  /** Makes another thread deliver the completions of all requests in flight in the context. */
+  void deliverOnOtherThread(AioContext context, ContextPool from) {
+    env.ioWhenPossible(() -> {
+      boolean _ = context.deliverAll(0, ends);
+      from.give(context);
+    });
+  }
+
+  /** Waits until no request is in flight. No request may be started after this method is called. */
+  @Override
+  public void close() {
+    closing = true;
+    synchronized (places) {
+      boolean interrupted = false;
+      while (places.taken() > 0) {
+        try {
+          places.wait();
+        } catch (InterruptedException e) {
+          interrupted = true;
+        }
+      }
+      if (interrupted) {
+        Thread.currentThread().interrupt();
+      }
+    }
+    own.close();
+    busy.close();
+    common.destroy(); // This stops the completion thread.
+  }
+
+  /**
+   * Decides how many completions to wait for at a time. A mirrored write produces two completions
+   * at about the same time, and with many requests in flight, several completions can be delivered
+   * for the cost of one. However, requests to a slow disk count too and may not complete for a long
+   * time. After each wait that times out, more completions are therefore delivered individually.
+   *
+   * <p>Threading: confined to one thread.
+   */
+  static final class CompletionCoalescer {
+    /**
+     * The maximum number of consecutive coalescing waits that are skipped, however often they time
+     * out.
+     */
+    private static final int MAX_SKIPPED_WAITS = 1023;
+
+    /** The number of coalescing waits to skip after the next timeout. */
+    private int backoff = 1;
+
+    private int waitsToSkip;
+
+    /**
+     * Returns the number of completions to wait for now, given the number of requests in flight.
+     */
+    int wanted(int requests) {
+      int wanted = of(requests);
+      if (wanted > 1 && waitsToSkip > 0) {
+        waitsToSkip--;
+        return 1;
+      }
+      return wanted;
+    }
+
+    /** Records how many of the awaited completions arrived. */
+    void recordResult(int wanted, int count) {
+      if (wanted <= 1) {
+        return;
+      }
+      if (count >= wanted) {
+        backoff = Math.max(1, backoff / 2);
+      } else {
+        waitsToSkip = backoff;
+        backoff = Math.min(MAX_SKIPPED_WAITS, 2 * backoff + 1);
+      }
+    }
+
+    /**
+     * Returns the number of completions to wait for if no request can be much slower than the
+     * others.
+     */
+    static int of(int requests) {
+      return requests == 2 ? 2 : Math.clamp(requests / 4, 1, 8);
+    }
+  }
+}

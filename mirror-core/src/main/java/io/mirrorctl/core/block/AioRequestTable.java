@@ -1,0 +1,97 @@
+package io.mirrorctl.core.block;
+
+import io.mirrorctl.core.env.Invariant;
+import java.nio.ByteBuffer;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.atomic.AtomicIntegerArray;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReferenceArray;
+
+/**
+ * A table of numbered slots for the AIO requests that the kernel is processing. A slot keeps its
+ * request's buffer from being freed, and the kernel identifies a completed request only by its slot
+ * number.
+ *
+ * <p>Threading: thread-safe and lock-free, because every request acquires and releases a slot.
+ */
+final class AioRequestTable {
+  private static final int NONE = -1;
+
+  /** A request's completion callback and buffer. */
+  record Entry(AioEngine.Completion ended, ByteBuffer buffer) {}
+
+  private final AtomicReferenceArray<Entry> places;
+  private final AtomicInteger taken = new AtomicInteger();
+
+  /** The free list: for each free slot, the next free slot. */
+  private final AtomicIntegerArray next;
+
+  /**
+   * The first free slot in the low 32 bits, and a version counter in the high 32 bits. The counter
+   * avoids the ABA problem, because the first slot may be taken and released while another thread
+   * reads its successor.
+   */
+  private final AtomicLong first = new AtomicLong(NONE & 0xffffffffL);
+
+  AioRequestTable(int count) {
+    places = new AtomicReferenceArray<>(count);
+    next = new AtomicIntegerArray(count);
+    for (int i = count - 1; i >= 0; i--) {
+      push(i);
+    }
+  }
+
+  /** Stores a request in a free slot, and returns the slot's number, or -1 if no slot is free. */
+  int take(Entry place) {
+    while (true) {
+      long head = first.get();
+      int number = (int) head;
+      if (number == NONE) {
+        return NONE;
+      }
+      if (first.compareAndSet(head, changed(head, next.get(number)))) {
+        taken.incrementAndGet();
+        places.set(number, place);
+        return number;
+      }
+    }
+  }
+
+  /**
+   * Removes and returns the request in a slot. The slot becomes available again when {@link #free}
+   * is called.
+   */
+  Entry get(int number) {
+    Entry place = places.getAndSet(number, null);
+    Invariant.check(place != null, "the request in slot %d completed twice", number);
+    return place;
+  }
+
+  /** Releases a slot, and returns the number of slots that are still in use. */
+  int free(int number) {
+    push(number);
+    return taken.decrementAndGet();
+  }
+
+  boolean isAnyFree() {
+    return (int) first.get() != NONE;
+  }
+
+  int taken() {
+    return taken.get();
+  }
+
+  private void push(int number) {
+    while (true) {
+      long head = first.get();
+      next.set(number, (int) head);
+      if (first.compareAndSet(head, changed(head, number))) {
+        return;
+      }
+    }
+  }
+
+  private static long changed(long head, int number) {
+    return ((head >>> 32) + 1) << 32 | (number & 0xffffffffL);
+  }
+}

@@ -1,0 +1,69 @@
+package io.mirrorctl.core.block;
+
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * A group of transfer completions that one thread delivers together. Work that the completions have
+ * in common, such as sending replies, is deferred and done once after the last completion.
+ */
+public final class CompletionBurst {
+  private static final System.Logger LOG = System.getLogger(CompletionBurst.class.getName());
+  private static final ThreadLocal<CompletionBurst> OF_THREAD =
+      ThreadLocal.withInitial(CompletionBurst::new);
+
+  private final List<Runnable> deferred = new ArrayList<>();
+  private boolean delivering;
+
+  private CompletionBurst() {}
+
+  /** Runs the code that delivers completions, and then the tasks that it deferred. */
+  public static void of(Runnable ends) {
+    CompletionBurst burst = OF_THREAD.get();
+    burst.delivering = true;
+    try {
+      ends.run();
+    } finally {
+      burst.delivering = false;
+      burst.runDeferred();
+    }
+  }
+
+  private void runDeferred() {
+    while (!deferred.isEmpty()) {
+      Runnable task = deferred.removeFirst(); // The list is short.
+      try {
+        task.run();
+      } catch (RuntimeException | Error e) { // The thread has other completions to deliver.
+        report("a deferred task failed after requests completed", e);
+      }
+    }
+  }
+
+  /**
+   * Logs a failure in the handling of one completion. Never throws, although logging itself may
+   * fail when memory is exhausted.
+   */
+  static void report(String what, Throwable failure) {
+    try {
+      LOG.log(Level.ERROR, what, failure);
+    } catch (RuntimeException | Error untold) {
+      // Delivering the other completions is more important.
+    }
+  }
+
+  /**
+   * Runs a task once after the last completion of the current burst has been delivered, however
+   * often the task is registered. Outside a burst, runs the task immediately. The task must neither
+   * block nor throw.
+   */
+  public static void afterwards(Runnable task) {
+    CompletionBurst burst = OF_THREAD.get();
+    if (!burst.delivering) {
+      task.run();
+    } else if (!burst.deferred.contains(task)) {
+      burst.deferred.add(task);
+    }
+  }
+}

@@ -1,0 +1,140 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.base.Splitter;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.DirectoryIteratorException;
+import java.nio.file.DirectoryStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * Finds the visible users of a file or disk, for the error message of a refused claim.
+ *
+ * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
+ * this container may see. No conclusion is drawn from information that is missing there.
+ */
+final class DeviceUserFinder {
+  private static final Path PROC = Path.of("/proc");
+  private static final Splitter FIELDS = Splitter.on(' ').trimResults().omitEmptyStrings();
+
+  private DeviceUserFinder() {}
+
+  /** Returns the error message for a file whose claim was refused because of a lock. */
+  static String of(FileStatus file, String name) {
+    List<String> holders = LockHolders.find(PROC, file.inode());
+    if (holders.isEmpty()) {
+      return name
+          + " is in use by another program or node that cannot be identified from"
+          + " here; first stop the array or virtual machine that is using it";
+    }
+    boolean own = holders.contains(LockHolders.OWN);
+    return "%s is in use by %s; stop that first%s"
+        .formatted(
+            name,
+            String.join(", ", holders),
+            own
+                ? ", or if the disk was just removed, wait for its outstanding"
+                    + " requests to complete"
+                : " (for an array of another node, run mirrorctl stop NAME there)");
+  }
+
+  /** Returns whether the block device is mounted, or is part of another block device. */
+  static boolean isMountedOrHeld(FileStatus device) {
+    return !mounts(number(device)).isEmpty() || !holders(device).isEmpty();
+  }
+
+  private static String number(FileStatus device) {
+    return device.deviceMajor() + ":" + device.deviceMinor();
+  }
+
+  private static List<String> holders(FileStatus device) {
+    return names(Path.of("/sys/dev/block", number(device), "holders"));
+  }
+
+  /** Returns the error message for a block device that could not be opened exclusively. */
+  static String ofBlockDevice(FileStatus device, String name) {
+    List<String> uses = new ArrayList<>();
+    for (String mount : mounts(number(device))) {
+      uses.add("mounted at " + mount);
+    }
+    List<String> above = holders(device);
+    above.forEach(holder -> uses.add("part of " + holder));
+    uses.addAll(
+        LockHolders.find(PROC, device.inode()).stream().map(h -> "in use by " + h).toList());
+    return "%s cannot be opened exclusively: %s; %s"
+        .formatted(
+            name,
+            uses.isEmpty() ? "it is mounted or in use" : String.join(", ", uses),
+            releaseAdvice(above));
+  }
+
+  /**
+   * Returns advice on how to release a block device.
+   *
+   * @param above the block devices that are built on top of it
+   */
+  static String releaseAdvice(List<String> above) {
+    return above.stream()
+        .filter(holder -> holder.startsWith("md"))
+        .findFirst()
+        .map(array ->
+            ("Linux has started the array; stop it there (mdadm --stop /dev/%s), and"
+                    + " prevent automatic assembly with a line in /etc/mdadm/mdadm.conf: ARRAY"
+                    + " <ignore> UUID=..., with the UUID that mirrorctl examine prints")
+                .formatted(array))
+        .orElse("release it first (lsblk shows what is using it)");
+  }
+
+  /** Returns the writable loop device that is attached to the file through this path, if any. */
+  static Optional<String> loopDeviceOver(Path file) {
+    String real;
+    try {
+      real = file.toRealPath().toString();
+    } catch (IOException e) {
+      return Optional.empty();
+    }
+    Path disks = Path.of("/sys/block");
+    for (String disk : names(disks)) {
+      if (disk.startsWith("loop")
+          && text(disks.resolve(disk).resolve("loop/backing_file")).strip().equals(real)
+          && text(disks.resolve(disk).resolve("ro")).strip().equals("0")) {
+        return Optional.of("/dev/" + disk);
+      }
+    }
+    return Optional.empty();
+  }
+
+  private static List<String> mounts(String number) {
+    List<String> found = new ArrayList<>();
+    for (String line : text(PROC.resolve("self/mountinfo")).lines().toList()) {
+      List<String> fields = FIELDS.splitToList(line);
+      if (fields.size() > 4 && fields.get(2).equals(number)) {
+        found.add(
+            fields.get(4).replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\"));
+      }
+    }
+    return found;
+  }
+
+  static List<String> names(Path directory) {
+    List<String> names = new ArrayList<>();
+    try (DirectoryStream<Path> entries = Files.newDirectoryStream(directory)) {
+      entries.forEach(entry -> names.add(entry.getFileName().toString()));
+    } catch (IOException | DirectoryIteratorException e) {
+      // Access is denied, or the process has just exited. Return the names listed so far.
+    }
+    return names;
+  }
+
+  static String text(Path file) {
+    try {
+      return Files.readString(file, StandardCharsets.ISO_8859_1);
+    } catch (IOException e) {
+      return "";
+    }
+  }
+}

@@ -1,0 +1,58 @@
+package io.mirrorctl.core.block;
+
+import com.google.common.collect.ImmutableList;
+import java.io.Closeable;
+import java.lang.foreign.MemorySegment;
+import java.nio.ByteBuffer;
+
+/**
+ * A sparse in-memory image of a disk, which contains selected parts at their original offsets and
+ * reads as zeroes elsewhere. It lets the host's libblkid probe disks that are not local files, and
+ * limits what the library sees.
+ *
+ * <p>Threading: confined to one thread.
+ */
+public final class PartialDiskImage implements Closeable {
+  private final int fd = Libc.memoryFile("mirrorctl-disk");
+  private boolean whole;
+  private boolean blank = true;
+
+  /** Creates a blank image of a disk of the given size. */
+  public PartialDiskImage(long bytes) {
+    this.whole = fd >= 0 && Libc.truncate(fd, bytes) == 0;
+  }
+
+  /** Returns whether the host has the library that can probe these images. */
+  public static boolean isSupported() {
+    return Blkid.installed().isPresent();
+  }
+
+  /**
+   * Adds the data that is stored at {@code offset} on the disk.
+   *
+   * @param bytes a direct buffer
+   */
+  public void add(long offset, ByteBuffer bytes) {
+    blank = false;
+    whole = whole && Libc.pwrite(fd, MemorySegment.ofBuffer(bytes), offset) == bytes.remaining();
+  }
+
+  /**
+   * Returns libblkid's names for the signatures that it finds, such as {@code zfs_member} or {@code
+   * mac partition table}. The list is empty if the library finds nothing, fails, or is not
+   * installed.
+   */
+  public ImmutableList<String> signatures() {
+    return Blkid.installed()
+        .filter(_ -> whole && !blank)
+        .map(library -> ImmutableList.copyOf(library.types(fd)))
+        .orElse(ImmutableList.of());
+  }
+
+  @Override
+  public void close() {
+    if (fd >= 0) {
+      Libc.close(fd);
+    }
+  }
+}

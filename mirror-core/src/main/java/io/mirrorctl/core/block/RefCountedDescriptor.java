@@ -1,0 +1,118 @@
+package io.mirrorctl.core.block;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import java.io.InterruptedIOException;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.atomic.AtomicLong;
+
+/**
+ * An open file descriptor that is closed only when no system call is using it. If it were closed
+ * earlier, its number could immediately be reused for another file, and a late write would go to
+ * that file.
+ *
+ * <p>Threading: thread-safe. Each system call is enclosed in {@link #enter} and {@link #leave},
+ * which cost one atomic addition each.
+ */
+class RefCountedDescriptor {
+  private static final long CLOSED = Long.MIN_VALUE;
+
+  private final int number;
+  private final String name;
+
+  /** The number of calls in flight, with the sign bit set once a close has been requested. */
+  private final AtomicLong users = new AtomicLong();
+
+  /** Released once a close has been requested and no call is in flight. */
+  private final CountDownLatch unused = new CountDownLatch(1);
+
+  /** Whether the closing thread has stopped waiting, so that the last call must close the file. */
+  private volatile boolean left;
+
+  @GuardedBy("this")
+  private boolean released;
+
+  RefCountedDescriptor(int number, String name) {
+    this.number = number;
+    this.name = name;
+  }
+
+  /**
+   * Returns the descriptor for use in one system call.
+   *
+   * @throws DeviceException of kind {@link IoFailure#CLOSED} after {@link #close}
+   */
+  int enter() throws DeviceException {
+    if (tryEnter() < 0) {
+      throw new DeviceException(IoFailure.CLOSED, name + " is closed");
+    }
+    return number;
+  }
+
+  /**
+   * Like {@link #enter}, but returns -1 after {@link #close}, in which case {@link #leave} must not
+   * be called.
+   */
+  int tryEnter() {
+    if (users.incrementAndGet() < 0) {
+      leave();
+      return -1;
+    }
+    return number;
+  }
+
+  /**
+   * Records the end of a system call. The thread that waits in {@link #close} closes the file,
+   * rather than the last caller. That caller may be the thread that delivers all completions, and a
+   * failing disk can block the closing thread for a long time.
+   */
+  void leave() {
+    if (users.decrementAndGet() == CLOSED) {
+      unused.countDown();
+      if (left) {
+        release();
+      }
+    }
+  }
+
+  /**
+   * Rejects further calls, waits for the calls in flight, and then releases all locks and closes
+   * the file. A second close only waits.
+   *
+   * @throws InterruptedIOException if interrupted while waiting; the last call in flight then
+   *     closes the file
+   */
+  void close() throws InterruptedIOException {
+    if (users.getAndUpdate(count -> count | CLOSED) == 0) {
+      unused.countDown();
+    }
+    try {
+      if (unused.getCount() != 0) {
+        unused.await();
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      left = true;
+      if (unused.getCount()
+          != 0) { // Check this after setting the flag, or neither thread might close the file.
+        throw new InterruptedIOException(
+            "interrupted while requests of " + name + " are in flight; the last one will close it");
+      }
+    }
+    release();
+  }
+
+  private synchronized void release() {
+    if (!released) {
+      released = true;
+      close(number);
+    }
+  }
+
+  /** Releases all locks and closes the file. */
+  void close(int file) {
+    // Unlock explicitly, because a child process that is being started may briefly share the file.
+    Libc.setLock(file, Libc.LOCK_NONE, 0, 0);
+    // An error from close would concern only unflushed writes, whose durability was never promised.
+    Libc.close(file);
+  }
+}

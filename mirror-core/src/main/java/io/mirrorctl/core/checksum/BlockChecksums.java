@@ -1,0 +1,143 @@
+package io.mirrorctl.core.checksum;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.block.SectorRange;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.zip.CRC32C;
+
+/**
+ * The checksums of a run of adjacent blocks of an array. A block's value is its CRC-32C, or 1 if
+ * the CRC is 0. Blocks are numbered from the start of the array, and blocks outside the run have no
+ * value.
+ *
+ * <p>Threading: one thread at a time.
+ */
+public final class BlockChecksums {
+  /** The placeholder for a block whose checksum is unknown. */
+  public static final int NONE = 0;
+
+  /** An instance that covers no blocks. */
+  public static final BlockChecksums EMPTY = new BlockChecksums(0, 0);
+
+  private static final int ZEROES = valueOf(ByteBuffer.allocate(BLOCK_BYTES));
+
+  private final long first;
+  private final int[] values;
+
+  private BlockChecksums(long offset, long length) {
+    first = offset / BLOCK_BYTES;
+    values = new int[Math.toIntExact(Math.ceilDiv(offset + length, BLOCK_BYTES) - first)];
+  }
+
+  /** Returns an instance that covers all blocks that the range touches, with no values yet. */
+  public static BlockChecksums none(SectorRange range) {
+    return new BlockChecksums(range.startBytes(), range.lengthBytes());
+  }
+
+  /**
+   * Computes the checksums of the blocks that the data touches. A partly covered block gets no
+   * value.
+   *
+   * @param offset the data's byte offset in the array
+   * @param data the data from the buffer's position to its limit; the position is not changed
+   */
+  public static BlockChecksums of(long offset, ByteBuffer data) {
+    var all = new BlockChecksums(offset, data.remaining());
+    ByteBuffer view = data.duplicate();
+    long end = (offset + data.remaining()) / BLOCK_BYTES;
+    for (long block = Math.ceilDiv(offset, BLOCK_BYTES); block < end; block++) {
+      int at = data.position() + (int) (block * BLOCK_BYTES - offset);
+      all.set(block, valueOf(view.limit(at + BLOCK_BYTES).position(at)));
+    }
+    return all;
+  }
+
+  /**
+   * Returns the checksums of a range that contains only zeroes. A partly covered block gets no
+   * value.
+   */
+  public static BlockChecksums ofZeroes(SectorRange range) {
+    BlockChecksums all = none(range);
+    long end = (range.startBytes() + range.lengthBytes()) / BLOCK_BYTES;
+    for (long block = Math.ceilDiv(range.startBytes(), BLOCK_BYTES); block < end; block++) {
+      all.set(block, ZEROES);
+    }
+    return all;
+  }
+
+  private static int valueOf(ByteBuffer block) {
+    var crc = new CRC32C();
+    crc.update(block);
+    int value = (int) crc.getValue();
+    return value == NONE ? 1 : value;
+  }
+
+  /** Returns the number of the first block. */
+  public long first() {
+    return first;
+  }
+
+  /** Returns the number of the first block after the run. */
+  public long end() {
+    return first + values.length;
+  }
+
+  public int get(long block) {
+    return block < first || block >= end() ? NONE : values[(int) (block - first)];
+  }
+
+  public void set(long block, int value) {
+    values[(int) (block - first)] = value;
+  }
+
+  /** Removes the values of all blocks that the range touches. */
+  public void drop(SectorRange range) {
+    long from = Math.max(first, range.startBytes() / BLOCK_BYTES);
+    long to = Math.min(end(), Math.ceilDiv(range.startBytes() + range.lengthBytes(), BLOCK_BYTES));
+    if (from < to) {
+      Arrays.fill(values, (int) (from - first), (int) (to - first), NONE);
+    }
+  }
+
+  /** Returns whether no block has a value. */
+  public boolean isEmpty() {
+    for (int value : values) {
+      if (value != NONE) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns whether both instances have a value for the given block, and the values differ. */
+  public boolean contradicts(BlockChecksums other, long block) {
+    int own = get(block);
+    int theirs = other.get(block);
+    return own != NONE && theirs != NONE && own != theirs;
+  }
+
+  /** Returns whether the two instances have different values for any block. */
+  public boolean contradicts(BlockChecksums other) {
+    for (long block = first; block < end(); block++) {
+      if (contradicts(other, block)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Returns whether any whole block of the data differs from its value in this instance; see {@link
+   * #of}.
+   */
+  public boolean contradicts(long offset, ByteBuffer data) {
+    return !isEmpty() && contradicts(of(offset, data));
+  }
+
+  /** Returns whether any block has a value other than the checksum of a block of zeroes. */
+  public boolean contradictsZeroes() {
+    return Arrays.stream(values).anyMatch(value -> value != NONE && value != ZEROES);
+  }
+}

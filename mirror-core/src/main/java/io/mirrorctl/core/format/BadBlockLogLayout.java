@@ -1,0 +1,80 @@
+package io.mirrorctl.core.format;
+
+import io.mirrorctl.core.block.SectorRange;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The location of the bad-block log on the members of a clustered array that was created with such
+ * a log, which Linux's tools do not do. The log has two adjacent locations before the blocks of the
+ * ownership record. An update is written to the inactive location, and takes effect with the
+ * superblock that points to that location. A log is therefore never partly written, and never older
+ * or newer than its superblock.
+ *
+ * <p>A member of any other clustered array gets a <em>temporary</em> log if some sectors are
+ * unreadable on all members while it is being rebuilt. It keeps the log until the log is empty
+ * again. A temporary log is recognized by its use of the two locations before the usual ones;
+ * earlier releases treat it like any other log.
+ *
+ * <p>mdadm also gives a log to disks that it adds to a clustered array, always shortly after the
+ * superblock. Nothing may be recorded in that log, because Linux nodes would not notify each other.
+ *
+ * <p>Units: sectors. Offsets are relative to the superblock.
+ */
+public final class BadBlockLogLayout {
+  static final int SECTORS = 8;
+
+  /** The smallest data offset that mdadm uses by default. */
+  private static final long MIN_DATA_OFFSET = 2048;
+
+  private BadBlockLogLayout() {}
+
+  /** Returns the first of the two locations on a new member. */
+  static long first(long dataOffset, int slots) {
+    long end = dataOffset - ClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
+    return (end / (2 * SECTORS) - 1) * (2 * SECTORS);
+  }
+
+  /**
+   * Returns whether sectors that this member cannot write are recorded in a log that all nodes use.
+   */
+  public static boolean hasClusteredLog(Superblock member) {
+    return member.has(Feature.CLUSTERED)
+        && member.bblogSize() == SECTORS
+        && member.dataOffset() >= MIN_DATA_OFFSET
+        && member.superOffset() + member.bblogOffset() >= member.dataOffset() / 2;
+  }
+
+  /**
+   * Returns the member's superblock with a temporary log, or empty if there is no room for the log.
+   *
+   * @param bitmap the location of the member's bitmap slots
+   */
+  public static Optional<Superblock> withTemporaryLog(Superblock member, BitmapArea bitmap) {
+    int offset = temporary(member, bitmap.slots());
+    Superblock with = member.toBuilder().bblogSize(SECTORS).bblogOffset(offset).build();
+    if (!hasClusteredLog(with)) {
+      return Optional.empty();
+    }
+    var places = SectorRange.ofLength(member.superOffset() + offset, 2 * SECTORS);
+    boolean isFree =
+        !places.overlaps(bitmap.range())
+            && NoteArea.of(member, List.of(bitmap.range())).stream()
+                .noneMatch(notes -> notes.range().overlaps(places));
+    return isFree ? Optional.of(with) : Optional.empty();
+  }
+
+  /** Returns whether the member's log is temporary, and is removed once it is empty. */
+  public static boolean isTemporary(Superblock member, int slots) {
+    return hasClusteredLog(member) && (member.bblogOffset() & ~SECTORS) == temporary(member, slots);
+  }
+
+  private static int temporary(Superblock member, int slots) {
+    return (int) first(member.dataOffset(), slots) - 2 * SECTORS;
+  }
+
+  /** Returns the other of the two locations. */
+  public static int other(int offset) {
+    return offset ^ SECTORS;
+  }
+}

@@ -1,0 +1,29 @@
+package io.mirrorctl.core.format;
+
+/** The result of reading the header of a bitmap slot. */
+public sealed interface BitmapHeaderReadResult {
+
+  /** A header whose fields are all in range. The header may still mark the bitmap as stale. */
+  record Valid(BitmapHeader header) implements BitmapHeaderReadResult {}
+
+  /** The area contains only zeroes, so no header was ever written there. */
+  record Absent() implements BitmapHeaderReadResult {}
+
+  /**
+   * The area contains something else, or a header with an invalid value. The slot's bits are lost.
+   */
+  record Corrupt(String field, String expected, String found) implements BitmapHeaderReadResult {
+    @Override
+    public String toString() {
+      return "bitmap header is corrupt: %s is %s, expected %s".formatted(field, found, expected);
+    }
+  }
+
+  /**
+   * A header of a kind that this engine does not support.
+   *
+   * @param header the header, for display only; its values are not validated
+   * @param reason a human-readable explanation
+   */
+  record Unsupported(BitmapHeader header, String reason) implements BitmapHeaderReadResult {}
+}

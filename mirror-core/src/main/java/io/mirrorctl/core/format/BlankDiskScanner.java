@@ -1,0 +1,127 @@
+package io.mirrorctl.core.format;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.BlockDevice.Extent;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.OptionalLong;
+import java.util.TreeSet;
+
+/**
+ * A scanner that checks whether a disk contains any data, of whatever kind. It reads the whole
+ * first and last MiB, and samples the allocated ranges in between. Zeroes count as blank, and so do
+ * ones, which erased flash memory returns.
+ */
+public final class BlankDiskScanner {
+  private static final long END_BYTES = 1 << 20;
+  private static final int STEP_BYTES = 64 << 10;
+  private static final int SAMPLE_BYTES = 4096;
+  private static final int SAMPLES = 64;
+  private static final int MAX_EXTENT_QUERIES = 64;
+
+  private final BlockDevice device;
+  private final AlignedReader reader;
+
+  public BlankDiskScanner(BlockDevice device, AlignedReader reader) {
+    this.device = device;
+    this.reader = reader;
+  }
+
+  /** A byte range that may contain data. */
+  private record ByteRange(long start, long length) {}
+
+  /**
+   * Returns the byte offset of some data, or empty if none was found.
+   *
+   * @param from the offset before which data is ignored
+   */
+  public OptionalLong find(long from) throws IOException {
+    long size = device.sizeBytes();
+    long head = Math.min(size, END_BYTES);
+    long tail = Math.max(head, size - END_BYTES);
+    OptionalLong found = findIn(from, head);
+    if (found.isEmpty()) {
+      found = findIn(tail, size);
+    }
+    if (found.isPresent()) {
+      return found;
+    }
+    for (long at : samples(nonZeroRanges(head, tail))) {
+      if (containsData(at, SAMPLE_BYTES)) {
+        return OptionalLong.of(at);
+      }
+    }
+    return OptionalLong.empty();
+  }
+
+  private OptionalLong findIn(long from, long to) throws IOException {
+    for (long at = from; at < to; at += STEP_BYTES) {
+      if (containsData(at, (int) Math.min(STEP_BYTES, to - at))) {
+        return OptionalLong.of(at);
+      }
+    }
+    return OptionalLong.empty();
+  }
+
+  private boolean containsData(long offset, int length) throws IOException {
+    ByteBuffer bytes = reader.read(offset, length);
+    return !isFilledWith((byte) 0, bytes) && !isFilledWith((byte) 0xFF, bytes);
+  }
+
+  /**
+   * Returns the ranges that the device does not report as zero. In a file with thousands of
+   * extents, the remainder is treated as a single range.
+   */
+  private List<ByteRange> nonZeroRanges(long from, long to) throws IOException {
+    var stretches = new ArrayList<ByteRange>();
+    long at = from;
+    for (int question = 0; at < to && question < MAX_EXTENT_QUERIES; question++) {
+      for (Extent extent : device.extents(at, to - at)) {
+        if (!extent.zero()) {
+          stretches.add(new ByteRange(at, extent.length()));
+        }
+        at += extent.length();
+      }
+    }
+    if (at < to) {
+      stretches.add(new ByteRange(at, to - at));
+    }
+    return stretches;
+  }
+
+  /**
+   * Returns the offsets to sample: the starts of ranges, and evenly spaced offsets across all
+   * ranges.
+   */
+  private static Iterable<Long> samples(List<ByteRange> stretches) {
+    var places = new TreeSet<Long>();
+    long total = stretches.stream().mapToLong(ByteRange::length).sum();
+    long distance = Math.ceilDiv(total, (long) SAMPLES);
+    int every = Math.ceilDiv(stretches.size(), SAMPLES);
+    long next = 0; // Relative to the start of the current range.
+    for (int i = 0; i < stretches.size(); i++) {
+      ByteRange stretch = stretches.get(i);
+      if (i % every == 0) {
+        places.add(stretch.start());
+      }
+      for (; next < stretch.length(); next += distance) {
+        places.add(stretch.start() + next);
+      }
+      next -= stretch.length();
+    }
+    return places;
+  }
+
+  public static boolean isFilledWith(byte value, ByteBuffer bytes) {
+    int last = bytes.remaining() - 1;
+    return last < 0
+        || (bytes.get(bytes.position()) == value
+            && bytes.slice(bytes.position(), last).equals(bytes.slice(bytes.position() + 1, last)));
+  }
+
+  public static boolean isZero(ByteBuffer bytes) {
+    return isFilledWith((byte) 0, bytes);
+  }
+}

@@ -1,0 +1,115 @@
+package io.mirrorctl.core.format.content;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.collect.ImmutableSet;
+import io.mirrorctl.core.block.PartialDiskImage;
+import io.mirrorctl.core.format.AlignedReader;
+import java.io.IOException;
+import java.util.Optional;
+
+/**
+ * Describes in human-readable form what the host's libblkid finds on a disk. Finds nothing if the
+ * host lacks the library.
+ */
+final class BlkidProbe {
+  /**
+   * Types that libblkid detects by looser criteria than mirrorctl, so that it may report an empty
+   * table or a coincidental match.
+   */
+  private static final ImmutableSet<String> LOOSE =
+      ImmutableSet.of("dos partition table", "atari partition table");
+
+  private static final ImmutableSet<String> EXT = ImmutableSet.of("ext2", "ext3", "ext4");
+
+  /**
+   * Types that mirrorctl detects itself and then examines more closely; see {@link
+   * DiskReuseDetector}.
+   */
+  private static final ImmutableSet<String> KNOWN_HERE =
+      ImmutableSet.of(
+          "gpt partition table",
+          "PMBR partition table",
+          "LVM2_member",
+          "zfs_member",
+          "linux_raid_member");
+
+  /**
+   * Types that must be older than a valid superblock, as in {@link Signature#takesSector8}. Some
+   * have a signature of only two bytes, which could match by coincidence.
+   */
+  private static final ImmutableSet<String> OLDER =
+      ImmutableSet.of(
+          "ext2",
+          "ext3",
+          "ext4",
+          "ext4dev",
+          "jbd",
+          "xfs",
+          "xfs_external_log",
+          "btrfs",
+          "ntfs",
+          "exfat",
+          "vfat",
+          "f2fs",
+          "crypto_LUKS",
+          "bcache",
+          "bcachefs",
+          "squashfs",
+          "iso9660",
+          "swap",
+          "udf",
+          "BitLocker");
+
+  private static final ImmutableMap<String, String> DESCRIPTIONS =
+      ImmutableMap.of(
+          "drbd", "a DRBD device",
+          "apfs", "an APFS file system",
+          "LVM1_member", "an LVM physical volume",
+          "ceph_bluestore", "a Ceph BlueStore device",
+          "reiserfs", "a reiserfs file system",
+          "jfs", "a JFS file system",
+          "gfs2", "a GFS2 file system",
+          "ocfs2", "an OCFS2 file system",
+          "hfsplus", "an HFS+ file system");
+
+  private BlkidProbe() {}
+
+  /** Returns the first signature found on a disk that is not a member. */
+  static Optional<String> find(AlignedReader reader) throws IOException {
+    return find(UnusedRanges.ofDisk(reader.deviceSectors()), reader, LOOSE);
+  }
+
+  /** Like {@link #find(AlignedReader)}, but ignores ext2, ext3 and ext4. */
+  static Optional<String> findBesideExt(AlignedReader reader) throws IOException {
+    return find(
+        UnusedRanges.ofDisk(reader.deviceSectors()),
+        reader,
+        ImmutableSet.<String>builder().addAll(LOOSE).addAll(EXT).build());
+  }
+
+  /**
+   * Returns a signature that may have been written to a member's unused ranges after its superblock
+   * was written.
+   */
+  static Optional<String> findBesideSuperblock(UnusedRanges free, AlignedReader reader)
+      throws IOException {
+    return find(
+        free,
+        reader,
+        ImmutableSet.<String>builder().addAll(LOOSE).addAll(KNOWN_HERE).addAll(OLDER).build());
+  }
+
+  private static Optional<String> find(
+      UnusedRanges places, AlignedReader reader, ImmutableSet<String> ignored) throws IOException {
+    if (!PartialDiskImage.isSupported()) {
+      return Optional.empty();
+    }
+    try (PartialDiskImage sketch = places.toPartialImage(reader)) {
+      return sketch.signatures().stream()
+          .filter(type -> !ignored.contains(type))
+          .map(
+              type -> DESCRIPTIONS.getOrDefault(type, "what libblkid calls \"%s\"".formatted(type)))
+          .findFirst();
+    }
+  }
+}

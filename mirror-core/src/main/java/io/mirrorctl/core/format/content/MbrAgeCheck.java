@@ -1,0 +1,172 @@
+package io.mirrorctl.core.format.content;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.block.PartialDiskImage;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Instant;
+import java.util.List;
+
+/**
+ * Decides whether an MBR was on a disk before the disk became a member, from the contents at the
+ * start of its partitions. The MBR is obsolete if none of its partitions can have been used since.
+ * That is the case if a partition has no recognized contents, or a file system that is older than
+ * the array, or a file system that was created inside the array. Contents without a timestamp may
+ * be newer, and so may any contents if a clock was wrong. {@link UnrecognizedPartitionData}
+ * evaluates unrecognized data.
+ *
+ * <p>A partition often has the same start and length as the array's data. A file system there
+ * belongs to the array only if the array was updated after the file system was created, which
+ * excludes the file system of a later partition, or if the file system does not fit into the
+ * partition.
+ *
+ * <p>If a partition begins well before the array's data, as on most disks of Linux arrays, and its
+ * beginning is blank, the partition has not been used and the data that follows belongs to the
+ * array.
+ */
+final class MbrAgeCheck {
+  /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
+  private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
+
+  /** Any user of a partition writes something within this many sectors of its start. */
+  private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
+
+  private final Superblock member;
+  private final long created;
+  private final long updated;
+  private final boolean clocksWereRight;
+
+  MbrAgeCheck(Superblock member, Instant now) {
+    this.member = member;
+    this.created = member.ctimeInstant().getEpochSecond();
+    this.updated = member.utimeInstant().getEpochSecond();
+    this.clocksWereRight =
+        FIRST_TIME <= created && created <= updated && updated <= now.getEpochSecond();
+  }
+
+  /** Returns whether the partition table on the disk is older than the array. */
+  boolean predatesArray(AlignedReader disk) throws IOException {
+    for (SectorRange partition : MbrPartitions.list(disk)) {
+      if (mayBeInUse(partition, disk.within(partition))) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Returns the partitions that contain data of unknown kind and age. */
+  ImmutableList<SectorRange> unnamed(AlignedReader disk) throws IOException {
+    var unnamed = ImmutableList.<SectorRange>builder();
+    for (SectorRange place : MbrPartitions.list(disk)) {
+      AlignedReader partition = disk.within(place);
+      if (!isUnused(place, partition)
+          && Signature.find(partition, _ -> true).isEmpty()
+          && !mayBeInUse(place, partition)) {
+        unnamed.add(place);
+      }
+    }
+    return unnamed.build();
+  }
+
+  /**
+   * Returns whether a partition is blank at both ends, or at its beginning if the array's data
+   * starts later.
+   */
+  private boolean isUnused(SectorRange place, AlignedReader partition) throws IOException {
+    long ownSectors = member.dataOffset() - place.start();
+    return UnusedRanges.ofDisk(partition.deviceSectors()).isBlank(partition)
+        || (ownSectors >= MIN_HEAD_SECTORS
+            && UnusedRanges.ofDisk(Math.min(ownSectors, partition.deviceSectors()))
+                .isBlank(partition));
+  }
+
+  private boolean mayBeInUse(SectorRange place, AlignedReader partition) throws IOException {
+    if (isUnused(place, partition)) {
+      return false;
+    }
+    List<Signature> known = Signature.find(partition, _ -> true);
+    long size = known.size() == 1 ? VolumeSize.read(partition) : 0;
+    boolean fillsArray = place.start() == member.dataOffset() && fillsArray(size);
+    if (fillsArray && size > place.length()) {
+      return false; // The file system cannot have been created in this partition.
+    }
+    if (!known.stream().allMatch(Signature::isExt)
+        || VolumeManagerLabels.zfsWritten(partition, UnusedRanges.ofDisk(partition.deviceSectors()))
+            .isPresent()
+        || BlkidProbe.findBesideExt(partition).isPresent()) {
+      return true;
+    }
+    if (known.isEmpty()) {
+      // Without libblkid, the built-in signature table may have missed a known format.
+      return !PartialDiskImage.isSupported();
+    }
+    FileSystemAge found = FileSystemAge.read(partition);
+    return !clocksWereRight
+        || found.made() < FIRST_TIME
+        || found.written() < found.made()
+        || !(isOlder(found) || (fillsArray && belongsToArray(found)));
+  }
+
+  /** Returns whether the file system has not been used since the array was created. */
+  private boolean isOlder(FileSystemAge found) {
+    return found.made() < created && found.written() <= created;
+  }
+
+  /**
+   * Returns whether the file system can only have been used through the array. Writes after the
+   * array's last update belong to the array if both were in use until a crash, because a user who
+   * mounted the partition to rescue the data would have unmounted it.
+   */
+  private boolean belongsToArray(FileSystemAge found) {
+    boolean stopped = member.isClean() && !member.has(Feature.CLUSTERED);
+    return found.made() < updated
+        && (found.written() <= updated || (!stopped && found.inUse() && found.made() >= created));
+  }
+
+  private boolean fillsArray(long size) {
+    long left = member.dataSize() - size;
+    return left >= 0 && left <= member.dataSize() / 16;
+  }
+
+  /**
+   * The timestamps and state that an ext2, ext3 or ext4 file system records.
+   *
+   * @param made the creation time in seconds since 1970; 0 if it is not recorded
+   * @param written the time of the last mount or write, in the same format
+   * @param inUse whether the file system was mounted and never unmounted
+   */
+  record FileSystemAge(long made, long written, boolean inUse) {
+    private static final int SUPERBLOCK = 1024;
+    private static final int MOUNTED = 0x2C;
+    private static final int WRITTEN = 0x30;
+    private static final int STATE = 0x3A;
+    private static final int INCOMPATIBLE = 0x60;
+    private static final int MADE = 0x108;
+    private static final int WRITTEN_HIGH = 0x274;
+    private static final int MOUNTED_HIGH = 0x275;
+    private static final int MADE_HIGH = 0x276;
+
+    private static final int UNMOUNTED = 1;
+    private static final int RECOVER = 0x4;
+
+    /** Reads the timestamps of the file system on a device. */
+    static FileSystemAge read(AlignedReader reader) throws IOException {
+      ByteBuffer b = reader.read(SUPERBLOCK, SUPERBLOCK);
+      if (b.remaining() < SUPERBLOCK) {
+        return new FileSystemAge(0, 0, false);
+      }
+      return new FileSystemAge(
+          time(b, MADE, MADE_HIGH),
+          Math.max(time(b, WRITTEN, WRITTEN_HIGH), time(b, MOUNTED, MOUNTED_HIGH)),
+          (b.getInt(INCOMPATIBLE) & RECOVER) != 0 || (b.getShort(STATE) & UNMOUNTED) == 0);
+    }
+
+    private static long time(ByteBuffer b, int low, int high) {
+      return Integer.toUnsignedLong(b.getInt(low)) | (long) Byte.toUnsignedInt(b.get(high)) << 32;
+    }
+  }
+}

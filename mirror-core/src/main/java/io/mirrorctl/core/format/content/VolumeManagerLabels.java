@@ -1,0 +1,86 @@
+package io.mirrorctl.core.format.content;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.format.AlignedReader;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+import java.util.OptionalLong;
+
+/**
+ * Reads the on-disk labels of volume managers (ZFS and LVM), to determine when they were written.
+ */
+final class VolumeManagerLabels {
+  static final String ZFS = "a member of a ZFS pool";
+
+  private static final long ZFS_UBERBLOCK = 0x00bab10cL;
+  private static final int ZFS_LABEL_BYTES = 256 << 10;
+  private static final int ZFS_UBERBLOCKS = 128 << 10;
+  private static final int ZFS_STEP = 1 << 10;
+  private static final int ZFS_TIME = 32;
+
+  private static final int LVM_HEADER_AT = 20;
+  private static final int LVM_AREAS = 40;
+  private static final int LVM_AREA_BYTES = 16;
+
+  private VolumeManagerLabels() {}
+
+  /**
+   * Returns when a member of a ZFS pool was last written, in seconds since 1970, according to the
+   * labels at the start of the device. Returns 0 if the labels give no time, or empty if there are
+   * no labels.
+   *
+   * @param looked the ranges in which labels are considered
+   */
+  static OptionalLong zfsWritten(AlignedReader reader, UnusedRanges looked) throws IOException {
+    long latest = -1;
+    for (int label = 0; label < 2; label++) {
+      long start = (long) label * ZFS_LABEL_BYTES + ZFS_UBERBLOCKS;
+      ByteBuffer ring = reader.read(start, ZFS_UBERBLOCKS);
+      for (int at = 0; at + ZFS_STEP <= ring.remaining(); at += ZFS_STEP) {
+        for (ByteOrder order : new ByteOrder[] {ByteOrder.LITTLE_ENDIAN, ByteOrder.BIG_ENDIAN}) {
+          if (ring.order(order).getLong(at) == ZFS_UBERBLOCK
+              && looked.contains(SectorRange.coveringBytes(start + at, ZFS_STEP))) {
+            latest = Math.max(latest, Math.max(0, ring.getLong(at + ZFS_TIME)));
+          }
+        }
+      }
+    }
+    return latest < 0 ? OptionalLong.empty() : OptionalLong.of(latest);
+  }
+
+  /**
+   * Returns whether the LVM label in the given sector places its volume group's metadata text in
+   * the given range, which now has another owner.
+   */
+  static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
+      throws IOException {
+    ByteBuffer label = reader.read(sector * SectorRange.SECTOR_BYTES, SectorRange.SECTOR_BYTES);
+    int at = label.getInt(LVM_HEADER_AT);
+    boolean text = false;
+    if (at < 0 || at > SectorRange.SECTOR_BYTES) {
+      return false;
+    }
+    // The label has two lists of areas, for data and for metadata text. Each list ends with an
+    // empty entry.
+    for (int area = at + LVM_AREAS;
+        area + LVM_AREA_BYTES <= label.limit();
+        area += LVM_AREA_BYTES) {
+      long start = label.getLong(area);
+      long length = label.getLong(area + 8);
+      if (start == 0 && length == 0) {
+        if (text) {
+          return false;
+        }
+        text = true;
+      } else if (text
+          && start >= 0
+          && length > 0
+          && start < range.startBytes() + range.lengthBytes()
+          && start + length > range.startBytes()) {
+        return true;
+      }
+    }
+    return false;
+  }
+}

@@ -1,0 +1,38 @@
+package io.mirrorctl.core.array;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.format.Trace;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Set;
+import java.util.function.UnaryOperator;
+
+/** A device that plants a bug: it falsifies the traces in bitmap slots that consist of one page. */
+final class TraceCorruptingDevice extends ForwardingDevice {
+  private static final int PAGE = 4096;
+  private static final long SLOTS_START = 8192;
+  private static final long SLOTS_END = SLOTS_START + 2 * PAGE;
+
+  private final UnaryOperator<Trace> lie;
+
+  TraceCorruptingDevice(BlockDevice disk, UnaryOperator<Trace> lie) {
+    super(disk);
+    this.lie = lie;
+  }
+
+  @Override
+  public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+    if (offset < SLOTS_START || offset >= SLOTS_END || from.remaining() != PAGE) {
+      super.write(offset, from, options);
+      return;
+    }
+    ByteBuffer page = ByteBuffer.allocate(PAGE).put(from).flip();
+    Trace trace = Trace.ofPage(page);
+    if (trace.isKnown()) {
+      lie.apply(trace).encodeInto(page);
+    }
+    super.write(offset, page, options);
+  }
+}

@@ -1,0 +1,25 @@
+package io.mirrorctl.core.array.internal.io;
+
+import static io.mirrorctl.core.array.SharedRig.clustered;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.ArrayInternals;
+import io.mirrorctl.core.array.InProcessTestCluster;
+import io.mirrorctl.core.array.internal.membership.MemberSet;
+import org.junit.jupiter.api.Test;
+
+class ReadMemberSelectorTest {
+  /** Another node may be writing there, so a second member could return older data. */
+  @Test
+  void aSlowReadOfASharedArrayIsNotRedirected() throws Exception {
+    try (InProcessTestCluster cluster = new InProcessTestCluster(clustered(2))) {
+      ArrayInternals parts = ArrayInternals.of(cluster.joinIdle().array());
+      MemberSet members = parts.members().current();
+      var choice = parts.readers();
+      ReadMemberSelector.Part read = choice.parts(members, 0, 4096, 1, false).getFirst();
+
+      assertThat(members.inSync()).hasSize(2);
+      assertThat(choice.hasAlternative(members, read)).as("may be redirected").isFalse();
+    }
+  }
+}

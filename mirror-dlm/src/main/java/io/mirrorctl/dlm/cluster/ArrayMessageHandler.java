@@ -1,0 +1,347 @@
+package io.mirrorctl.dlm.cluster;
+
+import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.message.Answer;
+import io.mirrorctl.dlm.message.Bits256;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.ClusterMessage.BitmapResize;
+import io.mirrorctl.dlm.message.ClusterMessage.DiskName;
+import io.mirrorctl.dlm.message.ClusterMessage.Hold;
+import io.mirrorctl.dlm.message.ClusterMessage.MetadataUpdated;
+import io.mirrorctl.dlm.message.ClusterMessage.Resume;
+import io.mirrorctl.dlm.message.ClusterMessage.ResyncFinished;
+import io.mirrorctl.dlm.message.ClusterMessage.Resyncing;
+import io.mirrorctl.dlm.message.Envelope;
+import io.mirrorctl.dlm.message.MemberReport;
+import io.mirrorctl.dlm.message.MessageListener;
+import io.mirrorctl.dlm.message.ResyncWindows;
+import java.io.ByteArrayOutputStream;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executor;
+import java.util.function.Consumer;
+import java.util.stream.Collectors;
+
+/**
+ * The handler that applies the messages of other nodes, and their arrivals and departures, to the
+ * array. It processes them one at a time, on threads that may block.
+ *
+ * <p>Known limitation: if only this node has lost a disk server, it cannot have the disk failed
+ * while it owes another node an answer. It waits for the server, and is ejected after 35 s.
+ */
+final class ArrayMessageHandler implements MessageListener {
+  private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
+
+  private final DiskPaths paths;
+  private final IncomingDisks incoming;
+  private final Executor sequence;
+  private final Consumer<String> halt;
+  private volatile Optional<ArrayControl> control = Optional.empty();
+
+  /** The assembled array, which is kept even after it has been closed. */
+  private volatile Optional<ArrayControl> assembled = Optional.empty();
+
+  /** Accessed only on the sequential executor, like the fields that follow. */
+  private final PeerWindows peers = new PeerWindows();
+
+  private final DiskNameParts diskName = new DiskNameParts();
+
+  /** The sequence number of the last proposal that was passed to the array. */
+  private int proposal;
+
+  /**
+   * The slot of the node that made that proposal. If the node leaves without making the change, the
+   * change is dropped.
+   */
+  private int proposer = -1;
+
+  /** The slot of the node that has suspended this node's I/O. */
+  private int holder = -1;
+
+  /**
+   * Whether this node is no longer a member. It then answers nothing, because its I/O may still be
+   * in flight.
+   */
+  private volatile boolean halted;
+
+  /**
+   * Whether another node has made a change since the array was closed, through which all nodes know
+   * that writes from this node may have missed a member. Accessed only on the sequential executor.
+   */
+  private boolean told;
+
+  /**
+   * Creates the handler.
+   *
+   * @param halt ends this node's cluster membership immediately
+   */
+  ArrayMessageHandler(DiskPaths paths, IncomingDisks incoming, Env env, Consumer<String> halt) {
+    this.paths = paths;
+    this.incoming = incoming;
+    this.halt = halt;
+    sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+  }
+
+  /** Starts applying messages to the array, which has been assembled. */
+  void open(ArrayControl opened) {
+    control = Optional.of(opened);
+    assembled = control;
+  }
+
+  /**
+   * Stops applying messages because the array is closed. The changes of other nodes may still have
+   * to wait for this node.
+   */
+  void close() {
+    control = Optional.empty();
+  }
+
+  void halt() {
+    halted = true;
+    close();
+  }
+
+  boolean isHalted() {
+    return halted;
+  }
+
+  /** Returns the control interface of the array while it is open. */
+  Optional<ArrayControl> control() {
+    return control;
+  }
+
+  /** Records that another node is no longer copying anything. */
+  void forget(int slot) {
+    sequence.execute(() -> {
+      peers.forget(slot);
+      control.ifPresent(c -> {
+        c.suspend(slot, List.of());
+        if (slot == proposer) {
+          c.withdraw();
+        }
+        if (slot == holder) {
+          holder = -1;
+        }
+      });
+    });
+  }
+
+  @Override
+  public CompletableFuture<Answer> receive(Envelope envelope) {
+    var answer = new CompletableFuture<Answer>();
+    sequence.execute(() -> {
+      try {
+        Answer given = control.map(c -> apply(c, envelope)).orElseGet(() -> closed(envelope));
+        if (!halted) {
+          answer.complete(given);
+        }
+      } catch (RuntimeException | Error e) {
+        answer.completeExceptionally(e);
+      }
+    });
+    return answer;
+  }
+
+  private Answer closed(Envelope envelope) {
+    switch (envelope.message()) {
+      case Hold _ -> {
+        if (!told) {
+          return Answer.Lost.UNTOLD;
+        }
+      }
+      case MetadataUpdated _ -> told = true;
+      case ClusterMessage.NewDisk(UUID device, int _) -> {
+        if (assembled.filter(array -> array.mayChange(device)).isPresent()) {
+          return Answer.refused(IncomingDisks.WRITES_IN_FLIGHT);
+        }
+      }
+      default -> {}
+    }
+    return new Answer.Accepted();
+  }
+
+  private Answer apply(ArrayControl array, Envelope envelope) {
+    switch (envelope.message()) {
+      case Hold(var _, long _, var failing) -> {
+        ArrayControl.Held held = array.hold(set(failing), envelope.sender() == holder);
+        holder = envelope.sender();
+        var losses = new MemberReport(bits(held.failing()), held.missed());
+        if (!losses.equals(MemberReport.NONE)) {
+          return new Answer.Lost(losses);
+        }
+      }
+      case MetadataUpdated(long events, int _) -> {
+        try {
+          array.settle(events);
+        } catch (IOException e) {
+          return onApplyFailure(e.getMessage());
+        }
+      }
+      case Resume _ -> {
+        holder = -1;
+        array.resume();
+      }
+      case Resyncing(var windows) ->
+          array.suspend(envelope.sender(), peers.update(envelope.sender(), windows));
+      case ResyncFinished() -> {
+        peers.forget(envelope.sender());
+        array.suspend(envelope.sender(), List.of());
+      }
+      case ClusterMessage.Abort(int sequence) -> {
+        if (sequence == proposal) {
+          array.withdraw();
+        }
+      }
+      case ClusterMessage.ResyncStart _,
+          ClusterMessage.BitmapNeedsSync _,
+          ClusterMessage.ChangeCapacity _ -> {}
+      case ClusterMessage.Application message -> {
+        return ChecksumMessages.answer(message, array::checksums);
+      }
+      case ClusterMessage.DiskName part -> diskName.add(part);
+      case ClusterMessage.NewDisk(UUID device, int number) -> {
+        proposed(envelope);
+        return incoming.find(array, device, number, diskName.take());
+      }
+      case ClusterMessage.Remove(int number) -> {
+        proposed(envelope);
+        try {
+          array.prepareRemoval(number);
+        } catch (IOException e) {
+          LOG.log(Level.WARNING, "a member cannot be removed: {0}", e.getMessage());
+          return Answer.refused("member %d is in use".formatted(number));
+        }
+      }
+      case ClusterMessage.Rewrite(int slot) -> {
+        try {
+          array.rewrite(slot);
+        } catch (IOException e) {
+          halt.accept("cannot rewrite the metadata on the members: " + e.getMessage());
+          return Answer.refused(e.getMessage());
+        }
+      }
+      case ClusterMessage.Probe(int number) -> {
+        if (paths.isReached(array, number)) {
+          return Answer.refused(DiskPaths.REACHED);
+        }
+      }
+      case ClusterMessage.Cut cut -> {
+        return LostConnectionHandler.answer(cut, array, paths);
+      }
+      case BitmapResize(long sectors, long chunkSectors) -> {
+        proposed(envelope);
+        return resize(array, new BitmapGeometry(sectors, chunkSectors * SectorRange.SECTOR_BYTES));
+      }
+    }
+    return new Answer.Accepted();
+  }
+
+  private void proposed(Envelope envelope) {
+    proposal = envelope.sequence();
+    proposer = envelope.sender();
+  }
+
+  private static Answer resize(ArrayControl array, BitmapGeometry next) {
+    try {
+      OptionalInt tooSmall = array.resize(next);
+      return tooSmall.isPresent()
+          ? Answer.refused(BitmapResize.tooSmall(tooSmall.getAsInt()))
+          : new Answer.Accepted();
+    } catch (IOException e) {
+      LOG.log(Level.WARNING, "the array cannot be resized: {0}", e.getMessage());
+      return Answer.refused("it cannot apply the new size, see its log");
+    }
+  }
+
+  /**
+   * Handles a fact that cannot be applied. A fact cannot be refused. However, I/O is suspended and
+   * nothing is in flight, so a node that abandons the array at this point has complied with it.
+   */
+  private Answer onApplyFailure(String reason) {
+    if (paths.areChecked()) {
+      paths.lose(new DiskPaths.Loss(Optional.empty(), Optional.empty(), reason));
+      return new Answer.Accepted();
+    }
+    halt.accept("cannot apply a change to the array's members: " + reason);
+    return Answer.refused(reason);
+  }
+
+  static Bits256 bits(Set<Integer> numbers) {
+    return Bits256.of(numbers.stream().mapToInt(Integer::intValue).toArray());
+  }
+
+  static Set<Integer> set(Bits256 numbers) {
+    return numbers.stream().boxed().collect(Collectors.toSet());
+  }
+
+  /**
+   * A buffer for a disk name that arrives in several messages. It may be used by one thread at a
+   * time.
+   */
+  private static final class DiskNameParts {
+    private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
+
+    void add(DiskName part) {
+      if (part.part() == 0) {
+        bytes.reset(); // Discard any partial name whose sender died.
+      }
+      bytes.writeBytes(part.text().toArray());
+    }
+
+    /** Returns the name and clears the buffer. */
+    String take() {
+      String name = bytes.toString(StandardCharsets.UTF_8);
+      bytes.reset();
+      return name;
+    }
+  }
+
+  /**
+   * The ranges in which other nodes are copying, according to their messages. A message carries a
+   * mask only for the most recently announced window; an earlier window keeps the mask with which
+   * it was announced. A node that joined later and missed that mask uses the whole window.
+   *
+   * <p>Threading: may be used by one thread at a time.
+   */
+  static final class PeerWindows {
+    /** The parts of each window, by slot. */
+    private final Map<Integer, Map<SectorRange, List<SectorRange>>> known = new HashMap<>();
+
+    /**
+     * Records the windows that the node in the given slot has announced, and returns the exact
+     * ranges that it is copying.
+     */
+    List<SectorRange> update(int slot, ResyncWindows windows) {
+      Map<SectorRange, List<SectorRange>> before = known.getOrDefault(slot, Map.of());
+      Map<SectorRange, List<SectorRange>> now = new HashMap<>();
+      for (SectorRange window : windows.ranges()) {
+        now.put(window, before.getOrDefault(window, List.of(window)));
+      }
+      now.put(windows.ranges().getLast(), windows.lastParts());
+      known.put(slot, now);
+      List<SectorRange> parts = new ArrayList<>();
+      now.values().forEach(parts::addAll);
+      return parts;
+    }
+
+    /** Records that the node in the given slot is not copying, or that the slot is free. */
+    void forget(int slot) {
+      known.remove(slot);
+    }
+  }
+}

@@ -1,0 +1,222 @@
+package io.mirrorctl.dlm.cluster;
+
+import static com.google.common.collect.ImmutableSet.toImmutableSet;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.core.block.LostSession;
+import io.mirrorctl.core.block.RemoteSessions;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Timeouts;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.member.ClusterRoster;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.message.Answer;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.ClusterMessage.Cut;
+import io.mirrorctl.dlm.message.Delivery;
+import io.mirrorctl.dlm.store.Store;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
+import java.util.concurrent.atomic.AtomicBoolean;
+
+/**
+ * A handler that makes this node abandon the array within seconds when requests are waiting for a
+ * disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
+ *
+ * <p>Invariant P4: the requests keep waiting, holding their ranges and without a response to their
+ * clients, until another node has made the server terminate their session. As a result, no request
+ * takes effect after it has been reported as failed.
+ *
+ * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed.
+ * Requests wait until the member counts as unresponsive in three cases: the server's name is
+ * unknown on this node, the server or a node runs an earlier release, or the node that holds the
+ * token is waiting for these requests.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class LostConnectionHandler {
+  private static final System.Logger LOG = DlmLogger.of(LostConnectionHandler.class);
+
+  /** The reason with which a node refuses a {@link Cut} that it has carried out. */
+  private static final String CUT = "cut";
+
+  /** The minimum interval between two queries to the other nodes. */
+  private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
+
+  /** A session that has been terminated, and the slot of a node that can reach its member. */
+  private record Confirmed(int number, RemoteSessions sessions, LostSession session, int slot) {}
+
+  private final SlotLocks slots;
+  private final ArrayToken token;
+  private final ArrayMessageHandler inbox;
+  private final DiskPaths paths;
+  private final Store store;
+  private final Env env;
+  private final AtomicBoolean busy = new AtomicBoolean();
+  private final Set<Integer> probing = ConcurrentHashMap.newKeySet();
+
+  LostConnectionHandler(
+      SlotLocks slots,
+      ArrayToken token,
+      ArrayMessageHandler inbox,
+      DiskPaths paths,
+      Store store,
+      Env env) {
+    this.slots = slots;
+    this.token = token;
+    this.inbox = inbox;
+    this.paths = paths;
+    this.store = store;
+    this.env = env;
+  }
+
+  /**
+   * Terminates the session that another node has lost, and returns the answer for that node. Blocks
+   * for at most a few seconds.
+   */
+  static Answer answer(Cut cut, ArrayControl array, DiskPaths paths) {
+    Optional<RemoteSessions> sessions = array.sessions(cut.number());
+    if (sessions.isEmpty() || !array.canDoWithout(lostHere(array))) {
+      // The requesting node may be the only one that can reach all data.
+      return new Answer.Accepted();
+    }
+    try {
+      sessions.get().cut(cut.session());
+    } catch (IOException e) {
+      LOG.log(
+          Level.DEBUG,
+          "cannot terminate a session with member {0}: {1}",
+          cut.number(),
+          e.getMessage());
+      return new Answer.Accepted();
+    }
+    return paths.isReached(array, cut.number()) ? Answer.refused(CUT) : new Answer.Accepted();
+  }
+
+  private static Set<Integer> lostHere(ArrayControl array) {
+    return array.receiving().stream()
+        .filter(number -> array.sessions(number).flatMap(RemoteSessions::lost).isPresent())
+        .collect(toImmutableSet());
+  }
+
+  Duration unreachableDiskTimeout() {
+    return Timeouts.unreachableDisk(store.sessionTimeout());
+  }
+
+  /** Runs an action unless another node can reach the member. This method does not block. */
+  void confirmUnreachable(int number, Runnable confirmed) {
+    if (paths.isLost()) {
+      return;
+    }
+    if (!paths.areChecked()) {
+      env.ioWhenPossible(confirmed);
+    } else if (probing.add(number)) {
+      env.ioWhenPossible(() -> probe(number, confirmed));
+    }
+  }
+
+  private void probe(int number, Runnable confirmed) {
+    try (ArrayToken.Held held = token.takeAlone()) {
+      paths.checkNotLost();
+      boolean inUse =
+          inbox.control().filter(array -> array.receiving().contains(number)).isPresent();
+      if (inUse && held.propose(new ClusterMessage.Probe(number)).isEmpty()) {
+        confirmed.run();
+      }
+    } catch (IOException e) {
+      LOG.log(
+          Level.DEBUG, "cannot ask the other nodes about member {0}: {1}", number, e.getMessage());
+    } finally {
+      Future<?> _ = env.after(QUERY_INTERVAL, () -> probing.remove(number));
+    }
+  }
+
+  /** Queries the other nodes, unless that has just been done. Returns immediately. */
+  void check() {
+    if (paths.areChecked() && busy.compareAndSet(false, true)) {
+      env.ioWhenPossible(this::run);
+    }
+  }
+
+  private void run() {
+    try {
+      if (!paths.isLost() && !slots.members().isEmpty()) {
+        askWithToken();
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot ask the other nodes about a disk server: {0}", e.getMessage());
+    } finally {
+      Future<?> _ = env.after(QUERY_INTERVAL, () -> busy.set(false));
+    }
+  }
+
+  private void askWithToken() throws IOException {
+    try (ArrayToken.Held held = token.takeAlone()) {
+      paths.checkNotLost();
+      Optional<ArrayControl> array = inbox.control();
+      if (array.isPresent() && array.get().withAbandonedWrites().isEmpty() && allKnowCut()) {
+        abandon(cutAll(held, array.get()));
+      }
+    }
+  }
+
+  /**
+   * Returns whether all other nodes understand the Cut message. A node halts if it has to redeliver
+   * a dead sender's message that it cannot read.
+   */
+  private boolean allKnowCut() throws IOException {
+    for (Incarnation other : slots.nodes()) {
+      if (!Await.done(ClusterRoster.knowsCut(store, other), "reading the entry of " + other)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /**
+   * Has the other nodes terminate all lost sessions. Returns an empty list if a member remains for
+   * which this node would have to wait while it abandons the array.
+   */
+  private static List<Confirmed> cutAll(ArrayToken.Held held, ArrayControl array)
+      throws IOException {
+    List<Confirmed> all = new ArrayList<>();
+    for (int number : array.receiving()) {
+      Optional<RemoteSessions> sessions = array.sessions(number);
+      Optional<LostSession> lost = sessions.flatMap(RemoteSessions::lost);
+      if (lost.isPresent()) {
+        Optional<Delivery.Refused> cut =
+            held.propose(new Cut(number, lost.get())).filter(one -> one.reason().equals(CUT));
+        if (cut.isEmpty()) {
+          return List.of();
+        }
+        all.add(new Confirmed(number, sessions.get(), lost.get(), cut.get().slot()));
+      } else if (array.isUnresponsive(number)) {
+        return List.of();
+      }
+    }
+    return all;
+  }
+
+  private void abandon(List<Confirmed> all) {
+    Optional<Confirmed> abandoned = Optional.empty();
+    for (Confirmed one : all) {
+      if (one.sessions().abandon(one.session())) {
+        abandoned = Optional.of(one);
+      }
+    }
+    abandoned.ifPresent(one ->
+        paths.lose(
+            new DiskPaths.Loss(
+                Optional.of(one.number()),
+                Optional.of(one.slot()),
+                "there is no connection to its server")));
+  }
+}

@@ -1,0 +1,83 @@
+package io.mirrorctl.dlm.cluster;
+
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.member.FenceAgent;
+import io.mirrorctl.dlm.member.Incarnation;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Collection;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.Executor;
+import java.util.concurrent.RejectedExecutionException;
+
+/**
+ * A fence agent that first fences a node at the disks that this node shares with others, and then
+ * calls the operator's fence agent. Threading: safe to call from any thread.
+ */
+final class StorageFenceAgent implements FenceAgent {
+  private static final System.Logger LOG = DlmLogger.of(StorageFenceAgent.class);
+
+  private final Collection<ArrayFence> arrays;
+  private final FenceAgent agent;
+  private final Executor io;
+
+  /**
+   * Creates the agent.
+   *
+   * @param arrays the arrays that this node has in use; the collection is read on each call and may
+   *     change concurrently
+   * @param agent the agent that is called once all disks have confirmed the fence
+   */
+  StorageFenceAgent(Collection<ArrayFence> arrays, FenceAgent agent, Executor io) {
+    this.arrays = arrays;
+    this.agent = agent;
+    this.io = io;
+  }
+
+  @Override
+  public CompletionStage<Answer> fence(Incarnation victim) {
+    return CompletableFuture.supplyAsync(() -> fenceAtDisks(victim), io)
+        .thenCompose(answer ->
+            answer instanceof Answer.Fenced
+                ? agent.fence(victim)
+                : CompletableFuture.completedFuture(answer));
+  }
+
+  @Override
+  public boolean isNone() {
+    return agent.isNone();
+  }
+
+  /**
+   * Handles the death of a node, regardless of which node reported it. This node's disk connections
+   * fence the dead node too, or record that the fence is still due. Returns immediately.
+   */
+  void died(Incarnation victim) {
+    try {
+      io.execute(() -> {
+        if (fenceAtDisks(victim) instanceof Answer.NotYet) {
+          LOG.log(Level.INFO, "{0} will be fenced before the disk is next used", victim);
+        }
+      });
+    } catch (RejectedExecutionException | OutOfMemoryError noThread) {
+      LOG.log(
+          Level.WARNING,
+          "{0} will not be fenced until the takeover, because no thread is available now",
+          victim);
+    }
+  }
+
+  private Answer fenceAtDisks(Incarnation victim) {
+    Answer answer = new Answer.Fenced();
+    for (ArrayFence array : arrays) {
+      try {
+        array.fence(victim);
+      } catch (IOException e) {
+        LOG.log(Level.WARNING, "{0} is not fenced yet: {1}", victim, e.getMessage());
+        answer = new Answer.NotYet(e.getMessage());
+      }
+    }
+    return answer;
+  }
+}

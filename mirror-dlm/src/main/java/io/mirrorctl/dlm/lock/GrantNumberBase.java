@@ -1,0 +1,36 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.store.Bytes;
+import java.nio.ByteBuffer;
+import java.nio.ByteOrder;
+
+/**
+ * The encoder and decoder of the base that is added to a record's version to obtain a grant number.
+ * The base increases when records are deleted or recreated, so that no number is used twice; see
+ * docs/reference/formats.md.
+ */
+final class GrantNumberBase {
+  private static final int VERSION = 1;
+  private static final int BYTES = 16;
+
+  private GrantNumberBase() {}
+
+  static Bytes encode(long first) {
+    return Bytes.of(
+        ByteBuffer.allocate(BYTES)
+            .order(ByteOrder.LITTLE_ENDIAN)
+            .putLong(VERSION)
+            .putLong(first)
+            .flip());
+  }
+
+  static Long decode(Bytes bytes) throws MalformedRecordException {
+    var in = new RecordReader(bytes);
+    in.expect("version", VERSION, in.u31("version"));
+    in.expect("padding", 0, in.u31("padding"));
+    long first = in.u63("first number");
+    in.end();
+    return first;
+  }
+}

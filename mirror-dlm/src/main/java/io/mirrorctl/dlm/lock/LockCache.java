@@ -1,0 +1,219 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.lock.LockRecord.Entry;
+import java.util.ArrayList;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+
+/**
+ * The cache of locks that stay with this node after they are released, if caching was enabled
+ * ({@link Lockspace#keepLocks}). Their records keep showing EX, so no other node can acquire them.
+ * A node that wants such a lock queues as for any held lock, and this node then writes the mode
+ * that it actually holds. It also does so when a lock has not been acquired for a while.
+ */
+final class LockCache {
+  /** The maximum number of cached locks, each of which costs a watch. */
+  static final int MAX_CACHED_LOCKS = 1000;
+
+  private final LockspaceMember member;
+  private final Set<HeldLock> kept = new LinkedHashSet<>();
+  private final Set<HeldLock> due = new LinkedHashSet<>();
+  private Optional<Loop.Timer> timer = Optional.empty();
+  private boolean begun;
+  private boolean committing;
+
+  LockCache(LockspaceMember member) {
+    this.member = member;
+  }
+
+  void begin() {
+    begun = true;
+  }
+
+  boolean isBegun() {
+    return begun;
+  }
+
+  /** Returns whether the grant for the given request may be cached. */
+  boolean mayKeep(HeldLock lock, LockRequest request) {
+    CachedEntry<LockRecord> record = lock.record();
+    return begun
+        && request.mode() == LockMode.EX
+        && lock.kept().wouldBeReacquired(record.content(), record.version());
+  }
+
+  /** Disables local conversions until the records have been evaluated again. */
+  void close() {
+    kept.forEach(lock -> lock.kept().close());
+  }
+
+  void stop() {
+    close();
+    timer.ifPresent(Loop.Timer::cancel);
+    timer = Optional.empty();
+    begun = false;
+  }
+
+  /** Evaluates a lock after its record has been reread or its request has completed. */
+  void evaluate(HeldLock lock) {
+    if (!begun || lock.isCommitting()) {
+      return; // The commit in flight may release the lock.
+    }
+    CachedGrant grant = lock.kept();
+    LockRecord record = lock.record().content();
+    if (!grant.isIn(record)) {
+      forget(lock);
+      return;
+    }
+    kept.add(lock);
+    arm();
+    if (record.entries().stream().anyMatch(entry -> entry.state().wantedMode().isPresent())) {
+      grant.close();
+      if (hasProbingWaiter(record)) {
+        giveBack(lock);
+      }
+      giveBackIfKept(lock);
+    } else if (!mayOpen(lock, record)) {
+      grant.close();
+    } else if (!member.sweep().allMembersUseNumbers()) {
+      // A node of the first release treats a cached lock as being in use, and restarts the
+      // numbering of its grants.
+      grant.close();
+      member.sweep().reserveNumbers();
+      giveBackIfKept(lock);
+    } else if (grant.open(
+        member.number(lock.record().version()), member.generation(), record.value())) {
+      lock.rearmBlockingCallback();
+    } else {
+      grant.close();
+      member.sweep().reserveNumbers();
+    }
+  }
+
+  /** Removes a lock that has been closed, or whose record shows that it is not cached. */
+  void forget(HeldLock lock) {
+    lock.kept().close();
+    kept.remove(lock);
+    due.remove(lock);
+  }
+
+  private void giveBackIfKept(HeldLock lock) {
+    if (lock.isKept()) {
+      giveBack(lock);
+    }
+  }
+
+  /** Returns whether another owner is queued only to learn whether the lock is in use. */
+  private static boolean hasProbingWaiter(LockRecord record) {
+    return record.entries().stream()
+        .anyMatch(entry ->
+            entry.state().wantedMode().isPresent()
+                && RequestIdFlags.hasNoWaitFlag(entry.request()));
+  }
+
+  /**
+   * Returns whether local conversions may be enabled. They are not if the record has a value or a
+   * note. A written value is therefore never withheld, and is never invalidated by the death of a
+   * node that has released the lock, and no note is missed.
+   */
+  private boolean mayOpen(HeldLock lock, LockRecord record) {
+    boolean plain =
+        record.value().content().equals(ValueBlock.ZERO.content())
+            && record.entries().stream().map(Entry::note).allMatch(note -> note.size() == 0);
+    return begun
+        && member.isWorking()
+        && plain
+        && !lock.isBusy()
+        && lock.kept().isReacquired()
+        && lock.watching().isActive()
+        && kept.size() <= MAX_CACHED_LOCKS;
+  }
+
+  private void arm() {
+    if (timer.isEmpty()) {
+      timer =
+          Optional.of(
+              member
+                  .loop()
+                  .after(CachedGrant.REUSE_WINDOW, () -> member.guarded(this::evictIdleLocks)));
+    }
+  }
+
+  /** Returns the cached grants that have not been used for a while. */
+  private void evictIdleLocks() {
+    timer = Optional.empty();
+    for (HeldLock lock : List.copyOf(kept)) {
+      if (!lock.kept().isIn(lock.record().content())) {
+        forget(lock);
+      } else if (lock.kept().isIdle()) {
+        giveBack(lock);
+      }
+    }
+    if (!kept.isEmpty()) {
+      arm();
+    }
+  }
+
+  private void giveBack(HeldLock lock) {
+    due.add(lock);
+    if (!committing) {
+      committing = true;
+      member.whenReady(this::commit);
+    }
+  }
+
+  private void commit() {
+    List<LockRun.Work> works = new ArrayList<>();
+    for (HeldLock lock : List.copyOf(due)) {
+      if (works.size() < LockRun.MAX_RECORDS_PER_COMMIT) {
+        due.remove(lock);
+        lock.kept().close();
+        if (member.isWorking()
+            && !lock.isCommitting()
+            && lock.kept().isIn(lock.record().content())) {
+          LockMode inUse = lock.isKept() ? LockMode.NL : LockMode.EX;
+          var ask = new LockOp.Acquire(LockRequest.to(inUse));
+          works.add(new LockRun.Work(lock, ask, member.runs().next()));
+        }
+      }
+    }
+    if (works.isEmpty()) {
+      committing = false;
+      return;
+    }
+    LockCommitPlan attempt = new LockCommitPlan(member, works);
+    works.forEach(work -> work.lock().givesBack(true));
+    member.commit(
+        attempt.ops(),
+        "releasing cached locks",
+        () -> {
+          attempt.wrote();
+          works.forEach(work -> work.lock().kept().gaveBack());
+          over(works);
+        },
+        refused -> {
+          if (refused.index() == 1) {
+            member.viewMoved();
+          }
+          doubt(works);
+        },
+        () -> doubt(works));
+  }
+
+  private void doubt(List<LockRun.Work> works) {
+    works.forEach(work -> work.lock().record().invalidate());
+    over(works);
+  }
+
+  private void over(List<LockRun.Work> works) {
+    committing = false;
+    for (LockRun.Work work : works) {
+      work.lock().givesBack(false);
+      work.lock().follow();
+    }
+    due.stream().findFirst().ifPresent(this::giveBack);
+  }
+}

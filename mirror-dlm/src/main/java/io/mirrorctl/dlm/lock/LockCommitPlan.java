@@ -1,0 +1,191 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.LockRecord.Entry;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.dlm.store.Versions;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+
+/**
+ * The plan for one commit of a {@link LockRun}, computed from the lock records as this node
+ * currently knows them.
+ */
+final class LockCommitPlan {
+  private final LockspaceMember member;
+  private final Map<HeldLock, LockRecord> changed = new LinkedHashMap<>();
+  private final Map<HeldLock, LockRun.Work> lastWork = new LinkedHashMap<>();
+  private final List<Grant> grants = new ArrayList<>();
+
+  /**
+   * The lock whose request is refused. The commit checks the version of its record, so that a
+   * refusal is never based only on cached state.
+   */
+  private Optional<HeldLock> refused = Optional.empty();
+
+  private GrantQueue.Outcome last = GrantQueue.Outcome.GRANTED;
+  private Bytes noteBefore = Bytes.EMPTY;
+
+  LockCommitPlan(LockspaceMember member, List<LockRun.Work> works) {
+    this.member = member;
+    for (LockRun.Work work : works) {
+      if (last != GrantQueue.Outcome.GRANTED) {
+        break;
+      }
+      add(work);
+    }
+    long generation = member.generation();
+    changed.replaceAll((_, record) -> record.at(generation));
+  }
+
+  private void add(LockRun.Work work) {
+    HeldLock lock = work.lock();
+    LockRecord before =
+        changed.containsKey(lock) ? changed.get(lock) : lock.recordWithoutCachedGrant();
+    GrantQueue.Result result = apply(before, work, work.op());
+    if (result.outcome() == GrantQueue.Outcome.BUSY && mayBeOnlyCached(before)) {
+      noteBefore = before.of(member.owner()).map(Entry::note).orElse(Bytes.EMPTY);
+      result = apply(before, work, ((LockOp.Acquire) work.op()).waiting());
+    }
+    last = result.outcome();
+    if (!result.record().equals(before)) {
+      changed.put(lock, result.record());
+      lastWork.put(lock, work);
+    }
+    switch (last) {
+      case GRANTED ->
+          grants.add(grant(result.record(), Versions.next(lock.record().version()), member));
+      case BUSY, DEADLOCK -> refused = Optional.of(lock);
+      default -> {}
+    }
+  }
+
+  private GrantQueue.Result apply(LockRecord before, LockRun.Work work, LockOp op) {
+    return GrantQueue.apply(before, member.owner(), work.id(), op, member.wallMillis());
+  }
+
+  /** Returns whether the lock has no waiters and its holder may already have released it. */
+  private boolean mayBeOnlyCached(LockRecord record) {
+    return RequestIdFlags.mayBeUnused(record, member.owner())
+        && record.entries().stream().allMatch(e -> e.state() instanceof LockRecord.State.Granted);
+  }
+
+  /**
+   * Returns the grant that the record shows for this member, with the state that the owner sees.
+   */
+  static Grant grant(LockRecord record, int version, LockspaceMember member) {
+    Owner owner = member.owner();
+    LockMode mode = record.of(owner).orElseThrow().state().heldMode().orElseThrow();
+    Map<Integer, Bytes> notes = new HashMap<>();
+    for (Entry entry : record.entries()) {
+      if (!entry.owner().equals(owner) && entry.note().size() > 0) {
+        notes.put(entry.owner().slot(), entry.note());
+      }
+    }
+    return new Grant(mode, record.value(), member.generation(), member.number(version), notes);
+  }
+
+  List<Grant> grants() {
+    return grants;
+  }
+
+  /** Returns the outcome of the last operation that was attempted. */
+  GrantQueue.Outcome last() {
+    return last;
+  }
+
+  /** Returns this node's note from before it queued only to learn whether the lock is in use. */
+  Bytes noteBefore() {
+    return noteBefore;
+  }
+
+  Iterable<HeldLock> locks() {
+    return changed.keySet();
+  }
+
+  boolean changes(HeldLock lock) {
+    return changed.containsKey(lock);
+  }
+
+  /** Returns whether there is nothing to commit, because the records already show the outcome. */
+  boolean isDone() {
+    return changed.isEmpty() && refused.isEmpty();
+  }
+
+  /**
+   * Requests the watches that the outcome will need. This happens before the commit, so that no
+   * change is missed.
+   */
+  void wantWatches() {
+    changed.forEach((lock, record) -> {
+      LockRecord.State state =
+          record
+              .of(member.owner())
+              .<LockRecord.State>map(Entry::state)
+              .orElse(new LockRecord.State.Granted(LockMode.NL));
+      boolean queues = state.wantedMode().isPresent();
+      boolean mayBlock =
+          lock.hasBlockingCallback() && !state.equals(new LockRecord.State.Granted(LockMode.NL));
+      boolean mayBeWaitedFor =
+          lock.isContended() && state.heldMode().filter(GrantQueue::isWriting).isPresent();
+      boolean mayBeKept = record.of(member.owner()).filter(RequestIdFlags::mayBeUnused).isPresent();
+      LockMode held = state.heldMode().orElse(LockMode.NL);
+      // A queued request may be granted before this node is notified.
+      lock.changes(state.wantedMode().map(held::common).orElse(held));
+      if (queues || mayBlock || mayBeWaitedFor || mayBeKept) {
+        lock.watching().enable();
+      }
+    });
+  }
+
+  /**
+   * Returns the commit's operations: the checks of this node's membership and of the view, followed
+   * by the records.
+   */
+  List<StoreOp> ops() {
+    List<StoreOp> ops = new ArrayList<>();
+    ops.add(member.standing().check());
+    ops.add(member.viewCheck());
+    changed.forEach((lock, record) -> ops.add(write(lock.record(), record)));
+    refused
+        .filter(lock -> !changes(lock))
+        .ifPresent(
+            lock -> ops.add(new StoreOp.Check(lock.record().path(), lock.record().version())));
+    return ops;
+  }
+
+  static StoreOp write(CachedEntry<LockRecord> tracked, LockRecord record) {
+    return tracked.write(LockRecordCodec.encode(record));
+  }
+
+  /** Records that the commit has succeeded. */
+  void wrote() {
+    changed.forEach((lock, record) -> {
+      lock.wrote(record);
+      member.sweep().wrote(lock.resource(), record, lock.record().version());
+    });
+  }
+
+  /**
+   * Returns whether the reread records show that this commit succeeded although its response was
+   * lost. The commit is atomic, so any one record proves it, and no other commit of this owner can
+   * have followed it. A commit that consists only of checks leaves no evidence, and is repeated.
+   */
+  boolean wasApplied() {
+    if (lastWork.isEmpty()) {
+      return false;
+    }
+    Map.Entry<HeldLock, LockRun.Work> one = lastWork.entrySet().iterator().next();
+    Optional<Entry> entry = one.getKey().record().content().of(member.owner());
+    return switch (one.getValue().op()) {
+      case LockOp.Unlock _ -> entry.isEmpty();
+      case LockOp.Cancel _, LockOp.Withdraw _ ->
+          entry.isEmpty() || entry.get().request() == one.getValue().id();
+      case LockOp.Acquire _ -> entry.isPresent() && entry.get().request() == one.getValue().id();
+    };
+  }
+}

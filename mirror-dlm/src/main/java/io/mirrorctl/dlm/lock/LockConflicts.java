@@ -1,0 +1,66 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.dlm.lock.LockRecord.Entry;
+import io.mirrorctl.dlm.lock.LockRecord.State;
+import java.util.HashSet;
+import java.util.Optional;
+import java.util.Set;
+
+/** Determines which owners block which other owners in a lock record. */
+final class LockConflicts {
+  private LockConflicts() {}
+
+  /** A waiting request and the mode that it requests. */
+  record Wanted(LockMode mode, Owner owner, long request) {}
+
+  /**
+   * Returns the strongest request that the given owner's granted mode blocks. If there are several,
+   * returns the first.
+   */
+  static Optional<Wanted> strongestBlockedBy(Owner owner, LockRecord record) {
+    Optional<LockMode> held = record.of(owner).flatMap(entry -> entry.state().heldMode());
+    Wanted highest = null;
+    for (Entry entry : record.entries()) {
+      Optional<LockMode> wanted = entry.state().wantedMode();
+      if (held.isPresent()
+          && wanted.isPresent()
+          && !entry.owner().equals(owner)
+          && !RequestIdFlags.hasNoWaitFlag(entry.request())
+          && !wanted.get().isCompatibleWith(held.get())
+          && (highest == null || wanted.get().compareTo(highest.mode()) > 0)) {
+        highest = new Wanted(wanted.get(), entry.owner(), entry.request());
+      }
+    }
+    return Optional.ofNullable(highest);
+  }
+
+  /**
+   * Returns the owners for which a queued entry waits: those that hold an incompatible mode, and
+   * those that are ahead of it in the queue.
+   */
+  static Set<Owner> of(Entry waiting, LockRecord record) {
+    LockMode wanted = waiting.state().wantedMode().orElseThrow();
+    Set<Owner> behind = new HashSet<>();
+    boolean ahead = true;
+    for (Entry entry : record.entries()) {
+      if (entry.equals(waiting)) {
+        ahead = false;
+        continue;
+      }
+      boolean conflicts =
+          entry.state().heldMode().filter(held -> !held.isCompatibleWith(wanted)).isPresent();
+      if (conflicts || comesFirst(entry.state(), waiting.state(), ahead)) {
+        behind.add(entry.owner());
+      }
+    }
+    return behind;
+  }
+
+  private static boolean comesFirst(State other, State waiting, boolean ahead) {
+    return switch (other) {
+      case State.Granted _ -> false;
+      case State.Converting _ -> ahead || waiting instanceof State.Waiting;
+      case State.Waiting _ -> ahead && waiting instanceof State.Waiting;
+    };
+  }
+}

@@ -1,0 +1,346 @@
+package io.mirrorctl.dlm.lock;
+
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.lock.RecordReader.MalformedRecordException;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.dlm.store.Versions;
+import java.time.Duration;
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Queue;
+import java.util.Set;
+
+/**
+ * The background cleaner of lock records. It deletes records that carry no information, if deletion
+ * was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is close to
+ * overflowing. Each member cleans the records that it was the last to use, after a delay and in
+ * batches. The member in the first slot checks all records once, on behalf of members that could
+ * not clean theirs.
+ *
+ * <p>A recreated record's version starts again at 0. Each deletion therefore changes the view,
+ * which every commit of a lock checks, and the {@link GrantNumberBase}, from which all members
+ * learn that their cached records may belong to deleted records. Nothing is deleted while any
+ * member does not support this ({@link Standing#awareness}). If such a member joins later, its
+ * grant numbers may be lower than earlier numbers.
+ *
+ * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
+ * original. A tombstone that outlives a record for a while would make the problem rarer but would
+ * not eliminate it, because a member may be paused for longer.
+ */
+final class LockRecordCleaner {
+  private static final int BATCH = 256;
+
+  /** A record is recreated after this many changes, so that grant numbers never wrap around. */
+  static final int MAX_CHANGES = 1 << 30;
+
+  /** The maximum number of remembered resource names. Above it, all records are checked. */
+  private static final int MAX_NAMES = 10_000;
+
+  /**
+   * The size of the gap in grant numbers that is reserved for local grants of cached locks, which
+   * no commit counts.
+   */
+  private static final long RESERVED_NUMBERS = 1L << 30;
+
+  /**
+   * The delay per member between two cleanups. Each cleanup makes all other members reread their
+   * records, so it runs less often with more members.
+   */
+  private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
+
+  /**
+   * The delay per member between two reservations of grant numbers. It is shorter, because a
+   * program is waiting for the reservation.
+   */
+  private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
+
+  /** The delay before checking again whether all members support deletions. */
+  private static final Duration UNSUPPORTED_MEMBER_PAUSE = Duration.ofMinutes(1);
+
+  private final LockspaceMember member;
+  private final ViewFollower follower;
+  private final Set<String> unused = new LinkedHashSet<>();
+  private final Queue<String> listed = new ArrayDeque<>();
+  private final Set<Long> aware = new HashSet<>();
+  private Optional<Loop.Timer> timer = Optional.empty();
+  private Optional<Runnable> last = Optional.empty();
+  private boolean begun;
+  private boolean all;
+  private boolean working;
+  private boolean reservationRequested;
+  private boolean recentlyReserved;
+
+  LockRecordCleaner(LockspaceMember member, ViewFollower follower) {
+    this.member = member;
+    this.follower = follower;
+  }
+
+  void begin() {
+    if (!begun) {
+      begun = true;
+      all = member.owner().slot() == 0;
+      arm(PAUSE_PER_MEMBER);
+    }
+  }
+
+  /** Notes that a record was written, which may have made it removable. */
+  void wrote(String resource, LockRecord record, int version) {
+    if (isRemovable(record) || needsRecreation(version)) {
+      if (unused.size() < MAX_NAMES) {
+        unused.add(resource);
+      } else {
+        all = true;
+      }
+      arm(PAUSE_PER_MEMBER.multipliedBy(members().size()));
+    }
+  }
+
+  /** Returns whether deletion is enabled and the record can be deleted. */
+  private boolean isRemovable(LockRecord record) {
+    return begun && record.isRemovable(member.generation());
+  }
+
+  private static boolean needsRecreation(int version) {
+    return version != Versions.NONE && Versions.changes(version) >= MAX_CHANGES;
+  }
+
+  /** Returns whether all members are known to apply the {@link GrantNumberBase}. */
+  boolean allMembersUseNumbers() {
+    return members().stream().allMatch(other -> aware.contains(other.incarnation()));
+  }
+
+  /**
+   * Reserves a gap in the grant numbers as soon as possible. The holder of each lock can then use
+   * the numbers between its last grant and the next grant to another node.
+   */
+  void reserveNumbers() {
+    if (!reservationRequested && last.isEmpty()) {
+      reservationRequested = true;
+      if (isReservationDue()) {
+        stop();
+        arm(Duration.ZERO);
+      }
+    }
+  }
+
+  private boolean isReservationDue() {
+    return reservationRequested && !recentlyReserved;
+  }
+
+  private void numbersReserved() {
+    reservationRequested = false;
+    recentlyReserved = true;
+    Duration pause = RESERVATION_PAUSE_PER_MEMBER.multipliedBy(members().size());
+    var _ = member.loop().after(pause, () -> member.guarded(this::allowReservation));
+  }
+
+  private void allowReservation() {
+    recentlyReserved = false;
+    arm(Duration.ZERO);
+  }
+
+  /**
+   * Deletes the records that this node was the last to use, if possible, and then runs the
+   * continuation.
+   */
+  void finish(Runnable then) {
+    stop();
+    all = false;
+    reservationRequested = false;
+    listed.clear();
+    last = Optional.of(then);
+    if (!working) {
+      work();
+    }
+  }
+
+  void stop() {
+    timer.ifPresent(Loop.Timer::cancel);
+    timer = Optional.empty();
+  }
+
+  private void arm(Duration pause) {
+    if (timer.isEmpty()
+        && !working
+        && last.isEmpty()
+        && (all || isReservationDue() || !unused.isEmpty())) {
+      timer = Optional.of(member.loop().after(pause, () -> member.guarded(this::start)));
+    }
+  }
+
+  private void start() {
+    timer = Optional.empty();
+    if (!working) {
+      working = true;
+      work();
+    }
+  }
+
+  private void endPass(Duration pause) {
+    working = false;
+    if (last.isPresent()) {
+      Runnable then = last.get();
+      last = Optional.empty();
+      begun = false;
+      then.run();
+    } else {
+      arm(pause);
+    }
+  }
+
+  private List<SlotState.Member> members() {
+    return follower.now().slots().stream()
+        .filter(SlotState.Member.class::isInstance)
+        .map(SlotState.Member.class::cast)
+        .toList();
+  }
+
+  private void work() {
+    member.whenReady(this::step);
+  }
+
+  private void step() {
+    List<SlotState.Member> members = members();
+    aware.retainAll(members.stream().map(SlotState.Member::incarnation).toList());
+    Optional<SlotState.Member> unknown =
+        members.stream().filter(other -> !aware.contains(other.incarnation())).findFirst();
+    boolean done = unused.isEmpty() && listed.isEmpty() && !all;
+    if (done && !isReservationDue()) {
+      endPass(PAUSE_PER_MEMBER);
+    } else if (unknown.isPresent()) {
+      checkMemberSupport(unknown.get());
+    } else if (all) {
+      all = false;
+      member.onResult(
+          member.store().children(member.paths().locks()),
+          names -> {
+            listed.addAll(names);
+            work();
+          });
+    } else if (done) {
+      commit(follower.tracked().version(), 0, List.of(), Set.of());
+    } else {
+      readBatch(batch());
+    }
+  }
+
+  private void checkMemberSupport(SlotState.Member other) {
+    Optional<String> entry = member.standing().awareness(other.node(), other.incarnation());
+    if (entry.isEmpty()) {
+      endPass(UNSUPPORTED_MEMBER_PAUSE);
+      return;
+    }
+    member.onResult(
+        member.store().read(entry.get()),
+        found -> {
+          if (found.isPresent()) {
+            aware.add(other.incarnation());
+            work();
+          } else {
+            endPass(UNSUPPORTED_MEMBER_PAUSE);
+          }
+        });
+  }
+
+  private List<String> batch() {
+    List<String> batch = new ArrayList<>(unused.stream().limit(BATCH).toList());
+    while (batch.size() < BATCH && !listed.isEmpty()) {
+      batch.add(listed.remove());
+    }
+    unused.addAll(batch); // Keep the names until their outcome is known.
+    return batch;
+  }
+
+  private void readBatch(List<String> batch) {
+    int version = follower.tracked().version();
+    member.readAll(
+        batch, member.paths()::resource, reads -> member.whenReady(() -> remove(version, reads)));
+  }
+
+  private void remove(int version, Map<String, Optional<Entry>> reads) {
+    if (follower.tracked().version() != version) {
+      work(); // The records that were read may have been recreated since.
+      return;
+    }
+    List<StoreOp> changes = new ArrayList<>();
+    long highest = 0;
+    for (Map.Entry<String, Optional<Entry>> read : reads.entrySet()) {
+      Optional<Entry> entry = read.getValue();
+      String path = member.paths().resource(read.getKey());
+      if (entry.isPresent()) {
+        OptionalInt removed = remove(path, entry.get(), changes);
+        if (member.isEnded()) {
+          return;
+        }
+        highest = Math.max(highest, Versions.changes(removed.orElse(0)));
+      }
+    }
+    if (changes.isEmpty()) {
+      done(reads.keySet());
+    } else {
+      commit(version, highest, changes, reads.keySet());
+    }
+  }
+
+  private OptionalInt remove(String path, Entry entry, List<StoreOp> changes) {
+    boolean useless;
+    try {
+      useless = isRemovable(LockRecordCodec.decode(entry.data()));
+    } catch (MalformedRecordException e) {
+      member.halt("%s: %s".formatted(path, e.getMessage()));
+      return OptionalInt.empty();
+    }
+    if (!useless && !needsRecreation(entry.version())) {
+      return OptionalInt.empty();
+    }
+    changes.add(new StoreOp.Delete(path, entry.version()));
+    if (!useless) {
+      changes.add(new StoreOp.Create(path, entry.data(), StoreOp.Lifetime.PERSISTENT));
+    }
+    return OptionalInt.of(entry.version());
+  }
+
+  private void commit(int version, long highest, List<StoreOp> changes, Set<String> names) {
+    ViewRecord now = follower.now();
+    boolean room = isReservationDue();
+    CachedEntry<Long> numbers = follower.numbers();
+    long next = numbers.content() + highest + 1 + (room ? RESERVED_NUMBERS : 0);
+    List<StoreOp> ops = new ArrayList<>();
+    ops.add(member.standing().check());
+    ops.add(new StoreOp.Put(follower.tracked().path(), ViewRecordCodec.encode(now), version));
+    ops.add(numbers.write(GrantNumberBase.encode(next)));
+    ops.addAll(changes);
+    member.commit(
+        ops,
+        "removing records of lockspace " + member.name(),
+        () -> {
+          if (room) {
+            numbersReserved();
+          }
+          follower.removed(next);
+          done(names);
+        },
+        refused -> {
+          if (refused.index() <= 2) {
+            follower.refresh();
+          }
+          work();
+        },
+        () -> {
+          follower.refresh();
+          work();
+        });
+  }
+
+  private void done(Set<String> names) {
+    unused.removeAll(names);
+    work();
+  }
+}

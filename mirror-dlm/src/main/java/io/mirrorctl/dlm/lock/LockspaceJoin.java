@@ -1,0 +1,187 @@
+package io.mirrorctl.dlm.lock;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+
+/** The procedure by which a node joins a lockspace. */
+final class LockspaceJoin {
+  private static final Duration PURGE_RETRY = Duration.ofMillis(50);
+
+  private final LockspaceMember member;
+  private final ViewFollower follower;
+  private final LockspaceSettings settings;
+  private final int node;
+  private final long incarnation;
+
+  private final boolean takesOver;
+
+  /**
+   * Prepares a join.
+   *
+   * @param takesOver whether members take over the slots that are waiting for a takeover
+   */
+  LockspaceJoin(
+      LockspaceMember member,
+      ViewFollower follower,
+      LockspaceSettings settings,
+      boolean takesOver) {
+    this.takesOver = takesOver;
+    this.member = member;
+    this.follower = follower;
+    this.settings = settings;
+    this.node = member.standing().node();
+    this.incarnation = member.standing().incarnation();
+  }
+
+  void start() {
+    member.whenReady(this::step);
+  }
+
+  private void step() {
+    ViewRecord now = follower.now();
+    if (follower.tracked().version() == CachedEntry.ABSENT) {
+      createLockspace(now.joined(0, node, incarnation));
+      return;
+    }
+    new ViewChange(member, follower, this::next, this::done).start();
+  }
+
+  /**
+   * Returns the reason why this node's settings are rejected, if any. The first node to join fixes
+   * the lockspace's settings for all later nodes.
+   */
+  private Optional<JoinOutcome> refusal(ViewRecord now) {
+    if (now.isDeserted(member::isGone)) {
+      return Optional.empty();
+    }
+    if (now.slots().size() != settings.slots()) {
+      return Optional.of(
+          new JoinOutcome.Mismatch(
+              "slots", Integer.toString(settings.slots()), Integer.toString(now.slots().size())));
+    }
+    Map<String, String> ours = settings.parameters();
+    Map<String, String> theirs = now.parameters();
+    return Sets.union(ours.keySet(), theirs.keySet()).stream()
+        .filter(name -> !ours.getOrDefault(name, "").equals(theirs.getOrDefault(name, "")))
+        .sorted()
+        .findFirst()
+        .map(name ->
+            new JoinOutcome.Mismatch(
+                name, ours.getOrDefault(name, ""), theirs.getOrDefault(name, "")));
+  }
+
+  /**
+   * Returns the view that results from the join. A refusal is confirmed against the current view,
+   * so that no node is refused because of a member that has left without this node knowing.
+   */
+  private Optional<ViewRecord> next(ViewRecord now) {
+    if (now.slotOf(incarnation).isPresent()) {
+      return Optional.empty();
+    }
+    if (refusal(now).isPresent()) {
+      return Optional.of(now);
+    }
+    if (!now.dead(member::isGone).isEmpty()) {
+      return Optional.empty(); // The dead members must be purged first.
+    }
+    ViewRecord settled = now.isDeserted(member::isGone) ? now.withSettings(settings) : now;
+    if (!takesOver && settled.lowestFree().isEmpty()) {
+      OptionalInt longest = settled.longestWaiting();
+      settled = longest.isPresent() ? settled.freed(longest.getAsInt()) : settled;
+    }
+    OptionalInt free = chooseSlot(settled);
+    return Optional.of(free.isPresent() ? settled.joined(free.getAsInt(), node, incarnation) : now);
+  }
+
+  /**
+   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
+   * a takeover, no member exists to take them over, so this node gets slot 0 and inherits whatever
+   * its last member left.
+   */
+  private static OptionalInt chooseSlot(ViewRecord now) {
+    OptionalInt free = now.lowestFree();
+    List<SlotState> slots = now.slots();
+    boolean abandoned = slots.stream().allMatch(SlotState.NeedsTakeover.class::isInstance);
+    return abandoned ? OptionalInt.of(0) : free;
+  }
+
+  private void done(ViewRecord now) {
+    OptionalInt slot = now.slotOf(incarnation);
+    Optional<JoinOutcome> refusal = refusal(now);
+    if (slot.isEmpty() && refusal.isPresent()) {
+      member.notJoined(refusal.get());
+      return;
+    }
+    if (slot.isEmpty() && !now.dead(member::isGone).isEmpty()) {
+      // The purge of the dead members is in progress.
+      var _ = member.loop().after(PURGE_RETRY, this::retry);
+      return;
+    }
+    if (slot.isEmpty()) {
+      long members = now.slots().stream().filter(SlotState.Member.class::isInstance).count();
+      member.notJoined(new JoinOutcome.Full((int) members, now.slots().size() - (int) members));
+      return;
+    }
+    long generation =
+        now.log().stream()
+            .filter(event -> event.kind() == ViewRecord.Kind.JOINED)
+            .filter(event -> event.incarnation() == incarnation)
+            .mapToLong(ViewRecord.Event::generation)
+            .max()
+            .orElse(now.generation());
+    member.joined(slot.getAsInt(), generation);
+  }
+
+  /** Creates the lockspace, with this node in its first slot. */
+  private void createLockspace(ViewRecord first) {
+    LockspaceZnodes paths = member.paths();
+    List<StoreOp> ops =
+        List.of(
+            member.standing().check(),
+            create(paths.home(), Bytes.EMPTY),
+            create(paths.locks(), Bytes.EMPTY),
+            create(paths.view(), ViewRecordCodec.encode(first)));
+    member.commit(
+        ops,
+        "joining lockspace " + member.name(),
+        () -> {
+          follower.wrote(first);
+          done(first);
+          follower.accept();
+        },
+        refused -> {
+          if (refused.reason() == CommitResult.Reason.NO_ENTRY) {
+            createParent();
+          } else {
+            retry();
+          }
+        },
+        this::retry);
+  }
+
+  /** Creates the parent of all lockspaces, unless another node has just done so. */
+  private void createParent() {
+    member.onResult(
+        member
+            .store()
+            .commit(List.of(member.standing().check(), create(LockspaceZnodes.ALL, Bytes.EMPTY))),
+        _ -> retry(),
+        this::retry);
+  }
+
+  private void retry() {
+    follower.refresh();
+    start();
+  }
+
+  private static StoreOp create(String path, Bytes data) {
+    return new StoreOp.Create(path, data, StoreOp.Lifetime.PERSISTENT);
+  }
+}

@@ -1,0 +1,79 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Collectors;
+
+/**
+ * The list of a cluster's nodes according to its stored records, for callers that are not members.
+ *
+ * @param nodes the numbers of all nodes in the view, including those that have not been declared
+ *     dead yet
+ * @param unaware the nodes whose release assumes that the name for a node number never changes
+ * @param unchanged a check that succeeds only while this list is current, or empty if no node has
+ *     ever joined
+ */
+public record ClusterRoster(Set<Integer> nodes, Set<Integer> unaware, Optional<StoreOp> unchanged) {
+  public ClusterRoster {
+    nodes = Set.copyOf(nodes);
+    unaware = Set.copyOf(unaware);
+  }
+
+  /**
+   * Reads the list of nodes from the store. On error, the future fails with a {@link
+   * StoreException}.
+   */
+  public static CompletableFuture<ClusterRoster> read(Store store) {
+    return store
+        .read(MembershipZnodes.VIEW)
+        .thenCompose(entry -> {
+          if (entry.isEmpty()) {
+            return CompletableFuture.completedFuture(
+                new ClusterRoster(Set.of(), Set.of(), Optional.empty()));
+          }
+          List<Incarnation> members;
+          try {
+            members = ViewCodec.decode(MembershipZnodes.VIEW, entry.get().data()).ids(_ -> true);
+          } catch (UnreadableRecordException e) {
+            return CompletableFuture.failedFuture(new StoreException(e.getMessage(), e));
+          }
+          StoreOp unchanged = new StoreOp.Check(MembershipZnodes.VIEW, entry.get().version());
+          return store
+              .children(MembershipZnodes.CLUSTER)
+              .thenApply(names -> of(members, Set.copyOf(names), unchanged));
+        });
+  }
+
+  /**
+   * Returns whether the member's release can read the Cut message. The result is false if the
+   * member has no readable entry.
+   */
+  public static CompletableFuture<Boolean> knowsCut(Store store, Incarnation member) {
+    String path = MembershipZnodes.node(member);
+    return store
+        .read(path)
+        .thenApply(entry ->
+            entry
+                .flatMap(e -> PeerLiveness.record(path, e))
+                .filter(MemberRecord::knowsCut)
+                .isPresent());
+  }
+
+  private static ClusterRoster of(List<Incarnation> members, Set<String> below, StoreOp unchanged) {
+    return new ClusterRoster(
+        members.stream().map(Incarnation::node).collect(Collectors.toSet()),
+        members.stream()
+            .filter(id ->
+                !below.contains(
+                    MembershipZnodes.aware(id).substring(MembershipZnodes.CLUSTER.length() + 1)))
+            .map(Incarnation::node)
+            .collect(Collectors.toSet()),
+        Optional.of(unchanged));
+  }
+}

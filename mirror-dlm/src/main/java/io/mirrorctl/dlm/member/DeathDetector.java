@@ -1,0 +1,535 @@
+package io.mirrorctl.dlm.member;
+
+import com.google.common.base.Throwables;
+import io.mirrorctl.dlm.member.Diagnostics.Agent;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.Store;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
+
+/**
+ * The component that decides when a member that can no longer renew its lease is declared dead and
+ * may be removed from the view. The lease must have expired for certain
+ * (docs/protocols/membership.md, The lease), and a fence agent, or an operator in its place, must
+ * have confirmed the fence. This class also decides how the regroups of the other members proceed
+ * until then.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+final class DeathDetector {
+  private static final String WRITES_IN_FLIGHT_REASON =
+      "it is an earlier incarnation of this node, and the disks have not answered all"
+          + " of its requests yet";
+
+  private static final String NO_AGENT_REASON =
+      "fencing is required, and no node that is up has a fence agent";
+
+  /**
+   * The clock rates of different nodes are assumed to differ by at most one part in this number.
+   */
+  private static final int CLOCK_DRIFT_DIVISOR = 100;
+
+  /**
+   * The time that a live member has, after an outage that also affected other nodes, to return and
+   * vouch for its earlier incarnation before a fence agent is called. Nodes without an agent need
+   * not wait, because disk servers reject only the earlier incarnation.
+   *
+   * <p>Nodes of the first release neither wait nor vouch, but they accept what other nodes vouch
+   * for.
+   */
+  static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
+
+  /** The progress that this node has made in fencing a member. */
+  private enum FenceState {
+    /** The agent has not been asked. Every member is in this state until its lease has expired. */
+    NOT_ASKED,
+
+    /**
+     * The member was lost in an outage and has {@link #OUTAGE_GRACE_PERIOD} to return and vouch for
+     * itself.
+     */
+    GRACE_PERIOD,
+
+    /**
+     * The member is an earlier incarnation of this node with requests in flight. The agent is never
+     * asked about it.
+     */
+    WRITES_IN_FLIGHT,
+
+    /** The first request to the agent is in progress. */
+    ASKED,
+
+    /** The agent has not succeeded so far, and is asked again until it does. */
+    RETRYING,
+
+    /** The agent has confirmed that the member can no longer write. */
+    FENCED;
+
+    /** Returns whether it is still undecided if the agent will be asked. */
+    boolean isUndecided() {
+      return this == NOT_ASKED || this == GRACE_PERIOD;
+    }
+  }
+
+  /** This process's direct knowledge of a member's disk requests. */
+  private enum LocalIo {
+    /** The member is not known to be an earlier incarnation in this process. */
+    UNKNOWN,
+
+    /** The member is an earlier incarnation whose last requests may still reach a disk. */
+    DRAINING,
+
+    /** The member is an earlier incarnation that can no longer write. */
+    ENDED
+  }
+
+  /**
+   * The evidence that one member can no longer write. Either {@link FenceState#FENCED} or {@link
+   * LocalIo#ENDED} is sufficient, and the two states advance independently.
+   */
+  private static final class Evidence {
+    FenceState fence = FenceState.NOT_ASKED;
+    LocalIo io = LocalIo.UNKNOWN;
+
+    /** Why the agent's last attempt did not succeed, in the state {@link FenceState#RETRYING}. */
+    String agentFailure = "";
+
+    /** Whether the listener has been notified that the member is not fenced. */
+    boolean reported;
+  }
+
+  private final Store store;
+  private final PeerLiveness peers;
+  private final FencingPolicy fencing;
+  private final PastIncarnations past;
+  private final int node;
+  private final FenceAgent agent;
+  private final MembershipListener listener;
+  private final GuardedLoop loop;
+  private final Duration ioMargin;
+  private final Duration retry;
+  private final Runnable progress;
+
+  /** An entry is removed when its member leaves the view. Late callbacks then have no effect. */
+  private final Map<Incarnation, Evidence> evidence = new HashMap<>();
+
+  private boolean closed;
+
+  /**
+   * Creates the detector.
+   *
+   * @param progress called when the result of {@link #advanceAndGetDead} may have changed
+   */
+  DeathDetector(
+      Store store,
+      PeerLiveness peers,
+      FencingPolicy fencing,
+      MemberPorts ports,
+      GuardedLoop loop,
+      MemberSettings settings,
+      Runnable progress) {
+    this.store = store;
+    this.peers = peers;
+    this.fencing = fencing;
+    this.past = ports.past();
+    this.node = settings.node();
+    this.agent = ports.fence();
+    this.listener = ports.listener();
+    this.loop = loop;
+    this.ioMargin = settings.ioMargin();
+    this.retry = settings.fenceRetry();
+    this.progress = progress;
+  }
+
+  void close() {
+    closed = true;
+  }
+
+  /**
+   * Returns the members that are unreachable and have not left, whether or not they have been
+   * declared dead.
+   */
+  List<ViewMember> pending(View view) {
+    return view.members().stream()
+        .filter(m -> !m.isOut() && peers.isUnableToRenew(m.id()))
+        .toList();
+  }
+
+  /**
+   * Returns the pending members that may be removed from the view. For the other pending members,
+   * starts the timers and the fencing that will allow their removal.
+   */
+  Set<Incarnation> advanceAndGetDead(View view) {
+    evidence.keySet().removeIf(id -> view.member(id).isEmpty());
+    view.members().forEach(this::awaitEnd);
+    return pending(view).stream()
+        .filter(this::advanceAndCheckDead)
+        .map(ViewMember::id)
+        .collect(Collectors.toUnmodifiableSet());
+  }
+
+  /**
+   * Returns the next view, given the members that are unreachable or have left. Members that are
+   * declared dead are removed. A regroup either continues without members that are only quiet, or
+   * is postponed. Members that have to remain in the view are marked by {@link #marked}. Returns
+   * the same view if there is nothing to do.
+   */
+  View nextView(View now) {
+    return marked(nextView(now, advanceAndGetDead(now)));
+  }
+
+  /**
+   * Returns the view with a mark on each member that can no longer write, as confirmed by this
+   * node's agent, or by this node for its own earlier incarnations. The other nodes, which may have
+   * no agent, then do not need to fence those members.
+   */
+  View marked(View now) {
+    View next = now;
+    for (ViewMember member : now.members()) {
+      if (isConfirmedByAgent(member.id()) || hasEnded(member.id())) {
+        next = Regroup.vouched(next, member.id());
+      }
+    }
+    return next;
+  }
+
+  private boolean isConfirmedByAgent(Incarnation id) {
+    return !agent.isNone() && fenceState(id) == FenceState.FENCED;
+  }
+
+  /** Returns the entry of a member of the view, and creates it if necessary. */
+  private Evidence evidenceOf(Incarnation id) {
+    return evidence.computeIfAbsent(id, _ -> new Evidence());
+  }
+
+  private FenceState fenceState(Incarnation id) {
+    Evidence known = evidence.get(id);
+    return known == null ? FenceState.NOT_ASKED : known.fence;
+  }
+
+  private LocalIo localIo(Incarnation id) {
+    Evidence known = evidence.get(id);
+    return known == null ? LocalIo.UNKNOWN : known.io;
+  }
+
+  private boolean hasEnded(Incarnation id) {
+    return localIo(id) == LocalIo.ENDED;
+  }
+
+  /** Returns whether the result of a fencing step is still needed. */
+  private boolean isBeingFenced(Incarnation id) {
+    return !closed && !fenceState(id).isUndecided();
+  }
+
+  /**
+   * Starts waiting for the member's I/O to end if the member is an earlier incarnation of this
+   * node, which may not have ended yet.
+   */
+  private void awaitEnd(ViewMember member) {
+    Incarnation id = member.id();
+    past.end(member)
+        .filter(_ -> localIo(id) == LocalIo.UNKNOWN)
+        .ifPresent(end -> {
+          evidenceOf(id).io = LocalIo.DRAINING;
+          loop.then(end, (_, _) -> loop.after(ioMargin, () -> markEnded(id)));
+        });
+  }
+
+  /**
+   * Records that an earlier incarnation can no longer write. Until now, a request that failed
+   * because its path broke could still have been executed.
+   */
+  private void markEnded(Incarnation id) {
+    if (localIo(id) != LocalIo.UNKNOWN) {
+      evidenceOf(id).io = LocalIo.ENDED;
+      notifyProgress();
+    }
+  }
+
+  private View nextView(View now, Set<Incarnation> sure) {
+    List<ViewMember> awaited =
+        pending(now).stream()
+            .filter(m -> !sure.contains(m.id()) && m.state() != ViewMember.State.QUIET)
+            .toList();
+    if (awaited.isEmpty()) {
+      boolean atRest = now.stable() || now.stage() == Stage.PUT_OFF;
+      boolean left = now.members().stream().anyMatch(ViewMember::isOut);
+      return sure.isEmpty() && !(left && atRest) && now.stage() != Stage.PUT_OFF
+          ? now
+          : Regroup.begin(now, sure, Optional.empty(), describeDepartures(now, sure));
+    }
+    Set<Incarnation> quiet =
+        awaited.stream()
+            .filter(m -> Regroup.isQuiet(now, m))
+            .map(ViewMember::id)
+            .collect(Collectors.toUnmodifiableSet());
+    if (quiet.size() == awaited.size()) {
+      return Regroup.restart(now, sure, quiet, "without " + names(quiet.stream()));
+    }
+    return switch (now.stage()) {
+      case HOLD ->
+          now.reached() == Stage.HOLD
+              ? Regroup.postpone(
+                  now,
+                  quiet,
+                  "put off: " + names(awaited.stream().map(ViewMember::id)) + " is away")
+              : now;
+      // I/O is already running under the new view.
+      case RESUME, TELL -> passedFor(now, awaited);
+      default -> now;
+    };
+  }
+
+  private static View passedFor(View now, List<ViewMember> away) {
+    View next = now;
+    for (ViewMember member : away) {
+      next = Regroup.passed(next, member.id(), now.epoch(), now.stage(), ViewMember.Vote.NONE);
+    }
+    return next;
+  }
+
+  private static String describeDepartures(View now, Set<Incarnation> dead) {
+    List<Incarnation> left = now.ids(ViewMember::isOut);
+    if (dead.isEmpty() && left.isEmpty()) {
+      return "goes on";
+    }
+    return names(Stream.concat(dead.stream(), left.stream()))
+        + (dead.isEmpty() ? " left" : " gone");
+  }
+
+  private static String names(Stream<Incarnation> who) {
+    return who.sorted().map(Incarnation::toString).collect(Collectors.joining(", "));
+  }
+
+  private boolean advanceAndCheckDead(ViewMember member) {
+    if (member.state() == ViewMember.State.STOPPING) {
+      // The member itself has reported that its I/O has ended.
+      return true;
+    }
+    Duration left = leaseLeft(member);
+    if (left.isPositive()) {
+      loop.after(left, this::notifyProgress);
+      return false;
+    }
+    return member.vouched() || hasEnded(member.id()) || fenceIfDue(member);
+  }
+
+  /**
+   * Returns the time until the member's lease has expired by every node's clock and its last I/O
+   * has ended.
+   */
+  private Duration leaseLeft(ViewMember member) {
+    Duration wait = member.leaseLength().plus(ioMargin);
+    return wait.plus(wait.dividedBy(CLOCK_DRIFT_DIVISOR)).minus(peers.leaseAge(member.id()));
+  }
+
+  /**
+   * Returns the time until this node's agent is asked to fence a member whose lease has expired.
+   */
+  private Duration gracePeriodLeft(ViewMember member) {
+    Incarnation id = member.id();
+    // No other node could vouch for an earlier process of this node.
+    boolean canReturn = id.node() != node || past.end(member).isPresent();
+    if (!agent.isNone() && canReturn && (isInGracePeriod(id) || peers.isOutage(id))) {
+      evidenceOf(id).fence = FenceState.GRACE_PERIOD;
+      return OUTAGE_GRACE_PERIOD.minus(peers.sinceUnableToRenew(id));
+    }
+    return Duration.ZERO;
+  }
+
+  /**
+   * Returns whether this node's agent has fenced the member. Calls the agent if that is due and has
+   * not been done yet.
+   */
+  private boolean fenceIfDue(ViewMember member) {
+    Incarnation id = member.id();
+    if (fenceState(id).isUndecided()) {
+      Duration left = gracePeriodLeft(member);
+      if (left.isPositive()) {
+        loop.after(left, this::notifyProgress);
+        return false;
+      }
+      if (!agent.isNone() && past.end(member).isPresent()) {
+        // An agent is reliable only for other hosts. For its own host it may confirm anything.
+        evidenceOf(id).fence = FenceState.WRITES_IN_FLIGHT;
+        reportUnfenced(id, WRITES_IN_FLIGHT_REASON);
+        return false;
+      }
+      boolean hadGracePeriod = isInGracePeriod(id);
+      evidenceOf(id).fence = FenceState.ASKED;
+      if (hadGracePeriod) {
+        requestFenceUnlessVouched(id);
+      } else {
+        requestFence(id);
+      }
+    }
+    if (fenceState(id) == FenceState.FENCED && !isAgentAuthoritative() && !mayPeerHaveAgent()) {
+      reportUnfenced(id, NO_AGENT_REASON);
+    }
+    return isFenced(id);
+  }
+
+  private boolean isFenced(Incarnation id) {
+    return fenceState(id) == FenceState.FENCED && isAgentAuthoritative();
+  }
+
+  /** Returns whether a confirmation from this node's agent is sufficient. */
+  private boolean isAgentAuthoritative() {
+    return !agent.isNone() || !fencing.isRequired();
+  }
+
+  /** Returns whether another node may have a fence agent. */
+  private boolean mayPeerHaveAgent() {
+    return !fencing.isKnown()
+        || peers.living().stream()
+            .anyMatch(id ->
+                peers.record(id).map(MemberRecord::fenceAgent).filter(Agent.NO::equals).isEmpty());
+  }
+
+  private void reportUnfenced(Incarnation id, String why) {
+    Evidence known = evidenceOf(id);
+    if (!known.reported) {
+      known.reported = true;
+      listener.unfenced(id, why);
+    }
+  }
+
+  /**
+   * Reads the view again, and calls the agent only if no node has vouched for the member. If this
+   * node was paused, another node's confirmation may have been stored but not yet reported.
+   */
+  private void requestFenceUnlessVouched(Incarnation id) {
+    loop.when(
+        store.read(MembershipZnodes.VIEW),
+        (entry, failure) -> {
+          if (!isBeingFenced(id)) {
+            return;
+          }
+          if (failure == null && entry.filter(newest -> needsFencing(newest, id)).isPresent()) {
+            requestFence(id);
+          } else {
+            // The change of the view is reported separately.
+            evidenceOf(id).fence = FenceState.GRACE_PERIOD;
+          }
+        });
+  }
+
+  private static boolean needsFencing(Entry view, Incarnation id) {
+    try {
+      return ViewCodec.decode(MembershipZnodes.VIEW, view.data())
+          .member(id)
+          .filter(member -> !member.isOut() && !member.vouched())
+          .isPresent();
+    } catch (UnreadableRecordException e) {
+      return false;
+    }
+  }
+
+  private void requestFence(Incarnation id) {
+    try {
+      loop.then(agent.fence(id), (answer, failure) -> onFenceResult(id, answer, failure));
+    } catch (RuntimeException e) {
+      onFenceResult(id, null, e);
+    }
+  }
+
+  private void onFenceResult(Incarnation id, FenceAgent.Answer answer, Throwable failure) {
+    if (!isBeingFenced(id)) {
+      return;
+    }
+    if (failure == null && answer instanceof FenceAgent.Answer.Fenced) {
+      evidenceOf(id).fence = FenceState.FENCED;
+      notifyProgress();
+      return;
+    }
+    String reason =
+        failure != null
+            ? "the fence agent failed: " + Throwables.getRootCause(failure)
+            : ((FenceAgent.Answer.NotYet) answer).reason();
+    Evidence known = evidenceOf(id);
+    known.fence = FenceState.RETRYING;
+    known.agentFailure = reason;
+    reportUnfenced(id, reason);
+    loop.after(
+        retry,
+        () -> {
+          if (isBeingFenced(id)) {
+            requestFence(id);
+          }
+        });
+  }
+
+  private void notifyProgress() {
+    if (!closed) {
+      progress.run();
+    }
+  }
+
+  /**
+   * Returns whether the member's lease has expired for certain, but nothing has confirmed yet that
+   * the member can no longer write.
+   */
+  boolean isUnfenced(ViewMember member) {
+    return peers.isUnableToRenew(member.id())
+        && !member.isOut()
+        && member.state() != ViewMember.State.STOPPING
+        && !leaseLeft(member).isPositive()
+        && !member.vouched()
+        && !hasEnded(member.id())
+        && !isInGracePeriod(member.id())
+        && !isFenced(member.id());
+  }
+
+  /** Returns whether the member is still in its grace period. */
+  private boolean isInGracePeriod(Incarnation id) {
+    return fenceState(id) == FenceState.GRACE_PERIOD;
+  }
+
+  /**
+   * Describes what must happen before the member is removed from the view. Returns empty unless the
+   * member is unreachable.
+   */
+  Optional<String> waiting(ViewMember member) {
+    if (!peers.isUnableToRenew(member.id()) || member.isOut()) {
+      return Optional.empty();
+    }
+    String why = peers.hasSessionEnded(member.id()) ? "its session has ended" : "it was ejected";
+    Duration left = leaseLeft(member);
+    if (left.isPositive() && member.state() != ViewMember.State.STOPPING) {
+      return Optional.of("%s, its lease expires in %d ms".formatted(why, left.toMillis() + 1));
+    }
+    if (member.vouched() || hasEnded(member.id())) {
+      return Optional.of(why + ", it can no longer write");
+    }
+    Incarnation id = member.id();
+    return Optional.of(
+        switch (fenceState(id)) {
+          case NOT_ASKED -> why;
+          case GRACE_PERIOD ->
+              "%s, the fence agent is asked in %d ms unless the node comes back"
+                  .formatted(
+                      why,
+                      Math.max(
+                          0,
+                          OUTAGE_GRACE_PERIOD.minus(peers.sinceUnableToRenew(id)).toMillis() + 1));
+          case WRITES_IN_FLIGHT -> why + ", " + WRITES_IN_FLIGHT_REASON;
+          case ASKED -> why + ", fencing is in progress";
+          case RETRYING -> why + ", fencing has not succeeded yet: " + evidenceOf(id).agentFailure;
+          case FENCED -> why + ", " + describeConfirmation();
+        });
+  }
+
+  private String describeConfirmation() {
+    if (isAgentAuthoritative()) {
+      return "it is fenced";
+    }
+    return mayPeerHaveAgent() ? "waiting for the fence agent of another node" : NO_AGENT_REASON;
+  }
+}

@@ -1,0 +1,105 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.util.Optional;
+import java.util.function.Consumer;
+
+/**
+ * This node's copy of the cluster-wide setting that determines whether fencing is required. If it
+ * is required, no node is declared dead until a node with a fence agent, or an operator, has
+ * confirmed that the node can no longer write. The setting changes only together with the view, so
+ * a node that commits a view change follows the latest setting.
+ *
+ * <p>Nodes of the first release do not know this setting. Each of them waits for its own agent, and
+ * does not wait if it has none. {@code mirrorctl nodes} and the log list such nodes.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+final class FencingPolicy {
+
+  private final Store store;
+  private final GuardedLoop loop;
+  private final Runnable onKnown;
+  private final Consumer<String> onBroken;
+  private Optional<Entry> entry = Optional.empty();
+  private boolean required;
+  private boolean stale = true;
+  private boolean reading;
+
+  /**
+   * Creates the policy, whose setting is unknown at first.
+   *
+   * @param onKnown called whenever the setting becomes known
+   * @param onBroken called with the reason if the entry cannot be used
+   */
+  FencingPolicy(Store store, GuardedLoop loop, Runnable onKnown, Consumer<String> onBroken) {
+    this.store = store;
+    this.loop = loop;
+    this.onKnown = onKnown;
+    this.onBroken = onBroken;
+  }
+
+  /** Reads the entry again because it has changed or may have changed. */
+  void refresh() {
+    stale = true;
+    if (!reading) {
+      read();
+    }
+  }
+
+  private void read() {
+    reading = true;
+    stale = false;
+    loop.when(
+        store.read(MembershipZnodes.FENCING),
+        (found, failure) -> {
+          reading = false;
+          if (failure != null) {
+            // The session has ended, which is reported separately.
+            stale = true;
+          } else if (stale) {
+            read();
+          } else {
+            found(found);
+          }
+        });
+  }
+
+  private void found(Optional<Entry> found) {
+    try {
+      required =
+          found.isPresent()
+              && FencingRecord.decode(MembershipZnodes.FENCING, found.get().data()).required();
+    } catch (UnreadableRecordException e) {
+      stale = true;
+      onBroken.accept(e.getMessage());
+      return;
+    }
+    entry = found;
+    onKnown.run();
+  }
+
+  boolean isKnown() {
+    return !stale && !reading;
+  }
+
+  /** Returns whether fencing is required. Also returns true while the setting is unknown. */
+  boolean isRequired() {
+    return !isKnown() || required;
+  }
+
+  /**
+   * Returns the operation that changes the setting, as part of a commit that changes the view. May
+   * be called only while the setting is known.
+   */
+  StoreOp change(boolean toRequired) {
+    var data = new FencingRecord(toRequired).encode();
+    return entry
+        .<StoreOp>map(old -> new StoreOp.Put(MembershipZnodes.FENCING, data, old.version()))
+        .orElseGet(
+            () -> new StoreOp.Create(MembershipZnodes.FENCING, data, StoreOp.Lifetime.PERSISTENT));
+  }
+}

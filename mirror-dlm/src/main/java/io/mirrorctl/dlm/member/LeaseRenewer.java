@@ -1,0 +1,196 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.core.env.Moment;
+import io.mirrorctl.dlm.log.DlmLogger;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.OutcomeUnknownException;
+import io.mirrorctl.dlm.store.SessionLostException;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
+import io.mirrorctl.dlm.store.Versions;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+
+/**
+ * Renews this node's lease periodically. A renewal writes the node's lease entry, and succeeds only
+ * if the node's member entry is unmodified. At most one renewal is in flight at a time.
+ *
+ * <p>Threading: confined to the loop.
+ */
+final class LeaseRenewer {
+  private static final System.Logger LOG = DlmLogger.of(LeaseRenewer.class);
+
+  /** Receives the events that concern this node's lease. */
+  interface Listener {
+    /**
+     * Called when a renewal has been acknowledged. All changes that were committed before the
+     * renewal have been reported by then.
+     *
+     * @param sent the time at which the renewal was sent
+     */
+    void renewed(Moment sent);
+
+    /** Called when the lease has expired. A later renewal may make it valid again. */
+    void leaseExpired();
+
+    /**
+     * Called when the member entry has changed, or when the member entry or the lease entry has
+     * been deleted.
+     */
+    void leaseRevoked();
+  }
+
+  private final Store store;
+  private final GuardedLoop loop;
+  private final Incarnation self;
+  private final Lease lease;
+  private final Duration interval;
+  private final Listener listener;
+  private long count;
+  private long requestedCommits;
+  private int version;
+  private boolean inFlight;
+
+  /**
+   * The reason why the servers rejected the last renewal, or an empty string if they accepted it.
+   */
+  private String refusal = "";
+
+  private boolean stopped;
+
+  LeaseRenewer(
+      Store store,
+      GuardedLoop loop,
+      Incarnation self,
+      Lease lease,
+      Duration interval,
+      Listener listener) {
+    this.store = store;
+    this.loop = loop;
+    this.self = self;
+    this.lease = lease;
+    this.interval = interval;
+    this.listener = listener;
+  }
+
+  /** Returns the content of the lease entry before the first renewal. */
+  static Bytes first() {
+    return data(0);
+  }
+
+  private static Bytes data(long count) {
+    return Bytes.utf8("mirrorctl-lease 1\nrenewals " + count + "\n");
+  }
+
+  /**
+   * Starts the periodic renewals. The commit that created the lease entry counts as the first
+   * renewal.
+   */
+  void start(Moment created) {
+    lease.renewed(created);
+    loop.after(interval, this::tick);
+    loop.after(lease.remaining(), this::checkExpiry);
+  }
+
+  void stop() {
+    stopped = true;
+  }
+
+  /** Renews the lease immediately, for example after a reconnection. */
+  void renew() {
+    if (stopped || inFlight) {
+      return;
+    }
+    inFlight = true;
+    requestedCommits++;
+    Moment sent = lease.now();
+    loop.when(
+        store.commit(
+            List.of(
+                new StoreOp.Check(MembershipZnodes.node(self), 0),
+                new StoreOp.Put(MembershipZnodes.lease(self), data(count + 1), version))),
+        (result, failure) -> onCommitResult(sent, result, failure));
+  }
+
+  /** Returns the number of renewal commits that have been requested. */
+  long requestedCommits() {
+    return requestedCommits;
+  }
+
+  private void tick() {
+    if (!stopped) {
+      renew();
+      loop.after(interval, this::tick);
+    }
+  }
+
+  private void checkExpiry() {
+    if (stopped) {
+      return;
+    }
+    if (!lease.isValid()) {
+      listener.leaseExpired();
+    }
+    Duration left = lease.remaining();
+    loop.after(left.isPositive() ? left : interval, this::checkExpiry);
+  }
+
+  private void onCommitResult(Moment sent, CommitResult result, Throwable failure) {
+    inFlight = false;
+    if (stopped) {
+      return;
+    }
+    if (failure instanceof OutcomeUnknownException) {
+      findVersion();
+      return;
+    }
+    switch (result) {
+      case null -> refused(failure);
+      case CommitResult.Committed _ -> {
+        refusal = "";
+        version = Versions.next(version);
+        count++;
+        lease.renewed(sent);
+        listener.renewed(sent);
+      }
+      case CommitResult.Refused(int index, var reason)
+          when index == 1 && reason == CommitResult.Reason.OTHER_VERSION ->
+          findVersion();
+      case CommitResult.Refused _ -> listener.leaseRevoked();
+    }
+  }
+
+  /**
+   * Logs a failed renewal. The next renewal is attempted at its regular time. The end of the
+   * session is reported separately.
+   */
+  private void refused(Throwable failure) {
+    String why = String.valueOf(failure.getMessage());
+    if (!(failure instanceof SessionLostException) && !refusal.equals(why)) {
+      refusal = why;
+      LOG.log(Level.WARNING, "{0}: cannot renew the lease: {1}", self, why);
+    }
+  }
+
+  private void findVersion() {
+    inFlight = true;
+    loop.when(
+        store.read(MembershipZnodes.lease(self)),
+        (entry, failure) -> {
+          inFlight = false;
+          if (stopped) {
+            return;
+          }
+          if (failure != null) {
+            refused(failure);
+          } else if (entry.isEmpty()) {
+            listener.leaseRevoked();
+          } else {
+            version = entry.get().version();
+            renew();
+          }
+        });
+  }
+}

@@ -1,0 +1,444 @@
+package io.mirrorctl.dlm.member;
+
+import static io.mirrorctl.dlm.member.Diagnostics.Agent.NOT_KNOWN;
+
+import io.mirrorctl.dlm.member.ClusterMember.Phase;
+import io.mirrorctl.dlm.member.Membership.Vouch;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.member.ViewEntry.Attempt;
+import io.mirrorctl.dlm.member.ViewEntry.Outcome;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.OutcomeUnknownException;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeMap;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+import java.util.stream.Collectors;
+
+/**
+ * Implements the operations that callers can request from a member, such as leave, eject and
+ * regroup.
+ *
+ * <p>Threading: confined to the loop.
+ */
+final class MembershipOperations {
+  private final ClusterMember member;
+  private final GuardedLoop loop;
+  private CompletableFuture<ServiceResult> pendingDeparture = new CompletableFuture<>();
+
+  MembershipOperations(ClusterMember member) {
+    this.member = member;
+    this.loop = member.loop();
+  }
+
+  // Leaving and shutting down
+
+  CompletableFuture<ServiceResult> leave() {
+    Phase phase = member.phase();
+    if (member.self().isEmpty() || phase == Phase.OVER || phase == Phase.LEAVING) {
+      return done(notMember());
+    }
+    member.phase(Phase.LEAVING, "leaving");
+    Incarnation self = member.self().get();
+    MembershipSession link = member.link();
+    var result = new CompletableFuture<ServiceResult>();
+    pendingDeparture = result;
+    drainIo(
+        result,
+        "leave",
+        () -> {
+          loop.when(
+              link.view()
+                  .change(now ->
+                      new Attempt<>(
+                          Regroup.out(now, self, ViewMember.State.LEFT),
+                          List.of(new StoreOp.Delete(MembershipZnodes.node(self), 0)),
+                          now.epoch())),
+              outcome -> left(outcome, result));
+        });
+    return result;
+  }
+
+  private void left(Outcome<Long> outcome, CompletableFuture<ServiceResult> result) {
+    Incarnation self = member.self().orElseThrow();
+    ServiceResult answer =
+        switch (outcome) {
+          case Outcome.Done<Long>(Long epoch) -> new ServiceResult.Done(epoch, self + " left");
+          case Outcome.Refused<Long> _ ->
+              new ServiceResult.NotMember(self + " was ejected while leaving");
+          case Outcome.Over<Long>() ->
+              new ServiceResult.NotMember(
+                  self
+                      + " lost its session while leaving: the other nodes will wait for"
+                      + " its lease to expire");
+        };
+    result.complete(answer);
+    member.terminate(answer.text());
+  }
+
+  /**
+   * Completes a leave or shutdown that is still waiting for its I/O. Called when this incarnation
+   * has ended.
+   */
+  void ended() {
+    pendingDeparture.complete(notMember());
+  }
+
+  /**
+   * Pauses all I/O permanently, waits for the requests in flight, ends the lease, and then runs
+   * {@code next}.
+   */
+  private void drainIo(CompletableFuture<ServiceResult> result, String what, Runnable next) {
+    loop.then(
+        member
+            .gate()
+            .hold(HoldCause.LEAVING)
+            .thenComposeAsync(_ -> member.membership().settled(), loop),
+        (_, failure) -> {
+          if (failure != null) {
+            String text =
+                "%s did not %s cleanly because its I/O could not be held: %s"
+                    .formatted(member.self().orElseThrow(), what, failure.getMessage());
+            result.complete(new ServiceResult.NotMember(text));
+            member.terminate(text);
+          } else {
+            member.lease().end();
+            next.run();
+          }
+        });
+  }
+
+  CompletableFuture<ServiceResult> shutdown() {
+    Phase phase = member.phase();
+    if (phase == Phase.STOPPING) {
+      return done(new ServiceResult.Done(member.view().epoch(), "already stopping"));
+    }
+    if (phase != Phase.MEMBER) {
+      return done(notMember());
+    }
+    member.phase(Phase.STOPPING, "stopping");
+    Incarnation self = member.self().orElseThrow();
+    var result = new CompletableFuture<ServiceResult>();
+    pendingDeparture = result;
+    drainIo(
+        result,
+        "stop",
+        () ->
+            loop.when(
+                member.change(now -> Regroup.stopping(now, self)),
+                outcome ->
+                    result.complete(answer(outcome, self + " no longer takes part in regroups"))));
+    return result;
+  }
+
+  /**
+   * Records the halt in the view, so that no other node has to wait for the lease to expire. Called
+   * after a halt, once no I/O can take effect any more. Ends the session even if the halt can no
+   * longer be recorded.
+   */
+  void recordHaltAndClose(MembershipSession link) {
+    Incarnation self = member.self().orElseThrow();
+    loop.when(
+        link.store().read(MembershipZnodes.node(self)),
+        (entry, failure) -> {
+          if (failure != null || entry.isEmpty()) {
+            link.close();
+            return;
+          }
+          StoreOp guard = new StoreOp.Delete(MembershipZnodes.node(self), entry.get().version());
+          loop.when(
+              link.view()
+                  .change(now ->
+                      new Attempt<>(
+                          Regroup.out(now, self, ViewMember.State.HALTED),
+                          List.of(guard),
+                          now.epoch())),
+              _ -> link.close());
+        });
+  }
+
+  // Operations on other nodes
+
+  CompletableFuture<ServiceResult> eject(int node, Vouch vouch, String reason) {
+    Optional<ServiceResult> refusal = refusal(node, "it cannot eject itself; it can leave");
+    if (refusal.isPresent()) {
+      return done(refusal.get());
+    }
+    return ejectMember(member.view().node(node).orElseThrow().id(), vouch, reason);
+  }
+
+  CompletableFuture<ServiceResult> eject(Incarnation victim, Vouch vouch, String reason) {
+    Optional<ServiceResult> refusal =
+        refusal(victim.node(), "it cannot eject itself; it can leave");
+    if (refusal.isPresent()) {
+      return done(refusal.get());
+    }
+    if (member.view().member(victim).isEmpty()) {
+      return done(new ServiceResult.NotMember(victim + " is not in the view"));
+    }
+    return ejectMember(victim, vouch, reason);
+  }
+
+  private CompletableFuture<ServiceResult> ejectMember(
+      Incarnation victim, Vouch vouch, String reason) {
+    String why = "node %d: %s".formatted(member.settings().node(), reason);
+    CompletableFuture<ServiceResult> word =
+        vouch == Vouch.NO
+            ? done(new ServiceResult.Done(0, ""))
+            : member
+                .change(now -> Regroup.vouched(now, victim))
+                .thenApply(
+                    outcome -> answer(outcome, victim + " is confirmed as fenced by the operator"));
+    return word.thenCompose(
+            said -> said instanceof ServiceResult.Done ? poison(victim, why) : done(said))
+        .thenApply(said ->
+            vouch == Vouch.FENCED && said instanceof ServiceResult.Done(long epoch, String text)
+                ? new ServiceResult.Done(epoch, text + ", and counts as fenced")
+                : said);
+  }
+
+  /**
+   * Marks the victim's member entry as ejected, so that the victim can no longer renew its lease.
+   */
+  CompletableFuture<ServiceResult> poison(Incarnation victim, String why) {
+    var result = new CompletableFuture<ServiceResult>();
+    poison(victim, Regroup.shortened(why), result);
+    return result;
+  }
+
+  private void poison(Incarnation victim, String why, CompletableFuture<ServiceResult> result) {
+    Store store = member.link().store();
+    loop.when(
+        store.read(MembershipZnodes.node(victim)),
+        (entry, failure) -> {
+          if (failure != null) {
+            result.complete(notMember());
+          } else if (entry.isEmpty() || entry.get().version() > 0) {
+            result.complete(
+                new ServiceResult.Done(
+                    member.view().epoch(), victim + " was already unable to renew its lease"));
+          } else {
+            put(store, victim, entry.get(), why, result);
+          }
+        });
+  }
+
+  private void put(
+      Store store,
+      Incarnation victim,
+      Entry entry,
+      String why,
+      CompletableFuture<ServiceResult> result) {
+    MemberRecord record;
+    try {
+      record = MemberRecord.decode(MembershipZnodes.node(victim), entry.data());
+    } catch (UnreadableRecordException e) {
+      // The entry is unreadable, so replacing it with a readable one cannot harm its owner.
+      record = new MemberRecord(victim, 1, new TreeMap<>(), Optional.of(e.getMessage()));
+    }
+    loop.when(
+        store.commit(
+            List.of(
+                new StoreOp.Check(MembershipZnodes.node(member.self().orElseThrow()), 0),
+                new StoreOp.Put(
+                    MembershipZnodes.node(victim),
+                    record.poisoned(why).encode(),
+                    entry.version()))),
+        (done, failure) -> {
+          switch (done) {
+            case null -> {
+              if (failure instanceof OutcomeUnknownException) {
+                poison(victim, why, result);
+              } else {
+                result.complete(notMember());
+              }
+            }
+            case CommitResult.Committed _ ->
+                result.complete(
+                    new ServiceResult.Done(member.view().epoch(), victim + " is ejected"));
+            case CommitResult.Refused(int index, var _) when index == 0 -> {
+              member.haltWithRecordedCause(HaltCode.REMOVED, "it could not eject " + victim);
+              result.complete(notMember());
+            }
+            case CommitResult.Refused _ -> poison(victim, why, result);
+          }
+        });
+  }
+
+  CompletableFuture<ServiceResult> nodeUnreachable(int node) {
+    Optional<ServiceResult> refusal = refusal(node, "it cannot report itself as unreachable");
+    if (refusal.isPresent()) {
+      return done(refusal.get());
+    }
+    Incarnation self = member.self().orElseThrow();
+    Incarnation accused = member.view().node(node).orElseThrow().id();
+    if (member.link().peers().isUnableToRenew(accused)) {
+      return done(
+          new ServiceResult.Done(
+              member.view().epoch(),
+              accused + " is already known to be unreachable and will be removed"));
+    }
+    return member
+        .change(now -> Regroup.accused(now, self, accused))
+        .thenApply(outcome -> answer(outcome, accused + " must now show that it still responds"));
+  }
+
+  CompletableFuture<ServiceResult> forceRegroup(String reason) {
+    Optional<ServiceResult> refusal = refusal().or(() -> unsettled(member.view()));
+    if (refusal.isPresent()) {
+      return done(refusal.get());
+    }
+    return afterRegroup(
+        member.change(now -> Regroup.begin(now, Set.of(), Optional.empty(), "forced: " + reason)),
+        outcome -> answer(outcome, "the regroup has finished"));
+  }
+
+  CompletableFuture<ServiceResult> requireFencing(boolean required) {
+    Optional<ServiceResult> refusal = refusal();
+    if (refusal.isPresent()) {
+      return done(refusal.get());
+    }
+    var change = new FencingChange(member, required);
+    return afterRegroup(member.attempt(change::attempt), change::answer);
+  }
+
+  /**
+   * Returns a rejection if no regroup may be started because a member is unreachable but has not
+   * been declared dead.
+   */
+  Optional<ServiceResult> unsettled(View view) {
+    DeathDetector deaths = member.link().deaths();
+    return deaths.pending(view).stream()
+        .filter(ViewMember::takesPart)
+        .findFirst()
+        .map(away ->
+            new ServiceResult.Transient(
+                ("%s is unreachable (%s): a regroup now would pause all I/O until that"
+                        + " node is declared dead, and a regroup follows then anyway")
+                    .formatted(away.id(), deaths.waiting(away).orElse("it is gone"))));
+  }
+
+  private <R> CompletableFuture<ServiceResult> afterRegroup(
+      CompletableFuture<Outcome<R>> change, Function<Outcome<R>, ServiceResult> answer) {
+    var result = new CompletableFuture<ServiceResult>();
+    loop.when(
+        change,
+        outcome ->
+            member.whenStable(() ->
+                result.complete(
+                    member.phase() == Phase.OVER ? notMember() : answer.apply(outcome))));
+    return result;
+  }
+
+  // Queries
+
+  boolean isNodeUp(int node) {
+    Optional<ViewMember> found = member.view().node(node).filter(m -> !m.isOut());
+    if (found.isEmpty() || member.self().isEmpty() || member.phase() == Phase.OVER) {
+      return false;
+    }
+    Incarnation id = found.get().id();
+    if (member.self().equals(Optional.of(id))) {
+      return member.lease().isValid();
+    }
+    PeerLiveness peers = member.link().peers();
+    return !peers.isUnableToRenew(id)
+        && peers.sinceRenewal(id).compareTo(Duration.ofMillis(found.get().timeoutMillis())) < 0;
+  }
+
+  Diagnostics diagnostics() {
+    View view = member.view();
+    List<Diagnostics.Peer> peers = List.of();
+    if (member.self().isPresent()) {
+      MembershipSession link = member.link();
+      peers =
+          view.members().stream()
+              .map(m ->
+                  new Diagnostics.Peer(
+                      m.id(),
+                      m.state().word(),
+                      m.passed(),
+                      link.peers().sinceRenewal(m.id()),
+                      link.deaths().waiting(m),
+                      link.deaths().isUnfenced(m),
+                      link.peers().record(m.id()).map(MemberRecord::fenceAgent).orElse(NOT_KNOWN),
+                      link.peers().record(m.id()).map(MemberRecord::arbiter).orElse(NOT_KNOWN)))
+              .toList();
+    }
+    String state =
+        member.word() + member.waitingToEnter().map(what -> ", waiting for " + what).orElse("");
+    Set<HoldCause> held = member.gate().causes();
+    if (!held.isEmpty()) {
+      state +=
+          ", I/O held by "
+              + held.stream().map(HoldCause::name).collect(Collectors.joining(" and "));
+    }
+    return new Diagnostics(
+        member.self(),
+        state,
+        member.info(view),
+        view.cause(),
+        member.isSuspended(),
+        member.lease().remaining(),
+        member.lease().length(),
+        member.sessionTimeout(),
+        member.storeCounts(),
+        member.renewals(),
+        member.self().isPresent() && member.link().fencing().isRequired(),
+        peers);
+  }
+
+  // Results
+
+  private static <T> CompletableFuture<T> done(T answer) {
+    return CompletableFuture.completedFuture(answer);
+  }
+
+  ServiceResult notMember() {
+    return new ServiceResult.NotMember(
+        "node %d is not a member of the cluster: %s"
+            .formatted(member.settings().node(), member.word()));
+  }
+
+  /** Returns the reason why this node currently cannot accept operations, or empty if it can. */
+  private Optional<ServiceResult> refusal() {
+    if (member.phase() != Phase.MEMBER) {
+      return Optional.of(notMember());
+    }
+    if (member.isSuspended()) {
+      return Optional.of(
+          new ServiceResult.Transient(
+              "node %d: the ZooKeeper servers do not answer".formatted(member.settings().node())));
+    }
+    return Optional.empty();
+  }
+
+  private Optional<ServiceResult> refusal(int node, String ifSelf) {
+    Optional<ServiceResult> general = refusal();
+    if (general.isPresent()) {
+      return general;
+    }
+    if (node == member.settings().node()) {
+      return Optional.of(
+          new ServiceResult.Refused("node %d is this node: %s".formatted(node, ifSelf)));
+    }
+    if (member.view().node(node).filter(m -> !m.isOut()).isEmpty()) {
+      return Optional.of(new ServiceResult.NotMember("node %d is not in the view".formatted(node)));
+    }
+    return Optional.empty();
+  }
+
+  private ServiceResult answer(Outcome<Long> outcome, String text) {
+    return switch (outcome) {
+      case Outcome.Done<Long>(Long epoch) -> new ServiceResult.Done(epoch, text);
+      case Outcome.Refused<Long> _ -> notMember();
+      case Outcome.Over<Long>() -> notMember();
+    };
+  }
+}

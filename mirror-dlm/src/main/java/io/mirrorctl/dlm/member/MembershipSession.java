@@ -1,0 +1,173 @@
+package io.mirrorctl.dlm.member;
+
+import io.mirrorctl.dlm.store.Change;
+import io.mirrorctl.dlm.store.SessionEvent;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.WatchDepth;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * A ZooKeeper session together with the cluster state that is observed through it: the view, the
+ * heartbeats of the members, and the members that are declared dead.
+ *
+ * <p>Threading: confined to the event loop.
+ */
+final class MembershipSession {
+
+  /** The events that the node receives until the session is closed. */
+  interface Events {
+    void viewChanged(View view);
+
+    void viewBroken(String why);
+
+    /** Called when a member has become unreachable or can be declared dead. */
+    void peersChanged();
+
+    /**
+     * Called when the state of the session changes. After a reconnection, the view and the peers
+     * are already being read again.
+     */
+    void session(SessionEvent event);
+  }
+
+  private final Store store;
+  private final GuardedLoop loop;
+  private final Events events;
+  private final ViewEntry view;
+  private final PeerLiveness peers;
+  private final FencingPolicy fencing;
+  private final DeathDetector deaths;
+  private boolean closed;
+  private boolean suspended;
+
+  MembershipSession(
+      Store store, GuardedLoop loop, MemberSettings settings, MemberPorts ports, Events events) {
+    this.store = store;
+    this.loop = loop;
+    this.events = events;
+    peers = new PeerLiveness(store, loop, ports.env().ticker(), this::peersChanged);
+    fencing = new FencingPolicy(store, loop, this::peersChanged, this::broken);
+    deaths = new DeathDetector(store, peers, fencing, ports, loop, settings, this::peersChanged);
+    view = new ViewEntry(store, loop, this::viewChanged, this::broken);
+    store.onSession(this::session);
+  }
+
+  Store store() {
+    return store;
+  }
+
+  ViewEntry view() {
+    return view;
+  }
+
+  PeerLiveness peers() {
+    return peers;
+  }
+
+  FencingPolicy fencing() {
+    return fencing;
+  }
+
+  DeathDetector deaths() {
+    return deaths;
+  }
+
+  /** Returns whether the ZooKeeper servers are currently known not to respond. */
+  boolean isSuspended() {
+    return suspended;
+  }
+
+  /**
+   * Starts watching the cluster's entries. The result completes when no change can be missed any
+   * more, and the view is read at that point.
+   */
+  CompletableFuture<Void> open() {
+    return store
+        .watch(MembershipZnodes.CLUSTER, WatchDepth.SUBTREE, this::onChange)
+        .thenAccept(_ -> {
+          fencing.refresh();
+          view.invalidate();
+        });
+  }
+
+  /**
+   * Returns a future that completes when this node knows of every change that happened before this
+   * call, including changes that only other nodes had observed, or when the session has ended.
+   */
+  CompletableFuture<Void> catchUp() {
+    var done = new CompletableFuture<Void>();
+    loop.when(view.catchUp(), _ -> awaitReads(done));
+    return done;
+  }
+
+  /**
+   * Waits for the reads that earlier changes triggered. They were sent before this method's read,
+   * so they complete before it.
+   */
+  private void awaitReads(CompletableFuture<Void> done) {
+    loop.when(
+        store.read(MembershipZnodes.FENCING),
+        (_, failure) -> {
+          if (failure == null && !fencing.isKnown()) {
+            awaitReads(done);
+          } else {
+            done.complete(null);
+          }
+        });
+  }
+
+  /** Stops reporting events and ends the session. */
+  void close() {
+    if (!closed) {
+      closed = true;
+      deaths.close();
+      view.close();
+      store.close();
+    }
+  }
+
+  private void onChange(Change change) {
+    if (closed) {
+      return;
+    }
+    if (change.path().equals(MembershipZnodes.VIEW)) {
+      view.invalidate();
+    } else if (change.path().equals(MembershipZnodes.FENCING)) {
+      fencing.refresh();
+    } else {
+      peers.onChange(change);
+    }
+  }
+
+  private void viewChanged(View newer) {
+    peers.follow(newer);
+    if (!closed) {
+      events.viewChanged(newer);
+    }
+  }
+
+  private void broken(String why) {
+    if (!closed) {
+      events.viewBroken(why);
+    }
+  }
+
+  private void peersChanged() {
+    if (!closed) {
+      events.peersChanged();
+    }
+  }
+
+  private void session(SessionEvent event) {
+    if (closed) {
+      return;
+    }
+    suspended = event != SessionEvent.RECONNECTED;
+    if (event == SessionEvent.RECONNECTED) {
+      fencing.refresh();
+      peers.reconnected(view.view());
+      view.invalidate();
+    }
+    events.session(event);
+  }
+}

@@ -1,0 +1,301 @@
+package io.mirrorctl.dlm.member;
+
+import com.google.common.base.Ticker;
+import com.google.common.collect.Comparators;
+import io.mirrorctl.dlm.member.RecordText.UnreadableRecordException;
+import io.mirrorctl.dlm.store.Change;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.Store;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.Collectors;
+
+/**
+ * Tracks the liveness of the members as seen by this node: when each member last renewed its lease,
+ * and which members can no longer renew because their session has ended or they were ejected.
+ *
+ * <p>A renewal is always sent before its change notification arrives here, and any renewal that
+ * this node may have missed was sent before this node connected or reconnected. A lease has
+ * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the
+ * lease.
+ *
+ * <p>The end of a session does not imply that the lease has expired. For writes that arrive through
+ * a follower, the ZooKeeper leader restarts the session timer late or not at all, so it may end a
+ * session whose lease is still valid.
+ *
+ * <p>Threading: confined to the loop.
+ */
+final class PeerLiveness {
+  private static final class PeerState {
+    private long seenNanos;
+
+    /**
+     * The longest interval between renewals that counts as normal. It is unlimited for a member
+     * that has announced its own departure.
+     */
+    private long maxSilenceNanos = Long.MAX_VALUE;
+
+    private Optional<Long> missedNanos = Optional.empty();
+    private Optional<Long> awayNanos = Optional.empty();
+    private int renewals;
+    private boolean readRequested;
+    private boolean gone;
+    private Optional<String> poison = Optional.empty();
+    private Optional<MemberRecord> record = Optional.empty();
+  }
+
+  private final Store store;
+  private final GuardedLoop loop;
+  private final Ticker ticker;
+  private final Runnable changed;
+  private final LeaseVersions versions;
+  private final Map<Incarnation, PeerState> tracks = new HashMap<>();
+
+  /**
+   * Creates a tracker that knows no members yet.
+   *
+   * @param changed called when a node is found to be alive or unable to renew its lease, or when
+   *     its record has been read
+   */
+  PeerLiveness(Store store, GuardedLoop loop, Ticker ticker, Runnable changed) {
+    this.store = store;
+    this.loop = loop;
+    this.ticker = ticker;
+    this.changed = changed;
+    this.versions = new LeaseVersions(store, loop, ticker, changed);
+  }
+
+  /** Starts tracking the members of the given view. */
+  void follow(View view) {
+    tracks.entrySet().removeIf(e -> e.getValue().gone && view.member(e.getKey()).isEmpty());
+    tracks.values().forEach(track -> track.maxSilenceNanos = Long.MAX_VALUE);
+    for (ViewMember member : view.members()) {
+      if (member.takesPart()) {
+        track(member.id()).maxSilenceNanos =
+            Duration.ofMillis(member.timeoutMillis()).dividedBy(2).toNanos();
+      }
+    }
+    for (Incarnation id : view.active()) {
+      if (!track(id).readRequested) {
+        readMemberEntry(id);
+      }
+    }
+    versions.retain(tracks.keySet());
+  }
+
+  /**
+   * Discards all observations after a reconnection, because this node missed every change while it
+   * was disconnected.
+   */
+  void reconnected(View view) {
+    tracks.clear();
+    versions.reconnected();
+    follow(view);
+  }
+
+  void onChange(Change change) {
+    MembershipZnodes.below(MembershipZnodes.LEASES, change.path())
+        .ifPresent(id -> onLeaseChange(id, change.kind()));
+    MembershipZnodes.below(MembershipZnodes.NODES, change.path())
+        .ifPresent(id -> onNodeChange(id, change.kind()));
+  }
+
+  private void onLeaseChange(Incarnation id, Change.Kind kind) {
+    PeerState track = track(id);
+    switch (kind) {
+      case CREATED -> track.seenNanos = ticker.read();
+      case CHANGED -> {
+        long now = ticker.read();
+        if (now - track.seenNanos > track.maxSilenceNanos) {
+          track.missedNanos = Optional.of(now);
+        }
+        track.seenNanos = now;
+        versions.renewed(id);
+        if (track.renewals++ == 0) {
+          changed.run();
+        }
+      }
+      case DELETED -> markSessionEnded(track);
+    }
+  }
+
+  private void onNodeChange(Incarnation id, Change.Kind kind) {
+    switch (kind) {
+      case CREATED, CHANGED -> readMemberEntry(id);
+      case DELETED -> markSessionEnded(track(id));
+    }
+  }
+
+  private PeerState track(Incarnation id) {
+    return tracks.computeIfAbsent(
+        id,
+        _ -> {
+          PeerState track = new PeerState();
+          track.seenNanos = ticker.read();
+          return track;
+        });
+  }
+
+  private void markSessionEnded(PeerState track) {
+    if (!track.gone) {
+      track.gone = true;
+      markUnableToRenew(track);
+      changed.run();
+    }
+  }
+
+  private void markUnableToRenew(PeerState track) {
+    track.awayNanos = track.awayNanos.or(() -> Optional.of(ticker.read()));
+  }
+
+  private void readMemberEntry(Incarnation id) {
+    if (!track(id).readRequested) {
+      versions.read(id);
+    }
+    track(id).readRequested = true;
+    loop.when(
+        store.read(MembershipZnodes.node(id)),
+        (entry, failure) -> {
+          if (failure == null) {
+            onMemberEntryRead(id, entry);
+          }
+        });
+  }
+
+  private void onMemberEntryRead(Incarnation id, Optional<Entry> entry) {
+    PeerState track = track(id);
+    if (entry.isEmpty()) {
+      markSessionEnded(track);
+      return;
+    }
+    boolean first = track.record.isEmpty();
+    track.record = record(MembershipZnodes.node(id), entry.get());
+    Optional<String> poison = poison(MembershipZnodes.node(id), entry.get());
+    if (poison.isPresent() && track.poison.isEmpty()) {
+      track.poison = poison;
+      markUnableToRenew(track);
+      changed.run();
+    } else if (first && track.record.isPresent()) {
+      changed.run();
+    }
+  }
+
+  static Optional<MemberRecord> record(String path, Entry entry) {
+    try {
+      return Optional.of(MemberRecord.decode(path, entry.data()));
+    } catch (UnreadableRecordException _) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Returns the reason why the entry's owner was ejected, or empty if it was not ejected. A
+   * modified entry that cannot be decoded counts as an ejection.
+   */
+  static Optional<String> poison(String path, Entry entry) {
+    if (entry.version() == 0) {
+      return Optional.empty();
+    }
+    try {
+      return Optional.of(
+          MemberRecord.decode(path, entry.data()).poison().orElse("its entry was changed"));
+    } catch (UnreadableRecordException e) {
+      return Optional.of(e.getMessage());
+    }
+  }
+
+  /** Returns whether the member can no longer renew its lease. */
+  boolean isUnableToRenew(Incarnation id) {
+    PeerState track = tracks.get(id);
+    return track != null && (track.gone || track.poison.isPresent());
+  }
+
+  /**
+   * Returns the time since this node saw, during the current connection, that the member can no
+   * longer renew its lease.
+   */
+  Duration sinceUnableToRenew(Incarnation id) {
+    return Optional.ofNullable(tracks.get(id))
+        .flatMap(track -> track.awayNanos)
+        .map(away -> Duration.ofNanos(ticker.read() - away))
+        .orElse(Duration.ZERO);
+  }
+
+  /**
+   * Returns whether the loss of this member may be due to an outage that also affected other nodes.
+   * That is the case if another member or this node has missed renewals since the member's last
+   * renewal. It is also the case if this node has seen no renewal by the member since it joined or
+   * reconnected.
+   */
+  boolean isOutage(Incarnation id) {
+    PeerState dead = tracks.get(id);
+    if (dead == null || dead.renewals == 0) {
+      return true;
+    }
+    long now = ticker.read();
+    return tracks.values().stream()
+        .filter(other -> other != dead)
+        .filter(other -> other.awayNanos.filter(away -> away - dead.seenNanos < 0).isEmpty())
+        .anyMatch(other ->
+            now - other.seenNanos > other.maxSilenceNanos
+                || other.missedNanos.filter(missed -> missed - dead.seenNanos > 0).isPresent());
+  }
+
+  /** Returns the members that can still renew their leases, as far as this node knows. */
+  Set<Incarnation> living() {
+    return tracks.keySet().stream()
+        .filter(id -> !isUnableToRenew(id))
+        .collect(Collectors.toUnmodifiableSet());
+  }
+
+  /** Returns whether the member's session has ended. */
+  boolean hasSessionEnded(Incarnation id) {
+    PeerState track = tracks.get(id);
+    return track != null && track.gone;
+  }
+
+  Optional<String> poison(Incarnation id) {
+    return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.poison);
+  }
+
+  /**
+   * Returns the record that the member published about itself, or empty if the record has not been
+   * read yet.
+   */
+  Optional<MemberRecord> record(Incarnation id) {
+    return Optional.ofNullable(tracks.get(id)).flatMap(track -> track.record);
+  }
+
+  /**
+   * Returns whether this node has seen the member renew its lease during the current connection.
+   */
+  boolean hasRenewed(Incarnation id) {
+    PeerState track = tracks.get(id);
+    return track != null && track.renewals > 0;
+  }
+
+  /** Returns the minimum age of the member's lease, which can span a reconnection of this node. */
+  Duration leaseAge(Incarnation id) {
+    return Comparators.max(sinceRenewal(id), versions.unchangedFor(id));
+  }
+
+  /**
+   * Returns the time since the member's last renewal was seen, or since the last moment at which a
+   * renewal could have been missed.
+   */
+  Duration sinceRenewal(Incarnation id) {
+    return sinceRenewal(id, ticker.read());
+  }
+
+  /**
+   * Returns the value of {@link #sinceRenewal(Incarnation)} at an earlier time. The result is
+   * negative if the member has renewed its lease since then.
+   */
+  Duration sinceRenewal(Incarnation id, long nanos) {
+    PeerState track = tracks.get(id);
+    return track == null ? Duration.ZERO : Duration.ofNanos(nanos - track.seenNanos);
+  }
+}

@@ -1,0 +1,130 @@
+package io.mirrorctl.dlm.message;
+
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
+import java.util.List;
+
+/**
+ * The receiving side of a broadcast channel. It runs one round whenever another node requests this
+ * node's {@code ack} in EX mode. In each round the message is read, applied completely, and
+ * answered. This node is notified of the next message before the sender of that message can mistake
+ * the previous answer for a new one.
+ */
+final class MessageReceiver {
+  private enum Stage {
+    /** The receiver is idle and will be notified of the next message. */
+    ARMED,
+    APPLYING,
+    /** The receiver has answered and is waiting for the sender to finish. */
+    ANSWERED
+  }
+
+  private final ChannelState state;
+  private final MessageExchange exchange;
+  private final Runnable onArmed;
+  private Stage stage = Stage.ARMED;
+  private boolean wanted;
+
+  MessageReceiver(ChannelState state, MessageExchange exchange, Runnable onArmed) {
+    this.state = state;
+    this.exchange = exchange;
+    this.onArmed = onArmed;
+  }
+
+  boolean isArmed() {
+    return stage == Stage.ARMED;
+  }
+
+  /** Records that another node has requested {@code ack} in EX mode. */
+  void wanted() {
+    wanted = true;
+  }
+
+  boolean isAckRequested() {
+    return wanted;
+  }
+
+  /** Discards all requests for {@code ack} that have been recorded so far. */
+  void clearRequest() {
+    wanted = false;
+  }
+
+  /**
+   * Stops waiting for a sender that does not finish. The wait continues if the answer is more than
+   * a plain acceptance, because the sender still has to read it.
+   */
+  void stopWaiting() {
+    if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {
+      state.locks().cancel(exchange.waitsOn());
+    }
+  }
+
+  void start() {
+    stage = Stage.APPLYING;
+    wanted = false;
+    exchange.read(this::process);
+  }
+
+  private void process(ValueBlock block) {
+    switch (block.valid() ? MessageCodec.decode(block.content()) : new MessageRead.None()) {
+      case MessageRead.None() -> rearm(exchange.skip());
+      case MessageRead.Valid(var envelope) -> {
+        if (isNew(envelope.sequence())) {
+          state.apply(envelope, this::answer);
+        }
+      }
+      case MessageRead.Unreadable(int sender, int sequence, boolean fact, var reason) -> {
+        if (isNew(sequence)) {
+          if (fact) {
+            state.halt(
+                "slot %d sent a message that this node cannot read: %s".formatted(sender, reason));
+          } else {
+            state.applied(sequence, Answer.refused(reason));
+            answer(state.answer());
+          }
+        }
+      }
+    }
+  }
+
+  /**
+   * Returns whether the message is the next in sequence. Otherwise, this method repeats the answer
+   * to a duplicate, or halts the node if a message was missed.
+   */
+  private boolean isNew(int sequence) {
+    if (sequence == state.sequence() + 1) {
+      return true;
+    }
+    if (sequence != state.sequence()) {
+      state.halt(
+          "message %d came after message %d: this node has missed one"
+              .formatted(
+                  Integer.toUnsignedLong(sequence), Integer.toUnsignedLong(state.sequence())));
+    } else {
+      // The request is late, or was repeated by the node that completes the message for a dead
+      // sender.
+      answer(state.answer());
+    }
+    return false;
+  }
+
+  private void answer(Answer given) {
+    stage = Stage.ANSWERED;
+    wanted = false;
+    rearm(exchange.answer(new AckNote(state.sequence(), given).encode()));
+  }
+
+  private void rearm(List<ResourceRequest> last) {
+    if (last.isEmpty()) {
+      armed();
+    } else {
+      state.run(last, _ -> armed());
+    }
+  }
+
+  private void armed() {
+    stage = Stage.ARMED;
+    onArmed.run();
+  }
+}

@@ -1,0 +1,138 @@
+package io.mirrorctl.dlm.message;
+
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.RunOutcome;
+import io.mirrorctl.dlm.lock.ValueBlock;
+import io.mirrorctl.dlm.message.ChannelLocks.ResourceRequest;
+import io.mirrorctl.dlm.store.Bytes;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Consumer;
+
+/**
+ * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever
+ * change the same record, so the cost does not grow with the number of receivers (decision 6).
+ *
+ * <p>A receiver needs no lock on {@code message}, because no node overwrites a message before the
+ * receiver has answered it. A receiver may read a message before its answer is requested. An answer
+ * therefore names the message that it belongs to, and a receiver repeats its answer when it is
+ * asked about a message that it has already applied.
+ */
+final class PerReceiverAckExchange implements MessageExchange {
+  private final ChannelState state;
+  private List<Integer> asked = List.of();
+
+  PerReceiverAckExchange(ChannelState state) {
+    this.state = state;
+  }
+
+  static String ack(int slot) {
+    return "%s%04d".formatted(ChannelLocks.ACK, slot);
+  }
+
+  @Override
+  public String ownAck() {
+    return ack(state.locks().slot());
+  }
+
+  @Override
+  public List<ResourceRequest> publish(Bytes value, boolean exclusive) {
+    var asks = new ArrayList<ResourceRequest>();
+    if (!exclusive) {
+      asks.add(ResourceRequest.message(LockMode.EX));
+    }
+    asks.add(ResourceRequest.message(LockMode.NL).writing(value));
+    return asks;
+  }
+
+  /**
+   * Collects the answers of the current members. A node that is not a member now cannot join the
+   * exchange before the token is released.
+   */
+  @Override
+  public void collect(RunOutcome ran, int sequence, Consumer<Map<Integer, Answer>> told) {
+    int own = state.locks().slot();
+    asked = state.locks().members().stream().filter(slot -> slot != own).sorted().toList();
+    var answers = new HashMap<Integer, Answer>();
+    if (asked.isEmpty()) {
+      told.accept(answers);
+      return;
+    }
+    int[] left = {asked.size()};
+    Runnable answered =
+        () -> {
+          if (--left[0] == 0) {
+            told.accept(answers);
+          }
+        };
+    for (int slot : asked) {
+      requestAnswer(
+          slot, List.of(ResourceRequest.of(ack(slot), LockMode.EX)), sequence, answers, answered);
+    }
+  }
+
+  /**
+   * Requests the receiver's answer, and repeats the request as long as the result is a late answer
+   * to the previous message.
+   */
+  private void requestAnswer(
+      int slot,
+      List<ResourceRequest> asks,
+      int sequence,
+      Map<Integer, Answer> answers,
+      Runnable answered) {
+    state.run(
+        asks,
+        had -> {
+          Bytes note = had.grants().getLast().notes().getOrDefault(slot, Bytes.EMPTY);
+          if (note.size() > 0 && !AckNote.isReplyTo(sequence, note)) {
+            var again =
+                List.of(
+                    ResourceRequest.of(ack(slot), LockMode.NL),
+                    ResourceRequest.of(ack(slot), LockMode.EX));
+            requestAnswer(slot, again, sequence, answers, answered);
+            return;
+          }
+          // A receiver without a note has closed its channel, and its slot may not have been taken
+          // over yet.
+          answers.put(slot, note.size() > 0 ? AckNote.answer(note) : Answer.Lost.UNTOLD);
+          answered.run();
+        });
+  }
+
+  @Override
+  public List<ResourceRequest> close() {
+    List<ResourceRequest> asks =
+        asked.stream().map(slot -> ResourceRequest.of(ack(slot), LockMode.NL)).toList();
+    asked = List.of();
+    return asks;
+  }
+
+  @Override
+  public void read(Consumer<ValueBlock> told) {
+    state.read(ChannelLocks.MESSAGE, told);
+  }
+
+  @Override
+  public List<ResourceRequest> answer(Bytes note) {
+    return List.of(
+        ResourceRequest.of(ownAck(), LockMode.NL).noting(note),
+        ResourceRequest.of(ownAck(), LockMode.CR).noting(note));
+  }
+
+  /**
+   * Returns the requests that repeat the last answer. The node that requested {@code ack} may have
+   * died; if the lock stayed unchanged, this node would not be notified of the next request.
+   */
+  @Override
+  public List<ResourceRequest> skip() {
+    return answer(new AckNote(state.sequence(), state.answer()).encode());
+  }
+
+  @Override
+  public String waitsOn() {
+    return ownAck();
+  }
+}

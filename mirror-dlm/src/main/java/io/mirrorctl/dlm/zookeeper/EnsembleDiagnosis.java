@@ -1,0 +1,311 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import static java.util.stream.Collectors.joining;
+
+import com.google.common.base.Throwables;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreException.Kind;
+import java.io.EOFException;
+import java.io.IOException;
+import java.net.InetSocketAddress;
+import java.net.Socket;
+import java.net.SocketTimeoutException;
+import java.net.UnknownHostException;
+import java.nio.charset.StandardCharsets;
+import java.security.GeneralSecurityException;
+import java.security.cert.CertPathBuilderException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import java.util.stream.Stream;
+import javax.net.ssl.SSLException;
+import javax.net.ssl.SSLParameters;
+import javax.net.ssl.SSLSocket;
+import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.client.ZKClientConfig;
+import org.apache.zookeeper.common.ClientX509Util;
+import org.apache.zookeeper.common.SSLContextAndOptions;
+import org.apache.zookeeper.common.X509Exception;
+
+/**
+ * A diagnostic that probes each ZooKeeper server directly to find out why no session can be
+ * established.
+ */
+final class EnsembleDiagnosis {
+  private static final int TIMEOUT_MILLIS = 2000;
+  private static final int REFUSAL_MILLIS = 500;
+  private static final int MAX_RESPONSE_BYTES = 4096;
+  private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
+
+  /**
+   * Matches the TLS alerts about certificates. Servers send one of many alerts; {@code unknown_ca}
+   * is the only one that does not contain the word "certificate".
+   */
+  private static final Pattern CERTIFICATE_ALERT =
+      Pattern.compile("fatal alert: (\\w*certificate\\w*|unknown_ca)");
+
+  /** The oldest supported ZooKeeper version, which introduced persistent watches. */
+  private static final String MIN_VERSION = "3.6";
+
+  private static final String NO_QUORUM = "up, but serves nobody for want of a quorum";
+  private static final byte[] STATUS_COMMAND = "srvr".getBytes(StandardCharsets.US_ASCII);
+
+  private final ZooKeeperOptions options;
+  private final ZKClientConfig config;
+
+  EnsembleDiagnosis(ZooKeeperOptions options, ZKClientConfig config) {
+    this.options = options;
+    this.config = config;
+  }
+
+  /** Returns the exception to report when the servers did not respond in time. */
+  StoreException timeoutException() {
+    String[] servers = options.connectString().split(",", -1);
+    List<String> findings = new ArrayList<>();
+    int up = 0;
+    int distrust = 0;
+    for (String server : servers) {
+      Finding finding = probe(server);
+      findings.add(server + ": " + finding.text);
+      switch (finding.server) {
+        case UP -> up++;
+        case DISTRUST -> distrust++;
+        case AWAY -> {}
+      }
+    }
+    String summary =
+        up == 0
+            ? "cannot be reached" + (options.tls().isPresent() ? " over TLS" : "")
+            : "has no quorum, or does not answer in time (%d of %d servers are up)"
+                .formatted(up, servers.length);
+    Kind kind =
+        up > 0
+            ? Kind.NO_QUORUM
+            : 2 * distrust > servers.length ? Kind.TLS_REFUSED : Kind.UNREACHABLE;
+    return new StoreException(
+        kind,
+        "ZooKeeper %s %s after %d ms: %s"
+            .formatted(
+                options.connectString(),
+                summary,
+                options.connectTimeout().toMillis(),
+                String.join("; ", findings)));
+  }
+
+  /** Returns the exception to report when a server did not implement a request. */
+  StoreException tooOldException() {
+    String versions =
+        Stream.of(options.connectString().split(",", -1))
+            .map(server -> "%s: %s".formatted(server, probe(server).text))
+            .collect(joining("; "));
+    return new StoreException(
+        Kind.TOO_OLD,
+        "ZooKeeper is too old, %s or later is required: %s".formatted(MIN_VERSION, versions));
+  }
+
+  /**
+   * Returns whether a ZooKeeper server with which this node can communicate is running at the
+   * address.
+   */
+  boolean isUp(String server) {
+    return probe(server).server == Server.UP;
+  }
+
+  /** Returns whether the server responds and does not report that it is outside the quorum. */
+  boolean isServing(String server) {
+    Finding finding = probe(server);
+    return finding.server == Server.UP && !finding.text.equals(NO_QUORUM);
+  }
+
+  private enum Server {
+    /** The server responds. */
+    UP,
+    /** The server or this node rejects the TLS connection, and a retry will not help. */
+    DISTRUST,
+    AWAY
+  }
+
+  /** The result of probing one server. */
+  private record Finding(Server server, String text) {}
+
+  private Finding probe(String server) {
+    int colon = server.lastIndexOf(':');
+    var address =
+        new InetSocketAddress(
+            server.substring(0, colon), Integer.parseInt(server.substring(colon + 1)));
+    try (var socket = new Socket()) {
+      if (address.isUnresolved()) {
+        throw new UnknownHostException("unknown host");
+      }
+      socket.setSoTimeout(TIMEOUT_MILLIS);
+      socket.connect(address, TIMEOUT_MILLIS);
+      return options.tls().isPresent() ? probeOverTls(socket, address) : queryStatus(socket);
+    } catch (SocketTimeoutException _) {
+      return new Finding(Server.AWAY, "no answer" + hint());
+    } catch (IOException e) {
+      return new Finding(Server.AWAY, rootCauseMessage(e));
+    } catch (X509Exception e) {
+      return new Finding(Server.AWAY, "TLS files cannot be used: " + rootCauseMessage(e));
+    }
+  }
+
+  /**
+   * Classifies a failed TLS handshake. A server without TLS may simply close the connection, just
+   * like a server that is shutting down.
+   */
+  private Finding ofFailedHandshake(InetSocketAddress address, IOException failure) {
+    if (server(failure) == Server.DISTRUST) {
+      return new Finding(Server.DISTRUST, "TLS failed: " + reason(failure));
+    }
+    try (var socket = new Socket()) {
+      socket.setSoTimeout(TIMEOUT_MILLIS);
+      socket.connect(address, TIMEOUT_MILLIS);
+      if (queryStatus(socket).server == Server.UP) {
+        return new Finding(Server.DISTRUST, "TLS failed: it answers without TLS");
+      }
+    } catch (IOException _) {
+      // The server has become unreachable in the meantime.
+    }
+    return new Finding(Server.AWAY, "TLS failed: it closed the connection; its log may say why");
+  }
+
+  private String reason(IOException failure) {
+    Throwable first = Throwables.getRootCause(failure);
+    String words = rootCauseMessage(failure);
+    if (first instanceof CertPathBuilderException) {
+      return "no authority in %s has signed its certificate"
+          .formatted(options.tls().orElseThrow().trustStore());
+    }
+    if (words.contains("alert: protocol_version")) {
+      return "it accepts neither TLS 1.3 nor TLS 1.2";
+    }
+    Matcher alert = CERTIFICATE_ALERT.matcher(words);
+    return alert.find() ? "it %s (%s)".formatted(certificateProblem(), alert.group(1)) : words;
+  }
+
+  private String certificateProblem() {
+    return options.tls().flatMap(ZooKeeperOptions.Tls::keyStore).isPresent()
+        ? "refuses our certificate"
+        : "requires a client certificate";
+  }
+
+  private Finding probeOverTls(Socket socket, InetSocketAddress address)
+      throws IOException, X509Exception {
+    try (var util = new ClientX509Util()) {
+      SSLContextAndOptions tls = util.createSSLContextAndOptions(config);
+      try (var sample = tls.createSSLSocket();
+          var secure =
+              (SSLSocket)
+                  tls.getSSLContext()
+                      .getSocketFactory()
+                      .createSocket(socket, address.getHostString(), address.getPort(), false)) {
+        // Use the parameters that ZooKeeper's client offers.
+        SSLParameters parameters = sample.getSSLParameters();
+        parameters.setEndpointIdentificationAlgorithm("HTTPS");
+        secure.setSSLParameters(parameters);
+        try {
+          secure.startHandshake();
+        } catch (SocketTimeoutException e) {
+          throw e;
+        } catch (IOException e) {
+          return ofFailedHandshake(address, e);
+        }
+        return queryAfterHandshake(secure);
+      }
+    }
+  }
+
+  /**
+   * Queries a server after the handshake. With TLS 1.3, the server verifies the client certificate
+   * only after the client has completed the handshake.
+   */
+  private Finding queryAfterHandshake(SSLSocket socket) {
+    try {
+      awaitRefusal(socket);
+      return queryStatus(socket);
+    } catch (SocketTimeoutException _) {
+      return new Finding(Server.AWAY, "no answer");
+    } catch (IOException e) {
+      String reason =
+          server(e) == Server.DISTRUST
+              ? reason(e)
+              : "perhaps it %s (%s)".formatted(certificateProblem(), rootCauseMessage(e));
+      return new Finding(server(e), "TLS failed: " + reason);
+    }
+  }
+
+  /**
+   * Waits briefly for a TLS alert before anything is sent, because the server's alert may be lost
+   * if the connection breaks during a write.
+   */
+  private static void awaitRefusal(SSLSocket socket) throws IOException {
+    socket.setSoTimeout(REFUSAL_MILLIS);
+    try {
+      if (socket.getInputStream().read() < 0) {
+        throw new EOFException("connection closed after the handshake");
+      }
+    } catch (SocketTimeoutException _) {
+      // The server is waiting for a request, as expected.
+    }
+    socket.setSoTimeout(TIMEOUT_MILLIS);
+  }
+
+  /**
+   * Classifies a TLS failure. A handshake that was merely interrupted may succeed on the next
+   * attempt.
+   */
+  private static Server server(IOException e) {
+    Throwable first = Throwables.getRootCause(e);
+    return first instanceof SSLException || first instanceof GeneralSecurityException
+        ? Server.DISTRUST
+        : Server.AWAY;
+  }
+
+  private Finding queryStatus(Socket socket) throws IOException {
+    socket.getOutputStream().write(STATUS_COMMAND);
+    socket.getOutputStream().flush();
+    String answer =
+        new String(socket.getInputStream().readNBytes(MAX_RESPONSE_BYTES), StandardCharsets.UTF_8);
+    if (answer.isEmpty()) {
+      throw new EOFException("connection closed without an answer" + hint());
+    }
+    if (answer.contains("not currently serving")) {
+      return new Finding(Server.UP, NO_QUORUM);
+    }
+    if (answer.startsWith("Zookeeper version")) {
+      return new Finding(Server.UP, "up and serving now" + version(answer));
+    }
+    if (answer.contains("not in the whitelist")) {
+      return new Finding(Server.UP, "up, but does not report its state");
+    }
+    return new Finding(Server.AWAY, "does not answer as ZooKeeper does" + hint());
+  }
+
+  /**
+   * Extracts the version from a response such as {@code Zookeeper version: 3.8.4-9316c2a..., built
+   * on ...}.
+   */
+  private static String version(String answer) {
+    Matcher version = VERSION.matcher(answer);
+    return version.find() ? " (version %s)".formatted(version.group(1)) : "";
+  }
+
+  private String hint() {
+    return options.tls().isPresent()
+        ? ""
+        : " (does this port require TLS? If so, use --zookeeper-tls-ca)";
+  }
+
+  /** Returns the servers' reason for rejecting a request, including the znode if it is known. */
+  static String describe(KeeperException refusal) {
+    return "ZooKeeper says \"%s\""
+        .formatted(refusal.getMessage().replace("KeeperErrorCode = ", ""));
+  }
+
+  /** Returns the message of the root cause. */
+  static String rootCauseMessage(Throwable e) {
+    Throwable first = Throwables.getRootCause(e);
+    return first.getMessage() == null ? first.toString() : first.getMessage();
+  }
+}

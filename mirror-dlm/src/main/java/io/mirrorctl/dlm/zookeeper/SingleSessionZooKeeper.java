@@ -1,0 +1,66 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import java.io.IOException;
+import java.util.List;
+import org.apache.zookeeper.AsyncCallback.MultiCallback;
+import org.apache.zookeeper.MultiOperationRecord;
+import org.apache.zookeeper.MultiResponse;
+import org.apache.zookeeper.Op;
+import org.apache.zookeeper.OpResult;
+import org.apache.zookeeper.Watcher;
+import org.apache.zookeeper.ZooDefs;
+import org.apache.zookeeper.ZooKeeper;
+import org.apache.zookeeper.client.ZKClientConfig;
+import org.apache.zookeeper.proto.ReplyHeader;
+import org.apache.zookeeper.proto.RequestHeader;
+
+/**
+ * A ZooKeeper client that is bound to a single session. Commits are sent through this client rather
+ * than through Curator, which would send them on whichever session it has at the time.
+ */
+@SuppressWarnings("try") // ZooKeeper declares that close() may throw InterruptedException.
+final class SingleSessionZooKeeper extends ZooKeeper {
+
+  /** A callback that receives the outcome of a transaction. */
+  interface CommitCallback {
+    /**
+     * Receives the outcome on ZooKeeper's event thread.
+     *
+     * @param code a value of {@link org.apache.zookeeper.KeeperException.Code}
+     * @param zxid the ID of the transaction, if it was committed
+     * @param results the results of the operations, or null if there was no response
+     */
+    void of(int code, long zxid, List<OpResult> results);
+  }
+
+  SingleSessionZooKeeper(
+      String connectString,
+      int sessionTimeout,
+      Watcher watcher,
+      boolean canBeReadOnly,
+      ZKClientConfig config)
+      throws IOException {
+    super(connectString, sessionTimeout, watcher, canBeReadOnly, config);
+  }
+
+  /**
+   * Submits a transaction like {@code multi}, but also reports the zxid, which {@code multi} does
+   * not return for a transaction that consists of checks and deletions.
+   */
+  void commit(List<Op> parts, CommitCallback answer) {
+    var header = new RequestHeader();
+    header.setType(ZooDefs.OpCode.multi);
+    var reply = new ReplyHeader();
+    MultiCallback answered = (code, _, _, results) -> answer.of(code, reply.getZxid(), results);
+    cnxn.queuePacket(
+        header,
+        reply,
+        new MultiOperationRecord(parts),
+        new MultiResponse(),
+        answered,
+        null,
+        null,
+        null,
+        null);
+  }
+}

@@ -1,0 +1,259 @@
+package io.mirrorctl.dlm.zookeeper;
+
+import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.store.StoreException.Kind;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.FileSystemException;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Stream;
+import javax.security.auth.login.AppConfigurationEntry;
+import javax.security.auth.login.Configuration;
+import org.apache.zookeeper.AddWatchMode;
+import org.apache.zookeeper.KeeperException;
+import org.apache.zookeeper.Watcher;
+import org.apache.zookeeper.Watcher.WatcherType;
+import org.apache.zookeeper.ZooDefs;
+import org.apache.zookeeper.client.ZKClientConfig;
+import org.apache.zookeeper.common.X509Util;
+import org.apache.zookeeper.data.ACL;
+import org.apache.zookeeper.server.auth.DigestLoginModule;
+
+/**
+ * The procedure that establishes a ZooKeeper session. The steps that may block run on a dedicated
+ * thread.
+ */
+final class ZooKeeperConnector {
+  private static final byte[] NO_USER = {};
+  private static final String JAAS_SECTION = "Client";
+
+  /**
+   * The maximum size of a response, which is enough for the names of a million entries. ZooKeeper's
+   * default limit is 1 MB.
+   */
+  private static final int MAX_RESPONSE_BYTES = 64 << 20;
+
+  private final String configured;
+  private final ZooKeeperOptions options;
+  private final Loop loop;
+  private final CompletableFuture<ZooKeeperStore> result = new CompletableFuture<>();
+
+  private ZooKeeperConnector(ZooKeeperOptions options, Loop loop) {
+    this.configured = options.connectString();
+    this.options = options.withServers(EnsembleServers.of(configured));
+    this.loop = loop;
+  }
+
+  static CompletableFuture<ZooKeeperStore> start(ZooKeeperOptions options, Loop loop) {
+    var connecting = new ZooKeeperConnector(options, loop);
+    Thread.ofPlatform().name("zookeeper-connect").daemon(true).start(connecting::run);
+    return connecting.result;
+  }
+
+  private void run() {
+    try {
+      byte[] user = user();
+      ZKClientConfig config = config(options);
+      open(new SessionClient(options, config, user), config, user);
+    } catch (StoreException e) {
+      fail(e);
+    } catch (InterruptedException e) {
+      fail(new StoreException("connecting to %s was interrupted".formatted(servers()), e));
+    } catch (RuntimeException | Error e) {
+      fail(new StoreException("connecting to %s failed: %s".formatted(servers(), e), e));
+    }
+  }
+
+  private void fail(StoreException e) {
+    loop.execute(() -> result.completeExceptionally(e));
+  }
+
+  private void open(SessionClient connection, ZKClientConfig config, byte[] user)
+      throws StoreException, InterruptedException {
+    boolean opened = false;
+    try {
+      var diagnosis = new EnsembleDiagnosis(options, config);
+      switch (connection.start(options.connectTimeout())) {
+        case SyncConnected -> {}
+        case AuthFailed, Closed -> throw refused();
+        default -> throw diagnosis.timeoutException();
+      }
+      var root = new RootZnode(options.root());
+      List<ACL> owner =
+          user.length > 0 || options.sasl()
+              ? ZooDefs.Ids.CREATOR_ALL_ACL
+              : ZooDefs.Ids.OPEN_ACL_UNSAFE;
+      claim(connection, root, owner, diagnosis);
+      var store = new ZooKeeperStore(connection, root, _ -> owner, loop);
+      Background.onCompletion(store.open(), this::complete);
+      opened = true;
+      new EnsembleServers(configured, connection.session(), options, diagnosis).follow();
+    } finally {
+      if (!opened) {
+        connection.close();
+      }
+    }
+  }
+
+  /** Completes the result. Runs on the event loop. */
+  private void complete(ZooKeeperStore store, Throwable cause) {
+    if (cause != null) {
+      result.completeExceptionally(cause);
+    } else if (!result.complete(store)) {
+      store.close();
+    }
+  }
+
+  private void claim(
+      SessionClient connection, RootZnode root, List<ACL> owner, EnsembleDiagnosis diagnosis)
+      throws StoreException, InterruptedException {
+    try {
+      checkPersistentWatchSupport(connection, root);
+      root.claim(connection.curator(), _ -> owner);
+    } catch (StoreException | InterruptedException | RuntimeException e) {
+      throw e;
+    } catch (KeeperException.NoAuthException e) {
+      throw new StoreException(
+          Kind.USER_REFUSED,
+          "ZooKeeper %s refuses znode %s to %s".formatted(servers(), e.getPath(), describeUser()),
+          e);
+    } catch (KeeperException.ConnectionLossException e) {
+      throw diagnosis.timeoutException();
+    } catch (KeeperException.AuthFailedException
+        | KeeperException.SessionClosedRequireAuthException e) {
+      throw refused();
+    } catch (KeeperException.UnimplementedException _) {
+      throw diagnosis.tooOldException();
+    } catch (Exception e) {
+      throw new StoreException(
+          "ZooKeeper %s: znode %s cannot be used: %s"
+              .formatted(
+                  servers(),
+                  root.path(),
+                  e instanceof KeeperException refusal
+                      ? EnsembleDiagnosis.describe(refusal)
+                      : e.getMessage()),
+          e);
+    }
+  }
+
+  /**
+   * Verifies that the servers support persistent watches. Old servers reject only this request, so
+   * without the check a node would fail after it has already become a member.
+   */
+  private static void checkPersistentWatchSupport(SessionClient connection, RootZnode root)
+      throws Exception {
+    Watcher nobody = _ -> {};
+    connection
+        .curator()
+        .watchers()
+        .add()
+        .withMode(AddWatchMode.PERSISTENT)
+        .usingWatcher(nobody)
+        .forPath(root.path());
+    connection
+        .session()
+        .removeAllWatches(root.path(), WatcherType.Any, true, (_, _, _) -> {}, null);
+  }
+
+  private StoreException refused() {
+    return new StoreException(
+        Kind.USER_REFUSED,
+        "ZooKeeper %s refuses the session to %s".formatted(servers(), describeUser()));
+  }
+
+  private String describeUser() {
+    if (options.sasl()) {
+      return "the login in section %s of the JAAS configuration".formatted(JAAS_SECTION);
+    }
+    return options
+        .user()
+        .map(file ->
+            "the user in %s: another user owns the data, or the password is wrong".formatted(file))
+        .orElse("a client without a user: authentication is required");
+  }
+
+  private String servers() {
+    return options.connectString();
+  }
+
+  private byte[] user() throws StoreException {
+    if (options.user().isEmpty()) {
+      return NO_USER;
+    }
+    Path file = options.user().get();
+    String line;
+    try {
+      line = SmallFile.readText(file).strip();
+    } catch (IOException e) {
+      throw new StoreException(
+          Kind.FILE_UNUSABLE, "user file %s cannot be read: %s".formatted(file, problem(e)), e);
+    }
+    int colon = line.indexOf(':');
+    if (colon < 1 || colon == line.length() - 1 || line.lines().count() != 1) {
+      throw new StoreException(
+          Kind.FILE_UNUSABLE,
+          "user file %s: expected one line of the form name:password".formatted(file));
+    }
+    return line.getBytes(StandardCharsets.UTF_8);
+  }
+
+  static ZKClientConfig config(ZooKeeperOptions options) throws StoreException {
+    var config = new ZKClientConfig();
+    config.setProperty(ZKClientConfig.ENABLE_CLIENT_SASL_KEY, Boolean.toString(options.sasl()));
+    config.setProperty(ZKClientConfig.DISABLE_AUTO_WATCH_RESET, "false");
+    config.setProperty(ZKClientConfig.JUTE_MAXBUFFER, Integer.toString(MAX_RESPONSE_BYTES));
+    config.setProperty(ZKClientConfig.SECURE_CLIENT, Boolean.toString(options.tls().isPresent()));
+    if (options.tls().isPresent()) {
+      TlsSettings.set(config, options.tls().get());
+    }
+    if (options.sasl()) {
+      config.setProperty(ZKClientConfig.LOGIN_CONTEXT_NAME_KEY, JAAS_SECTION);
+      if (hasDigest() && System.getProperty(X509Util.FIPS_MODE_PROPERTY) == null) {
+        // Otherwise ZooKeeper's client disables DIGEST-MD5 and has no other mechanism with which to
+        // log in.
+        config.setProperty(X509Util.FIPS_MODE_PROPERTY, "false");
+      }
+    }
+    return config;
+  }
+
+  /** Returns whether the JAAS login uses a user name and password. */
+  private static boolean hasDigest() throws StoreException {
+    String file = System.getProperty("java.security.auth.login.config", "(none)");
+    try {
+      AppConfigurationEntry[] logins =
+          Configuration.getConfiguration().getAppConfigurationEntry(JAAS_SECTION);
+      if (logins == null) { // ZooKeeper's client would continue unauthenticated.
+        throw new StoreException(
+            Kind.FILE_UNUSABLE,
+            "JAAS configuration %s has no section %s".formatted(file, JAAS_SECTION));
+      }
+      return Stream.of(logins)
+          .anyMatch(login -> login.getLoginModuleName().equals(DigestLoginModule.class.getName()));
+    } catch (SecurityException e) {
+      throw new StoreException(
+          Kind.FILE_UNUSABLE,
+          "JAAS configuration %s cannot be used: %s"
+              .formatted(file, EnsembleDiagnosis.rootCauseMessage(e).replaceAll("\\s+", " ")),
+          e);
+    }
+  }
+
+  /** Returns a description of why a file cannot be read. */
+  static String problem(IOException e) {
+    return switch (e) {
+      case NoSuchFileException _ -> "no such file";
+      case AccessDeniedException _ -> "permission denied";
+      case FileSystemException _ -> e.toString();
+      default -> e.getMessage();
+    };
+  }
+}

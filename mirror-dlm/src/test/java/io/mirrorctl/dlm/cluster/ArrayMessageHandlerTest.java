@@ -1,0 +1,66 @@
+package io.mirrorctl.dlm.cluster;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.array.ArrayControl;
+import io.mirrorctl.dlm.message.Answer;
+import io.mirrorctl.dlm.message.Bits256;
+import io.mirrorctl.dlm.message.ClusterMessage;
+import io.mirrorctl.dlm.message.Envelope;
+import io.mirrorctl.dlm.store.Bytes;
+import java.lang.reflect.Proxy;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.OptionalInt;
+import org.junit.jupiter.api.Test;
+
+class ArrayMessageHandlerTest {
+  private final List<String> asked = new ArrayList<>();
+  private final Inboxes inbox = new Inboxes(array(), Runnable::run);
+
+  /** Returns an array stub that accepts every request. */
+  private ArrayControl array() {
+    return (ArrayControl)
+        Proxy.newProxyInstance(
+            ArrayControl.class.getClassLoader(),
+            new Class<?>[] {ArrayControl.class},
+            (_, method, _) -> {
+              asked.add(method.getName());
+              return method.getReturnType() == OptionalInt.class ? OptionalInt.empty() : null;
+            });
+  }
+
+  private void tell(int sender, int sequence, ClusterMessage message) {
+    assertThat(inbox.receive(new Envelope(sender, sequence, message))).isCompleted();
+  }
+
+  @Test
+  void aNodeThatGoesTakesWithItWhatItHasProposedAndNothingElse() {
+    tell(1, 1, new ClusterMessage.BitmapResize(2048, 128));
+    tell(2, 2, new ClusterMessage.Remove(3));
+    inbox.forget(1);
+    assertThat(asked).doesNotContain("withdraw");
+    inbox.forget(2);
+    assertThat(asked).endsWith("withdraw");
+  }
+
+  /** Otherwise no member could become in sync until this node has left, however long that takes. */
+  @Test
+  void whatWritesMayHaveMissedIsToldOnceWhenTheArrayIsClosed() {
+    var hold = new ClusterMessage.Hold(ClusterMessage.Change.OTHER, 8, Bits256.NONE);
+    inbox.close();
+    for (int again = 0; again < 2; again++) {
+      assertThat(inbox.receive(new Envelope(1, 1, hold))).isCompletedWithValue(Answer.Lost.UNTOLD);
+    }
+    tell(1, 2, new ClusterMessage.MetadataUpdated(8, 0));
+    assertThat(inbox.receive(new Envelope(1, 3, hold))).isCompletedWithValue(new Answer.Accepted());
+  }
+
+  @Test
+  void whatAProgramSaysIsNothingForAnArray() {
+    var said = new ClusterMessage.Application(Bytes.utf8("order 7"));
+    assertThat(inbox.receive(new Envelope(1, 1, said)))
+        .isCompletedWithValue(Answer.refused("this lockspace is an array's"));
+    assertThat(asked).isEmpty();
+  }
+}

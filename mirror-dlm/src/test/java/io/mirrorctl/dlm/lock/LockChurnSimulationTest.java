@@ -1,0 +1,53 @@
+package io.mirrorctl.dlm.lock;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.Seeds;
+import io.mirrorctl.dlm.store.Store;
+import java.util.function.UnaryOperator;
+import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
+
+/** Simulates years of use of a lockspace. {@code -Dmirrorctl.lock.seed=SEED} replays one run. */
+@Tag("slow")
+class LockChurnSimulationTest {
+  @Test
+  void thousandsOfNodesAndLocksLeaveNothingBehind() {
+    var life = new LockChurnSimulation(1, UnaryOperator.identity());
+    assertThat(life.run(2_000)).isEmpty();
+    assertThat(life.granted()).isGreaterThan(5_000);
+    assertThat(life.records()).isLessThan(300);
+  }
+
+  @Test
+  void noPromiseIsBrokenByRemovals() {
+    Seeds.of(300)
+        .parallel()
+        .forEach(seed ->
+            assertThat(new LockChurnSimulation(seed, UnaryOperator.identity()).run(40))
+                .as("seed %d", seed)
+                .isEmpty());
+  }
+
+  @ParameterizedTest
+  @EnumSource
+  void aBugThatIsPlantedInRemovalsIsFound(BadSweep.Bug bug) {
+    assertThat(
+            LongStream.range(0, 300)
+                .filter(seed -> isWrong(seed, s -> new BadSweep(s, bug)))
+                .findFirst())
+        .as("a seed that finds %s", bug)
+        .isPresent();
+  }
+
+  private static boolean isWrong(long seed, UnaryOperator<Store> between) {
+    try {
+      return !new LockChurnSimulation(seed, between).run(40).isEmpty();
+    } catch (AssertionError _) {
+      return true;
+    }
+  }
+}

@@ -1,0 +1,20 @@
+package io.mirrorctl.dlm.message;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+class SharedAckExchangeTest extends BroadcastContract {
+  @Override
+  ChannelTestCluster world(long seed) {
+    return new InMemoryChannelTestCluster(seed, state -> new SharedAckExchange(state, Modes.CURED));
+  }
+
+  @Override
+  ExchangeTable table() {
+    return ExchangeTable.withOneAck();
+  }
+
+  @Override
+  void assertWaits(ChannelTestCluster world, ChannelTestCluster.Node receiver) {
+    assertThat(world.mode(receiver.slot, ChannelLocks.MESSAGE)).isEqualTo("CR->PR");
+  }
+}

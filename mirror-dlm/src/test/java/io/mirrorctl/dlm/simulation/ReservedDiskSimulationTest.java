@@ -1,0 +1,71 @@
+package io.mirrorctl.dlm.simulation;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.planted.PlantedBug;
+import io.mirrorctl.planted.SeedSearch;
+import java.util.List;
+import java.util.Objects;
+import java.util.Optional;
+import java.util.function.BiFunction;
+import java.util.stream.LongStream;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+
+/**
+ * Tests the guarantees of fencing by reservations, and that simulation runs detect violations of
+ * them.
+ */
+class ReservedDiskSimulationTest {
+  private static final int SEEDS = Integer.getInteger("reserved.seeds", 60);
+
+  private static Optional<String> first(BiFunction<String, Long, String> lives) {
+    return LongStream.range(0, SEEDS)
+        .parallel()
+        .mapToObj(seed -> lives.apply("", seed))
+        .filter(Objects::nonNull)
+        .findFirst();
+  }
+
+  @Test
+  void fencedNodesCannotWriteAndOtherNodesCan() {
+    assertThat(first(new ReservedDiskSimulation())).isEmpty();
+  }
+
+  static List<PlantedBug> bugs() {
+    return List.of(
+        bug(
+            "a dead node is put out, and what it had sent goes on",
+            "DiskReservations",
+            "\"preempting on\", PREEMPT_ABORT,",
+            "\"preempting on\", PREEMPT,"),
+        bug(
+            "all lives of a node have one key",
+            "ReservationKey",
+            "| (busy ? BUSY : 0) | incarnation;",
+            "| (busy ? BUSY : 0);"),
+        bug(
+            "the reservation is one node's, and ends with it",
+            "DiskReservations",
+            "WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;",
+            "WRITE_EXCLUSIVE_ALL_REGISTRANTS = 3;"),
+        bug(
+            "nobody reserves the disk",
+            "ReservedDisk",
+            "checkRegistered(reservations.reserve(own.number())); reserved = true;",
+            "reserved = true;"));
+  }
+
+  private static PlantedBug bug(String name, String file, String right, String wrong) {
+    return PlantedBug.of(name, "core/block/" + file, right, wrong);
+  }
+
+  @Tag("slow")
+  @ParameterizedTest
+  @MethodSource("bugs")
+  void isFound(PlantedBug bug) throws Exception {
+    new SeedSearch(ReservedDiskSimulation.class, "default", SEEDS).assertFinds(bug);
+  }
+}

@@ -1,0 +1,170 @@
+package io.mirrorctl.cli.bench;
+
+import io.mirrorctl.core.block.AioEngine;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.CompletionBurst;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Queue;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
+import java.util.function.Consumer;
+import java.util.random.RandomGenerator;
+
+/**
+ * A load generator that keeps the requests of one workload in flight on a device, as a node does
+ * for its clients. Requests that can start without blocking are submitted together, and the others
+ * run on threads.
+ *
+ * <p>Threading: one thread calls {@link #run}, once.
+ */
+final class LoadGenerator {
+  private final BlockDevice device;
+  private final long bytes;
+  private final Bench.Load load;
+  private final RandomGenerator random;
+  private final Env env;
+  private final Thread caller = Thread.currentThread();
+  private final Runnable wakingUp;
+
+  /** The buffers whose requests have completed. */
+  private final Queue<ByteBuffer> free = new ConcurrentLinkedQueue<>();
+
+  private final AtomicReference<IOException> failure = new AtomicReference<>();
+  private final Batch batch =
+      AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
+
+  /**
+   * How long this thread waits for completions. Few requests take longer, and another thread waits
+   * for those.
+   */
+  private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
+
+  /** Whether the batch has completions left to report. */
+  private boolean hasPendingCompletions;
+
+  /**
+   * Creates the generator.
+   *
+   * @param bytes the number of bytes of the device that are used
+   */
+  LoadGenerator(BlockDevice device, long bytes, Bench.Load load, RandomGenerator random, Env env) {
+    this.device = device;
+    this.bytes = bytes;
+    this.load = load;
+    this.random = random;
+    this.env = env;
+    this.wakingUp = () -> LockSupport.unpark(caller);
+  }
+
+  /**
+   * Issues requests until the given time, and waits for all of them to complete. Returns the number
+   * of requests, which is at least one.
+   */
+  long run(long untilMillis) throws IOException {
+    for (int i = 0; i < load.atOnce(); i++) {
+      free.add(Bench.buffer(load.bytes(), random));
+    }
+    long begun = 0;
+    do {
+      begun += begin();
+    } while (env.millis() < untilMillis && failure.get() == null);
+    for (int i = 0; i < load.atOnce(); i++) {
+      AlignedBuffers.shared().release(awaitFree());
+    }
+    while (hasPendingCompletions) {
+      hasPendingCompletions = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
+    }
+    if (failure.get() != null) {
+      throw failure.get();
+    }
+    return begun;
+  }
+
+  /**
+   * Waits for a free buffer, starts a request with each free buffer, and returns the number of
+   * requests started.
+   */
+  private int begin() {
+    int begun = 0;
+    ByteBuffer data = awaitFree();
+    while (data != null) {
+      long at = random.nextLong(bytes / load.bytes()) * load.bytes();
+      begin(at, data.clear().limit(load.bytes()));
+      // Some requests may already have completed.
+      data = ++begun < load.atOnce() ? free.poll() : null;
+    }
+    hasPendingCompletions = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
+    return begun;
+  }
+
+  private void begin(long at, ByteBuffer data) {
+    Consumer<Transfer.Outcome> end =
+        outcome -> {
+          if (outcome.equals(Transfer.Outcome.DONE)) {
+            ended(data);
+          } else {
+            // The blocking call either succeeds or reports the error.
+            env.io().execute(() -> execute(at, data));
+          }
+        };
+    boolean started =
+        switch (load.kind()) {
+          case READ -> device.start(batch, at, data, Transfer.read(end));
+          case WRITE -> device.start(batch, at, data, Transfer.write(false, end));
+          case WRITE_AND_FLUSH -> false;
+        };
+    if (!started && load.atOnce() == 1) {
+      execute(at, data);
+    } else if (!started) {
+      env.io().execute(() -> execute(at, data));
+    }
+  }
+
+  private void execute(long at, ByteBuffer data) {
+    try {
+      data.clear().limit(load.bytes());
+      if (load.kind() == Bench.Load.Kind.READ) {
+        device.read(at, data);
+      } else {
+        device.write(at, data);
+      }
+      if (load.kind() == Bench.Load.Kind.WRITE_AND_FLUSH) {
+        device.flush();
+      }
+    } catch (IOException e) {
+      failure.compareAndSet(null, e);
+    } finally {
+      ended(data);
+    }
+  }
+
+  private void ended(ByteBuffer data) {
+    free.add(data);
+    CompletionBurst.afterwards(wakingUp);
+  }
+
+  private ByteBuffer awaitFree() {
+    boolean interrupted = false;
+    ByteBuffer data = free.poll();
+    while (data == null) {
+      if (hasPendingCompletions) {
+        hasPendingCompletions = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
+      } else {
+        LockSupport.park(this);
+        interrupted |= Thread.interrupted(); // Otherwise park would no longer block.
+      }
+      data = free.poll();
+    }
+    if (interrupted) {
+      caller.interrupt();
+    }
+    return data;
+  }
+}

@@ -1,0 +1,134 @@
+package io.mirrorctl.cli.demo;
+
+import static io.mirrorctl.cli.demo.DemoSteps.ARRAY;
+import static io.mirrorctl.cli.demo.DemoSteps.require;
+
+import io.mirrorctl.cli.demo.DemoSteps.DemoNode;
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.cli.soak.MemberFilePair;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.ScrubResult;
+import java.io.IOException;
+import java.util.List;
+import java.util.OptionalLong;
+import java.util.stream.LongStream;
+
+/**
+ * The checksum demo. It corrupts bytes of one disk, and shows that the client reads the correct
+ * data and that the disk is repaired.
+ */
+record ChecksumScenario(DemoInput input, DemoSteps scenes) {
+
+  Report run() throws IOException, InterruptedException {
+    long chunks = Math.ceilDiv(input.bytes(), MemberFilePair.CHUNK_BYTES);
+    DemoNode node = start(chunks * MemberFilePair.CHUNK_BYTES);
+    String sha256 = input.sha256(input.bytes());
+    long byReads;
+    try (NbdDevice mirror = scenes.connect(node)) {
+      write(mirror, sha256);
+      corrupt(chunks);
+      byReads = read(node, mirror, sha256, chunks);
+    }
+    long byCheck = mend(node, chunks, byReads);
+    scenes.end();
+    return Report.builder()
+        .data("bytes", input.bytes())
+        .data("sha256", sha256)
+        .data("changedBlocks", chunks)
+        .data("mendedByReads", byReads)
+        .data("mendedByCheck", byCheck)
+        .build();
+  }
+
+  private DemoNode start(long bytes) throws IOException, InterruptedException {
+    MemberFilePair disks = scenes.disks();
+    disks.createWithChecksums(ARRAY, bytes);
+    DemoNode node = scenes.startAlone();
+    node.client()
+        .ask(new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.CHECKSUMS, OptionalLong.empty()));
+    scenes.step(
+        "Two files act as disks: %s and %s. They form a %s mirror with checksums, which"
+            + " node n1 (process %d) serves.",
+        disks.files().getFirst(),
+        disks.files().getLast(),
+        ByteSize.text(bytes),
+        node.process().pid());
+    return node;
+  }
+
+  private void write(NbdDevice mirror, String sha256) throws IOException {
+    new DemoCopy(input, input.bytes(), scenes.env()).finish(mirror::write);
+    mirror.flush();
+    scenes.step(
+        "A client writes %s of %s over NBD (SHA-256 %s).",
+        ByteSize.text(input.bytes()), input.path(), sha256);
+  }
+
+  private void corrupt(long chunks) throws IOException {
+    MemberFilePair disks = scenes.disks();
+    disks.corruptFirst(
+        LongStream.range(0, chunks).map(i -> i * MemberFilePair.CHUNK_BYTES).toArray());
+    int differing = disks.inspect().differing().cardinality();
+    require(differing == chunks, "the disks differ in %d places, not %d", differing, chunks);
+    scenes.step(
+        "The demo corrupts one byte in each MiB of %s, bypassing the node. The disks"
+            + " differ in %d places, but neither reports an error, so a mirror without"
+            + " checksums could not identify the correct copy.",
+        disks.files().getFirst().getFileName(), differing);
+  }
+
+  /** Reads all data back, and returns the number of blocks that the reads have repaired. */
+  private long read(DemoNode node, NbdDevice mirror, String wanted, long changed)
+      throws IOException, InterruptedException {
+    DemoData text = mirror::read;
+    String found = text.sha256(input.bytes());
+    require(
+        found.equals(wanted),
+        "the data read through n1 has SHA-256 %s instead of %s",
+        found,
+        wanted);
+    long mended = wrongBlocks(node);
+    int left = scenes.disks().inspect().differing().cardinality();
+    require(
+        left == changed - mended,
+        "%d blocks were reported as repaired, but %d still differ",
+        mended,
+        left);
+    scenes.step(
+        "The client reads everything back and gets the correct data: the SHA-256"
+            + " matches. %d reads hit a corrupt block; each time, n1 used the copy on the"
+            + " other disk and repaired the block.",
+        mended);
+    return mended;
+  }
+
+  /** Runs a repairing check, and returns the number of blocks that it has repaired. */
+  private long mend(DemoNode node, long changed, long before)
+      throws IOException, InterruptedException {
+    ScrubResult result = node.client().ask(NodeRequest.Scrub.checking(ARRAY).withMend(true));
+    long all = wrongBlocks(node);
+    require(result.complete() && !result.leavesFaults(), "the check returned %s", result);
+    require(all == changed, "%d blocks were corrupted, but %d were detected", changed, all);
+    scenes.step(
+        "The other reads went to the intact disk. mirrorctl check %s --mend, which a"
+            + " timer can run monthly, repairs the remaining %d blocks.",
+        ARRAY, all - before);
+    return all - before;
+  }
+
+  /**
+   * Returns the number of corrupt blocks found on the corrupted disk. The other disk must have
+   * none.
+   */
+  private static long wrongBlocks(DemoNode node) throws IOException, InterruptedException {
+    List<ArrayDetail.Member> disks = node.client().ask(new NodeRequest.Detail(ARRAY)).members();
+    require(
+        disks.getLast().wrongBlocks() == 0,
+        "the intact disk was reported as corrupt: %s",
+        disks.getLast());
+    return disks.getFirst().wrongBlocks();
+  }
+}

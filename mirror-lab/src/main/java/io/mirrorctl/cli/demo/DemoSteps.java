@@ -1,0 +1,265 @@
+package io.mirrorctl.cli.demo;
+
+import com.google.common.collect.Iterables;
+import com.google.errorprone.annotations.FormatMethod;
+import com.google.errorprone.annotations.FormatString;
+import io.mirrorctl.cli.command.base.NodeProgress;
+import io.mirrorctl.cli.output.Console;
+import io.mirrorctl.cli.output.Paragraph;
+import io.mirrorctl.cli.soak.MemberFilePair;
+import io.mirrorctl.cli.soak.TrialServers;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.control.NodeClient;
+import io.mirrorctl.node.daemon.process.ServerProcess;
+import java.io.IOException;
+import java.io.PrintWriter;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Locale;
+import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+
+/**
+ * The steps that the demo scenarios share. They set up a mirror and nodes, of which the last
+ * survives the others.
+ */
+final class DemoSteps {
+  static final List<String> NODES = List.of("n1", "n2");
+  static final String ARRAY = "demo";
+  private static final String CLUSTER = "demo";
+  private static final Duration STOP_TIMEOUT = Duration.ofMinutes(5);
+  private static final long MIB = 1 << 20;
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
+  private static final long TAKEOVER_TIMEOUT_MILLIS = 60_000;
+
+  private final MemberFilePair disks;
+  private final TrialServers servers;
+  private final Path logs;
+  private final Console console;
+  private final Env env;
+  private final List<DemoNode> nodes = new ArrayList<>();
+  private final long began;
+  private volatile FutureTask<Long> takeover; // Null until the node is killed.
+  private int steps;
+
+  /**
+   * A running node of the demo.
+   *
+   * @param nbd the socket at which the node exports the mirror
+   */
+  record DemoNode(String name, ServerProcess process, NodeClient client, Path nbd) {}
+
+  /**
+   * Creates the steps.
+   *
+   * @param logs the directory for the nodes' logs
+   */
+  DemoSteps(MemberFilePair disks, TrialServers servers, Path logs, Console console, Env env) {
+    this.disks = disks;
+    this.servers = servers;
+    this.logs = logs;
+    this.console = console;
+    this.env = env;
+    this.began = env.millis();
+  }
+
+  Env env() {
+    return env;
+  }
+
+  MemberFilePair disks() {
+    return disks;
+  }
+
+  DemoNode first() {
+    return nodes.getFirst();
+  }
+
+  DemoNode second() {
+    return nodes.getLast();
+  }
+
+  /** Creates a mirror of twice the given size, so that half of it stays untouched. */
+  void createDisks(long bytes) throws IOException {
+    long arrayBytes = 2 * Math.ceilDiv(bytes, MIB) * MIB;
+    disks.create(ARRAY, CLUSTER, arrayBytes, env);
+    step(
+        "Two files act as shared disks: %s and %s. They form a %s mirror.",
+        disks.files().getFirst(), disks.files().getLast(), ByteSize.text(arrayBytes));
+  }
+
+  /** A supplier of a node's options in addition to the common ones. */
+  @FunctionalInterface
+  interface Options {
+    List<String> of(String node) throws IOException;
+  }
+
+  /**
+   * Starts the nodes, which assemble the mirror.
+   *
+   * @param coherent whether the nodes order the writes of clients of different nodes
+   */
+  void startNodes(Options options, boolean coherent) throws IOException, InterruptedException {
+    String zookeeper = servers.startZooKeeper();
+    for (String name : NODES) {
+      start(name, Iterables.concat(servers.joining(CLUSTER), options.of(name)));
+    }
+    assemble(coherent);
+    step(
+        "Nodes n1 (process %d) and n2 (process %d) use the mirror concurrently, as two"
+            + " hosts would. They coordinate through a ZooKeeper server, which the demo runs"
+            + " at %s.",
+        nodes.getFirst().process().pid(), nodes.getLast().process().pid(), zookeeper);
+  }
+
+  /** Starts one standalone node, which assembles the mirror. */
+  DemoNode startAlone() throws IOException, InterruptedException {
+    start(NODES.getFirst(), List.of());
+    assemble(false);
+    return first();
+  }
+
+  private void start(String name, Iterable<String> options) throws IOException {
+    ServerProcess process = servers.startNode(name, options, log(logs, name));
+    nodes.add(
+        new DemoNode(name, process, new NodeClient(servers.control(name)), servers.nbd(name)));
+  }
+
+  static Path log(Path directory, String node) {
+    return directory.resolve(node + ".log");
+  }
+
+  private void assemble(boolean coherent) throws IOException, InterruptedException {
+    List<String> paths = disks.files().stream().map(Path::toString).toList();
+    for (DemoNode node : nodes) {
+      node.process().awaitReady(env);
+      node.client().ask(NodeRequest.Assemble.of(ARRAY, paths).withCoherent(coherent));
+    }
+  }
+
+  /** Connects to the mirror through a node. Requests that the node does not serve fail. */
+  NbdDevice connect(DemoNode node) throws IOException {
+    var uri = new NbdUri(false, new Endpoint.Unix(node.nbd()), ARRAY, Optional.empty());
+    return NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO), env);
+  }
+
+  /** Kills the first node with SIGKILL, and starts timing the takeover in the background. */
+  void killFirst() {
+    long killed = env.millis();
+    first().process().kill();
+    takeover = new FutureTask<>(() -> timeTakeover(killed));
+    Thread.ofVirtual().start(takeover);
+  }
+
+  private long timeTakeover(long killed) throws IOException, InterruptedException {
+    while (!hasTakenOver(first(), second())) {
+      require(
+          env.millis() - killed < TAKEOVER_TIMEOUT_MILLIS,
+          "n2 did not take over within %d s after n1 was killed",
+          TAKEOVER_TIMEOUT_MILLIS / 1000);
+      env.sleep(POLL_INTERVAL);
+    }
+    return env.millis() - killed;
+  }
+
+  /**
+   * Waits for the takeover, and returns the time from the kill until the second node had taken over
+   * from the first.
+   */
+  long awaitTakeover() throws IOException, InterruptedException {
+    long took;
+    try {
+      took = takeover.get();
+    } catch (ExecutionException e) {
+      throw e.getCause() instanceof IOException io ? io : new IOException(e.getCause());
+    }
+    step(
+        "n2 took over from n1 %s after the kill. It first waited for n1's lease to"
+            + " expire, so that n1 could no longer write (the demo uses a session timeout of"
+            + " %d s).",
+        seconds(took), TrialServers.SESSION.toSeconds());
+    return took;
+  }
+
+  private static boolean hasTakenOver(DemoNode dead, DemoNode survivor)
+      throws IOException, InterruptedException {
+    return survivor.client().ask(new NodeRequest.Detail(ARRAY)).slots().stream()
+        .noneMatch(slot -> slot.node().equals(dead.name()));
+  }
+
+  /** Waits until the disks are in sync, and verifies that they are identical. */
+  void awaitEqualDisks() throws IOException, InterruptedException {
+    NodeRequest<ArrayDetail> wait =
+        new NodeRequest.Wait(ARRAY, NodeRequest.Wait.Until.IN_SYNC, OptionalLong.empty());
+    ArrayDetail array =
+        NodeProgress.follow(console.progress(env).withoutDelay(), second().client(), wait);
+    require(
+        array.members().stream().allMatch(member -> member.state().equals("in-sync")),
+        "after the resync, the members are %s",
+        array.members());
+    MemberFilePair.Inspection left = disks.inspect();
+    require(left.differing().isEmpty(), "the disks still differ in chunks %s", left.differing());
+  }
+
+  /** Stops the last node, verifies the disks, and ends the scenario. */
+  void end() throws IOException, InterruptedException {
+    int status = second().process().terminate(STOP_TIMEOUT).orElse(-1);
+    require(status == 0, "node %s exited with status %d", second().name(), status);
+    MemberFilePair.Inspection traces = disks.inspect();
+    require(traces.differing().isEmpty(), "the disks differ in chunks %s", traces.differing());
+    require(
+        traces.dirty().isEmpty(),
+        "chunks %s are still marked dirty after the array was stopped",
+        traces.dirty());
+    step(
+        "The demo stops %s and compares the disks byte by byte. Their data is"
+            + " identical, and their bitmaps are clean.",
+        second().name());
+    print(console, "All checks passed. The demo took %s.".formatted(seconds(env.millis() - began)));
+  }
+
+  static String seconds(long millis) {
+    return String.format(Locale.ROOT, "%.1f s", millis / 1000.0);
+  }
+
+  /** Prints a numbered step that describes what has just been shown. */
+  @FormatMethod
+  void step(@FormatString String text, Object... arguments) {
+    steps++;
+    print(console, "%2d. ".formatted(steps) + text.formatted(arguments));
+  }
+
+  /**
+   * Prints a line of the narration: to standard output if the output is human-readable, and to
+   * standard error otherwise.
+   */
+  static void print(Console console, String line) {
+    PrintWriter to = console.isHumanReadable() ? console.out() : console.err();
+    to.println(Paragraph.of(PlainText.of(line)));
+    to.flush();
+  }
+
+  /** Ends the scenario with an exception if a condition does not hold. */
+  @FormatMethod
+  static void require(boolean holds, @FormatString String text, Object... arguments)
+      throws CommandException {
+    if (!holds) {
+      throw new CommandException(
+          ExitCode.FAILED, "the demo failed a check: " + text.formatted(arguments));
+    }
+  }
+}

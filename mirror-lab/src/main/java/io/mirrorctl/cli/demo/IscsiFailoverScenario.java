@@ -1,0 +1,145 @@
+package io.mirrorctl.cli.demo;
+
+import static io.mirrorctl.cli.demo.DemoSteps.require;
+import static io.mirrorctl.cli.demo.DemoSteps.seconds;
+
+import io.mirrorctl.cli.output.Report;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.ByteSize;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.targets.TargetChange;
+import io.mirrorctl.node.targets.TargetMode;
+import java.io.IOException;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.ServerSocket;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicLong;
+
+/**
+ * The iSCSI failover demo. Two nodes serve the mirror as one disk with two paths, and the disk
+ * survives the loss of one node.
+ */
+final class IscsiFailoverScenario {
+  private static final String TARGET = "iqn.2026-01.com.example:demo";
+  private static final String INITIATOR = "iqn.2026-01.com.example:demo-writer";
+
+  private final DemoInput input;
+  private final DemoSteps scenes;
+  private final Env env;
+  private final List<InetSocketAddress> portals = new ArrayList<>();
+  private final AtomicLong longestWrite = new AtomicLong();
+  private final AtomicLong acknowledged = new AtomicLong();
+  private final AtomicLong unanswered = new AtomicLong();
+
+  IscsiFailoverScenario(DemoInput input, DemoSteps scenes) {
+    this.input = input;
+    this.scenes = scenes;
+    this.env = scenes.env();
+  }
+
+  Report run() throws IOException, InterruptedException {
+    scenes.createDisks(input.bytes());
+    scenes.startNodes(_ -> List.of("--iscsi", portal()), true);
+    offer();
+    String sha256;
+    try (DemoMultipath disk = DemoMultipath.connect(portals, TARGET, INITIATOR, env)) {
+      scenes.step(
+          "Both nodes serve the mirror as one iSCSI disk: n1 at %s and n2 at %s. An"
+              + " initiator has logged in to both.",
+          text(portals.getFirst()), text(portals.getLast()));
+      write(disk);
+      sha256 = compare(disk);
+    }
+    long takeover = scenes.awaitTakeover();
+    scenes.awaitEqualDisks();
+    scenes.end();
+    return Report.builder()
+        .data("bytes", input.bytes())
+        .data("sha256", sha256)
+        .data("acknowledgedBytes", acknowledged.get())
+        .data("unansweredBytes", unanswered.get())
+        .data("longestWriteMillis", longestWrite.get())
+        .data("takeoverMillis", takeover)
+        .build();
+  }
+
+  /**
+   * Returns a free port at a random loopback address. No other process is likely to use that
+   * address, so none takes the port before the node opens it, which happens once there is a target.
+   */
+  private String portal() throws IOException {
+    byte[] address = {127, part(), part(), part()};
+    try (var free = new ServerSocket(0, 1, InetAddress.getByAddress(address))) {
+      portals.add(new InetSocketAddress(free.getInetAddress(), free.getLocalPort()));
+    }
+    return text(portals.getLast());
+  }
+
+  private byte part() {
+    return (byte) env.random().nextInt(1, 255);
+  }
+
+  private static String text(InetSocketAddress portal) {
+    return "%s:%d".formatted(portal.getAddress().getHostAddress(), portal.getPort());
+  }
+
+  private void offer() throws IOException, InterruptedException {
+    change(new TargetChange.Create(TARGET, Optional.of(TargetMode.BALANCED)));
+    change(
+        TargetChange.Map.builder(TARGET, DemoSteps.ARRAY)
+            .lun(0)
+            .blockSize(DemoInitiator.BLOCK)
+            .build());
+    change(new TargetChange.Allow(TARGET, INITIATOR));
+  }
+
+  private void change(TargetChange change) throws IOException, InterruptedException {
+    scenes.first().client().ask(new NodeRequest.ChangeTarget(change));
+  }
+
+  private void write(DemoMultipath disk) throws IOException {
+    var copy = new DemoCopy(input, input.bytes(), env);
+    copy.finish(
+        (offset, from) -> {
+          long start = env.millis();
+          disk.write(offset, from);
+          longestWrite.accumulateAndGet(env.millis() - start, Math::max);
+        },
+        input.bytes() / 10 * (3 + env.random().nextInt(5)),
+        () -> {
+          acknowledged.set(copy.acknowledgedBytes());
+          unanswered.set(copy.unansweredBytes());
+          scenes.killFirst();
+          scenes.step(
+              "The initiator writes %s of %s over both paths. The demo kills n1 with SIGKILL"
+                  + " in mid-write, with %s acknowledged and %s in flight.",
+              ByteSize.text(input.bytes()),
+              input.path(),
+              ByteSize.text(acknowledged.get()),
+              ByteSize.text(unanswered.get()));
+        });
+    scenes.step(
+        "The initiator continued through n2, and every write succeeded. The slowest"
+            + " write took %s.",
+        seconds(longestWrite.get()));
+  }
+
+  private String compare(DemoMultipath disk) throws IOException {
+    String wanted = input.sha256(input.bytes());
+    DemoData text = disk::read;
+    String found = text.sha256(input.bytes());
+    require(
+        found.equals(wanted),
+        "the data read through n2 has SHA-256 %s instead of %s",
+        found,
+        wanted);
+    scenes.step(
+        "n2 returns every acknowledged block, whichever node wrote it. The SHA-256"
+            + " matches the input: %s.",
+        wanted);
+    return wanted;
+  }
+}

@@ -1,0 +1,84 @@
+package io.mirrorctl.node.answer;
+
+import com.google.common.base.Strings;
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.DeviceException;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.io.UncheckedIOException;
+import java.nio.file.AccessDeniedException;
+import java.nio.file.FileSystemException;
+import java.nio.file.NoSuchFileException;
+
+/**
+ * The exit status and message with which an exception is reported to the user of a command. This is
+ * the only class that converts exceptions to text and exit statuses, both for commands and for a
+ * node's responses.
+ *
+ * @param text one line without control characters, in the form {@code WHAT: WHY; what to do}
+ */
+public record CommandFailure(ExitCode code, String text) {
+
+  public CommandFailure {
+    text = PlainText.of(text);
+  }
+
+  /** Converts any exception to a failure. */
+  public static CommandFailure of(Throwable e) {
+    return switch (e) {
+      case CommandException c -> new CommandFailure(c.code(), c.getMessage());
+      case ArrayException a ->
+          new CommandFailure(
+              a.reason() == ArrayException.Reason.PROTECTED ? ExitCode.PROTECTED : ExitCode.FAILED,
+              a.getMessage());
+      case DeviceException d -> failed(withAdvice(d));
+      case NoSuchFileException f -> failed(f.getFile() + ": no such file or directory");
+      case AccessDeniedException f ->
+          failed(f.getFile() + ": permission denied; run as a user with access, usually root");
+      case FileSystemException f ->
+          failed(f.getReason() == null ? f.getFile() + " cannot be used" : f.getMessage());
+      case InterruptedIOException i -> failed("interrupted" + messageSuffix(i));
+      case InterruptedException _ -> failed("interrupted");
+      case UncheckedIOException u -> of(u.getCause());
+      case IOException i -> failed(i.getMessage() == null ? i.toString() : i.getMessage());
+      default ->
+          failed(
+              "internal error: %s; this is a bug, please report it with what --debug prints"
+                  .formatted(e));
+    };
+  }
+
+  private static CommandFailure failed(String text) {
+    return new CommandFailure(ExitCode.FAILED, text);
+  }
+
+  private static String messageSuffix(IOException e) {
+    return Strings.isNullOrEmpty(e.getMessage()) ? "" : ": " + e.getMessage();
+  }
+
+  /** Adds advice to a message that has none. In all messages, advice follows a semicolon. */
+  private static String withAdvice(DeviceException e) {
+    String message = e.getMessage();
+    if (message.contains(";")) {
+      return message;
+    }
+    if (e.isNoSuchFile()) {
+      return message + "; check the name (a file is made with truncate -s SIZE FILE)";
+    }
+    return switch (e.failure()) {
+      case NO_SPACE -> message + "; free some space on the underlying file system and try again";
+      case READ_ONLY ->
+          message
+              + (e.isReadOnlyFileSystem()
+                  ? "; remount the file system read-write, or use the disk read-only"
+                      + " (assemble --readonly)"
+                  : "; run as a user who may write it, often root");
+      case MEDIUM ->
+          message + "; the disk is failing at that location, or its file system is damaged";
+      case BUSY -> message + "; first stop the program that is using it";
+      case GONE -> message + "; see whether the disk, or its server, is reachable";
+      case TIMEOUT -> message + "; see whether the disk, or the server it is on, still works";
+      case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, CLOSED, OTHER -> message;
+    };
+  }
+}

@@ -1,0 +1,161 @@
+package io.mirrorctl.node.cluster;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.env.Loop;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Arbiter;
+import io.mirrorctl.dlm.member.FenceAgent;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreException;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperOptions;
+import io.mirrorctl.dlm.zookeeper.ZooKeeperStore;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+import java.util.function.IntFunction;
+
+/**
+ * The steps by which a node joins its cluster. Each step can be cancelled while it waits for other
+ * nodes.
+ */
+record ClusterJoiner(
+    ClusterConfig config, ZooKeeperOptions servers, ClusterNode.Self self, Env env) {
+  private static final System.Logger LOG = System.getLogger(ClusterJoiner.class.getName());
+  private static final int POLL_MILLIS = 100;
+
+  /** Obtains the number that belongs to this node's name. */
+  NodeNumberAssignment.Claimed claim(BooleanSupplier unwanted) throws IOException {
+    return await(
+        () ->
+            query(store ->
+                new NodeNumberAssignment(store, config.node(), config.number(), env.wallClock())
+                    .run()),
+        unwanted,
+        _ -> {});
+  }
+
+  /** Reads the names of all nodes while this node has no session. This method blocks. */
+  NodeNumbers names() throws IOException {
+    return query(NodeNames::read);
+  }
+
+  /** A query that runs in its own ZooKeeper session. */
+  @FunctionalInterface
+  private interface StoreQuery<T> {
+    T ask(Store store) throws IOException;
+  }
+
+  private <T> T query(StoreQuery<T> question) throws IOException {
+    Loop loop =
+        Loop.start(
+            "mirror-claim",
+            (_, e) -> LOG.log(Level.ERROR, "finding the node's number: a callback failed", e));
+    try (loop) {
+      CompletableFuture<ZooKeeperStore> connecting = ZooKeeperStore.connect(session(), loop);
+      try (Store store = connecting.get()) {
+        return question.ask(store);
+      } catch (ExecutionException e) {
+        String advice = e.getCause() instanceof StoreException why ? advice(why.kind()) : "";
+        throw new IOException(e.getCause().getMessage() + advice, e.getCause());
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+        throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+      }
+    }
+  }
+
+  private static String advice(StoreException.Kind kind) {
+    return switch (kind) {
+      case UNREACHABLE -> "; check the address, and check that ZooKeeper is running there";
+      case NO_QUORUM -> "; a majority of its servers must be running";
+      case USER_REFUSED -> "; check --zookeeper-user or --zookeeper-jaas";
+      case FOREIGN_ROOT ->
+          "; choose another name for --cluster. Remove the existing znodes only if no"
+              + " application needs them, because their data is lost";
+      case OTHER_FORMAT -> "; run the same release on all nodes";
+      case TLS_REFUSED -> "; check --zookeeper-tls-ca and --zookeeper-tls-key";
+      case TOO_OLD -> "; upgrade its servers one at a time";
+      case FILE_UNUSABLE, OUTCOME_UNKNOWN, SESSION_LOST, OTHER -> "";
+    };
+  }
+
+  private ZooKeeperOptions session() {
+    return servers.withSessionTimeout(config.heartbeat().sessionTimeout());
+  }
+
+  /** Joins the cluster as a new incarnation. */
+  ClusterNode join(
+      int number, IncarnationListener life, IntFunction<String> names, BooleanSupplier unwanted)
+      throws IOException {
+    FenceAgent fence =
+        config
+            .fence()
+            .<FenceAgent>map(command ->
+                new FenceCommand(
+                    config.node(), command, ShellCommandCheck.DEFAULT_TIMEOUT, names, env.io()))
+            .orElseGet(FenceAgent::none);
+    Arbiter arbiter =
+        arbiter(names).<Arbiter>map(command -> command).orElseGet(Arbiter::zooKeeperMajority);
+    return await(
+        () ->
+            ClusterNode.join(
+                self,
+                config.settings(number),
+                loop ->
+                    timeout ->
+                        ZooKeeperStore.connect(servers.withSessionTimeout(timeout), loop)
+                            .thenApply(store -> store),
+                new ClusterNode.Judges(arbiter, fence),
+                config.paths(),
+                env,
+                life),
+        unwanted,
+        ClusterNode::close);
+  }
+
+  private Optional<ArbiterCommand> arbiter(IntFunction<String> names) {
+    return config
+        .arbiter()
+        .map(command -> new ArbiterCommand(config.node(), command, names, env.io()));
+  }
+
+  /** Asks the arbiter whether this node, which has lost an arbitration, may join again. */
+  void askToReturn(BooleanSupplier unwanted) throws IOException {
+    Optional<ArbiterCommand> arbiter = arbiter(Integer::toString);
+    if (arbiter.isPresent()) {
+      Optional<String> refusal = await(arbiter.get()::refusesReturn, unwanted, _ -> {});
+      if (refusal.isPresent()) {
+        throw new IOException(
+            "it lost an arbitration and is not allowed to rejoin: " + refusal.get());
+      }
+    }
+  }
+
+  private <T> T await(Await.Task<T> step, BooleanSupplier unwanted, Consumer<T> disposal)
+      throws IOException {
+    Executor io = env.io();
+    CompletableFuture<T> result = Await.start(io, step);
+    while (true) {
+      var look =
+          new CompletableFuture<Void>().completeOnTimeout(null, POLL_MILLIS, TimeUnit.MILLISECONDS);
+      CompletableFuture.anyOf(result.handle((_, _) -> null), look).join();
+      if (result.isDone()) {
+        return Await.joined(result);
+      }
+      if (unwanted.getAsBoolean()) {
+        var _ = result.thenAcceptAsync(disposal, io);
+        throw new InterruptedIOException(
+            "node %s was stopped before it joined cluster %s"
+                .formatted(config.node(), config.cluster()));
+      }
+    }
+  }
+}

@@ -1,0 +1,143 @@
+package io.mirrorctl.node.cluster;
+
+import static java.util.stream.Collectors.counting;
+import static java.util.stream.Collectors.groupingBy;
+
+import io.mirrorctl.dlm.member.Diagnostics;
+import io.mirrorctl.dlm.member.HoldCause;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.function.IntFunction;
+
+/**
+ * A snapshot of a node's cluster membership, including anything that it is waiting for. Times are
+ * in milliseconds.
+ *
+ * @param zookeeper the addresses of the ZooKeeper servers
+ * @param out the reason why the node is not in the cluster, if it is not
+ * @param hold the reason why its I/O is held, if it is
+ * @param lease the lease, while the node is in the cluster
+ * @param peers the other nodes in the view
+ * @param view the view, while the node is in the cluster
+ */
+public record ClusterSnapshot(
+    String cluster,
+    String zookeeper,
+    Optional<Out> out,
+    Optional<Hold> hold,
+    Optional<LeaseStatus> lease,
+    List<Peer> peers,
+    Optional<View> view) {
+  /** Without a fence command, disk servers fence a node within this time and need no operator. */
+  private static final long DISK_FENCING_MILLIS = 30_000;
+
+  /**
+   * The view of the cluster.
+   *
+   * @param nodes the number of nodes in each state
+   * @param names the names of all nodes
+   * @param zookeeper this node's ZooKeeper request counts
+   */
+  public record View(
+      long epoch,
+      Map<String, Long> nodes,
+      List<String> names,
+      ClusterMembers.ZooKeeperUse zookeeper) {}
+
+  /**
+   * The state of a node that is not in the cluster.
+   *
+   * @param millis how long it has been out
+   * @param returns whether it is trying to rejoin
+   */
+  public record Out(String reason, long millis, boolean returns) {}
+
+  /** A hold on all I/O to clustered arrays. */
+  public record Hold(HoldCause cause, long millis) {}
+
+  /**
+   * The state of the lease that permits I/O.
+   *
+   * @param leftMillis the remaining time; 0 if the lease has expired
+   * @param sinceRenewalMillis the time since the last acknowledged renewal was sent; a lower bound
+   *     if the lease has expired
+   * @param zookeeperSilent whether the ZooKeeper servers are not responding
+   */
+  public record LeaseStatus(long leftMillis, long sinceRenewalMillis, boolean zookeeperSilent) {}
+
+  /**
+   * Another node.
+   *
+   * @param silentMillis the time since its last sign of life was seen, or could have been missed
+   * @param isSilent whether that time is longer than expected
+   * @param waiting what must happen before the node leaves the view
+   * @param needsFencing whether the takeover is blocked until the node has been fenced
+   */
+  public record Peer(
+      String name,
+      int number,
+      long incarnation,
+      long silentMillis,
+      boolean isSilent,
+      Optional<String> waiting,
+      boolean needsFencing) {}
+
+  static ClusterSnapshot out(String cluster, String zookeeper, Out out) {
+    return new ClusterSnapshot(
+        cluster,
+        zookeeper,
+        Optional.of(out),
+        Optional.empty(),
+        Optional.empty(),
+        List.of(),
+        Optional.empty());
+  }
+
+  static ClusterSnapshot in(
+      String cluster,
+      String zookeeper,
+      Optional<Hold> hold,
+      Diagnostics diagnostics,
+      IntFunction<String> names) {
+    long length = diagnostics.leaseLength().toMillis();
+    boolean hasFenceCommand =
+        diagnostics.peers().stream().anyMatch(peer -> peer.fenceAgent() == Diagnostics.Agent.YES);
+    long left = diagnostics.leaseLeft().toMillis();
+    return new ClusterSnapshot(
+        cluster,
+        zookeeper,
+        Optional.empty(),
+        hold,
+        Optional.of(new LeaseStatus(left, length - left, diagnostics.suspended())),
+        diagnostics.peers().stream()
+            .filter(peer -> !diagnostics.self().equals(Optional.of(peer.node())))
+            .map(peer -> peer(peer, length, hasFenceCommand, names))
+            .toList(),
+        Optional.of(
+            new View(
+                diagnostics.cluster().epoch(),
+                diagnostics.peers().stream()
+                    .collect(groupingBy(Diagnostics.Peer::state, TreeMap::new, counting())),
+                diagnostics.peers().stream().map(peer -> names.apply(peer.node().node())).toList(),
+                ClusterMembers.use(diagnostics))));
+  }
+
+  /**
+   * Returns the status of a peer. A lease is renewed four times per lease period, and a node that
+   * has missed two renewals counts as silent.
+   */
+  private static Peer peer(
+      Diagnostics.Peer peer, long leaseMillis, boolean hasFenceCommand, IntFunction<String> names) {
+    long silent = peer.sinceRenewal().toMillis();
+    return new Peer(
+        names.apply(peer.node().node()),
+        peer.node().node(),
+        peer.node().number(),
+        silent,
+        2 * silent > leaseMillis,
+        peer.waiting(),
+        peer.unfenced() && (hasFenceCommand || silent > DISK_FENCING_MILLIS));
+  }
+}

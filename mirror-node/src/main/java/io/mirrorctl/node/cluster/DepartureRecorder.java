@@ -1,0 +1,146 @@
+package io.mirrorctl.node.cluster;
+
+import static java.util.stream.Collectors.toSet;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.member.ClusterRoster;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.member.Membership;
+import io.mirrorctl.dlm.store.Bytes;
+import io.mirrorctl.dlm.store.CommitResult;
+import io.mirrorctl.dlm.store.Entry;
+import io.mirrorctl.dlm.store.Store;
+import io.mirrorctl.dlm.store.StoreOp;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.time.InstantSource;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.UnaryOperator;
+
+/**
+ * Records when a node departed and whether it died. Operators need that information, and the node's
+ * number must not be reassigned while it may just be restarting. The methods block. A failure is
+ * harmless: the number is reassigned sooner, and the node is not reported as missing.
+ *
+ * @param own the number of this node
+ */
+record DepartureRecorder(Store store, int own, InstantSource clock) {
+  private static final System.Logger LOG = System.getLogger(DepartureRecorder.class.getName());
+  private static final Duration LIMIT = Duration.ofSeconds(5);
+  private static final String WHAT = "the last-seen times of the nodes";
+
+  /**
+   * Records the death of another node. Only one of the survivors writes the record; nodes of
+   * earlier releases never do.
+   */
+  void died(Incarnation dead) {
+    int number = dead.node();
+    try {
+      ClusterRoster roll = Await.answer(ClusterRoster.read(store), LIMIT, WHAT);
+      Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
+      if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
+        update(seen -> seen.withLost(number, clock.millis()));
+        // Both this method and ejected write and then read, so one of them sees the other's write.
+        if (Await.answer(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
+          var _ = clearLost(number);
+        }
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot record when node {0} went down: {1}", number, e.getMessage());
+    }
+  }
+
+  /**
+   * Records that an operator has ejected a node. Its return is not expected, whether its death is
+   * recorded earlier or later.
+   */
+  void ejected(Incarnation victim) {
+    try {
+      var mark = new StoreOp.Create(ejection(victim), Bytes.EMPTY, StoreOp.Lifetime.EPHEMERAL);
+      // The entry may already exist.
+      CommitResult _ = Await.answer(store.commit(List.of(mark)), LIMIT, WHAT);
+      var _ = clearLost(victim.node());
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot record that {0} was ejected: {1}", victim, e.getMessage());
+    }
+  }
+
+  private static String ejection(Incarnation victim) {
+    return "/ejected-%d-%d".formatted(victim.node(), victim.number());
+  }
+
+  /** Records that this node is about to leave. */
+  void leaves() {
+    try {
+      update(seen -> seen.with(Set.of(own), clock.millis()));
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, "cannot record when this node left: {0}", e.getMessage());
+    }
+  }
+
+  /** Stops expecting the return of a dead node. Returns false if its return was not expected. */
+  boolean clearLost(int number) throws IOException {
+    boolean lost = seen(store).isLost(number);
+    if (lost) {
+      update(seen -> seen.withLostCleared(number));
+    }
+    return lost;
+  }
+
+  /** Returns the nodes that have a name but are not in the cluster. */
+  static List<AwayNode> away(Membership membership) throws IOException {
+    Store store = membership.store();
+    NodeNumbers known = NodeNames.read(store, LIMIT);
+    LastSeen seen = seen(store);
+    Set<Integer> there =
+        Await.answer(membership.diagnostics(), LIMIT, "the members").peers().stream()
+            .map(peer -> peer.node().node())
+            .collect(toSet());
+    return known.names().entrySet().stream()
+        .filter(named -> !there.contains(named.getKey()))
+        .map(named ->
+            new AwayNode(
+                named.getValue(),
+                named.getKey(),
+                seen.of(named.getKey()),
+                seen.isLost(named.getKey())))
+        .toList();
+  }
+
+  private void update(UnaryOperator<LastSeen> change) throws IOException {
+    boolean kept = false;
+    while (!kept) {
+      Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
+      if (entry.isEmpty()) {
+        return; // No node of this release has claimed a number.
+      }
+      LastSeen seen = change.apply(decode(entry.get()));
+      kept =
+          Await.answer(
+                  store.commit(
+                      List.of(
+                          new StoreOp.Put(LastSeen.PATH, seen.encode(), entry.get().version()))),
+                  LIMIT,
+                  WHAT)
+              instanceof CommitResult.Committed;
+    }
+  }
+
+  /** Reads the stored last-seen times. */
+  static LastSeen seen(Store store) throws IOException {
+    Optional<Entry> entry = Await.answer(store.read(LastSeen.PATH), LIMIT, WHAT);
+    return entry.isPresent() ? decode(entry.get()) : LastSeen.NONE;
+  }
+
+  private static LastSeen decode(Entry entry) throws IOException {
+    try {
+      return LastSeen.decode(entry.data());
+    } catch (IllegalArgumentException e) {
+      throw new IOException(e.getMessage(), e);
+    }
+  }
+}

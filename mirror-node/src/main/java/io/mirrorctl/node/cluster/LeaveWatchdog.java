@@ -1,0 +1,78 @@
+package io.mirrorctl.node.cluster;
+
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.concurrent.ScheduledFuture;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A watchdog that terminates a leaving node if the departure takes too long. The other nodes then
+ * treat it as dead, wait for its lease to expire, and take over its unfinished work.
+ */
+final class LeaveWatchdog implements AutoCloseable {
+  private static final System.Logger LOG = System.getLogger(LeaveWatchdog.class.getName());
+
+  /** The timeout while ZooKeeper responds. */
+  private static final Duration TIMEOUT = Duration.ofSeconds(60);
+
+  /** The timeout while ZooKeeper does not respond. */
+  private static final Duration UNREACHABLE_TIMEOUT = Duration.ofSeconds(10);
+
+  private final ClusterNode node;
+  private final String name;
+  private final Env env;
+  private final long since;
+  private final ScheduledFuture<?> polling;
+  private long answered;
+  private boolean ended;
+
+  private LeaveWatchdog(ClusterNode node, String name, Env env) {
+    this.node = node;
+    this.name = name;
+    this.env = env;
+    this.since = env.millis();
+    this.answered = since;
+    this.polling = env.timer().scheduleAtFixedRate(this::poll, 1, 1, TimeUnit.SECONDS);
+  }
+
+  static LeaveWatchdog start(ClusterNode node, String name, Env env) {
+    return new LeaveWatchdog(node, name, env);
+  }
+
+  private void poll() {
+    Background.onSuccess(
+        node.membership().diagnostics(), diagnostics -> recordResponse(diagnostics.suspended()));
+    end();
+  }
+
+  private synchronized void recordResponse(boolean suspended) {
+    if (!suspended) {
+      answered = env.millis();
+    }
+  }
+
+  private synchronized void end() {
+    long now = env.millis();
+    boolean away = now - answered >= UNREACHABLE_TIMEOUT.toMillis();
+    if (ended || (!away && now - since < TIMEOUT.toMillis())) {
+      return;
+    }
+    ended = true;
+    LOG.log(
+        Level.WARNING,
+        "node {0} is exiting without leaving its cluster cleanly, because {1}; the"
+            + " other nodes will wait for its lease to expire and then take over its"
+            + " unfinished work",
+        name,
+        away ? "ZooKeeper does not answer" : "that took too long");
+    env.io().execute(node::close);
+  }
+
+  @Override
+  public void close() {
+    polling.cancel(false);
+  }
+}

@@ -1,0 +1,176 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import com.google.common.base.Splitter;
+import com.google.common.util.concurrent.MoreExecutors;
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.dlm.member.Incarnation;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+import java.util.concurrent.Executor;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
+import java.util.stream.Collectors;
+
+/**
+ * Detects clustered arrays on other nodes that have the same name as a different array on this
+ * node. A client that fails over between those nodes would see different data. For this purpose
+ * each cluster node records the arrays that it runs (docs/reference/formats.md, Records); nodes of
+ * the first release do not.
+ *
+ * <p>Threading: thread-safe, but calls to {@link #changed} must not overlap.
+ */
+final class ArrayNameConflictDetector {
+  private static final System.Logger LOG =
+      System.getLogger(ArrayNameConflictDetector.class.getName());
+
+  private final ClusterMembership membership;
+  private final Supplier<Collection<NodeArray>> arrays;
+  private final Executor sequence;
+  private final AtomicBoolean due = new AtomicBoolean();
+
+  /**
+   * The incarnation whose session watches for changes; accessed only on the sequential executor.
+   */
+  private Optional<Incarnation> watchingIncarnation = Optional.empty();
+
+  /**
+   * Creates the detector.
+   *
+   * @param arrays returns all arrays that this node is currently running
+   */
+  ArrayNameConflictDetector(
+      ClusterMembership membership, Supplier<Collection<NodeArray>> arrays, Env env) {
+    this.membership = membership;
+    this.arrays = arrays;
+    this.sequence = MoreExecutors.newSequentialExecutor(env::ioWhenPossible);
+  }
+
+  /**
+   * Called when an array has started or stopped. Returns when the change has been recorded or the
+   * attempt has failed.
+   */
+  void changed() {
+    try {
+      ClusterNode node = membership.node();
+      write(records(node), node.self());
+      checkConflicts();
+    } catch (IOException e) {
+      LOG.log(
+          Level.DEBUG, "cannot publish the list of arrays to the other nodes: {0}", e.getMessage());
+    }
+  }
+
+  private static SharedRecords records(ClusterNode node) {
+    return new SharedRecords(node.lockspaces(), "arrays");
+  }
+
+  private List<NodeArray> shared() {
+    return arrays.get().stream().filter(array -> array.shared().isPresent()).toList();
+  }
+
+  private void checkConflicts() {
+    if (due.compareAndSet(false, true)) {
+      sequence.execute(() -> {
+        due.set(false);
+        try {
+          checkConflicts(membership.node());
+        } catch (
+            IOException
+                e) { // The node is out of the cluster. The check runs again when an array restarts.
+          LOG.log(
+              Level.DEBUG, "cannot read the array lists of the other nodes: {0}", e.getMessage());
+        }
+      });
+    }
+  }
+
+  private void checkConflicts(ClusterNode node) throws IOException {
+    SharedRecords records = records(node);
+    Incarnation self = node.self();
+    if (!watchingIncarnation.equals(Optional.of(self))) {
+      var _ =
+          Await.answer(records.watch(this::checkConflicts), "watching the arrays of other nodes");
+      node.membership().onViewChange(this::checkConflicts);
+      watchingIncarnation = Optional.of(self);
+    }
+    List<NodeArray> own = shared();
+    Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
+    for (Incarnation other :
+        Await.answer(node.membership().clusterInfo(), "the cluster membership").active()) {
+      if (!own.isEmpty() && !other.equals(self)) {
+        others.put(other, read(records, other));
+      }
+    }
+    own.forEach(array -> compare(array, others));
+  }
+
+  private void write(SharedRecords records, Incarnation self) throws IOException {
+    List<NodeArray> own = shared();
+    String name = Integer.toString(self.node());
+    String text =
+        own.stream()
+            .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
+            .sorted()
+            .collect(Collectors.joining("", self.number() + "\n", ""));
+    Optional<SharedRecord> before = Await.answer(records.read(name), "the record of arrays");
+    if (own.isEmpty() && before.isPresent()) {
+      var _ = Await.answer(records.remove(name, before.get().version()), "the record of arrays");
+    } else if (!own.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
+      OptionalInt version =
+          before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
+      var _ = Await.answer(records.put(name, text, version), "the record of arrays");
+    }
+  }
+
+  /** Reads the arrays that the given incarnation of a node is running. */
+  private static Map<String, UUID> read(SharedRecords records, Incarnation of) throws IOException {
+    Map<String, UUID> arrays = new HashMap<>();
+    String text =
+        Await.answer(records.read(Integer.toString(of.node())), "the record of arrays")
+            .map(SharedRecord::text)
+            .orElse("");
+    List<String> lines = text.lines().toList();
+    if (!lines.isEmpty() && lines.getFirst().equals(Long.toString(of.number()))) {
+      for (String line : lines.subList(1, lines.size())) {
+        List<String> words = Splitter.on(' ').limit(2).splitToList(line);
+        arrays.put(words.getLast(), UUID.fromString(words.getFirst()));
+      }
+    }
+    return arrays;
+  }
+
+  private void compare(NodeArray array, Map<Incarnation, Map<String, UUID>> others) {
+    String nodes =
+        others.entrySet().stream()
+            .filter(other -> {
+              UUID there = other.getValue().get(array.name());
+              return there != null && !there.equals(array.uuid());
+            })
+            .map(other -> membership.nameOf(other.getKey().node()))
+            .sorted()
+            .collect(Collectors.joining(", "));
+    Optional<String> notice =
+        nodes.isEmpty()
+            ? Optional.empty()
+            : Optional.of(
+                ("another array has this name on %s: clients that fail over would see"
+                        + " different data; stop one of the two arrays and assemble it under"
+                        + " another name")
+                    .formatted(nodes));
+    if (array.namesake(notice) && notice.isPresent()) {
+      LOG.log(Level.WARNING, "{0}: {1}", array.name(), notice.get());
+    }
+  }
+}

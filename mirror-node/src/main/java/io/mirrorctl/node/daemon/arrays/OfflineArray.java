@@ -1,0 +1,79 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import io.mirrorctl.node.daemon.ArraySummary;
+import io.mirrorctl.node.daemon.disks.Reassembly;
+import java.util.List;
+import java.util.Optional;
+import java.util.OptionalLong;
+
+/**
+ * An array that went offline and restarts when the node rejoins its cluster or its disks respond
+ * again.
+ *
+ * @param last its last summary
+ * @param shared whether it is shared with other nodes
+ * @param pathLost whether it went offline because its disks were unreachable, rather than because
+ *     the node's incarnation ended
+ * @param sinceMillis the time at which it went offline, on the environment's clock
+ */
+public record OfflineArray(
+    Reassembly reassembly,
+    ArraySummary last,
+    String reason,
+    boolean shared,
+    boolean pathLost,
+    long sinceMillis) {
+  /**
+   * How long the restart waits for the array's spares, because a disk may come up later than its
+   * node.
+   */
+  private static final long SPARES_MILLIS = 120_000;
+
+  static OfflineArray of(NodeArray array, String reason, boolean pathLost, long nowMillis) {
+    return new OfflineArray(
+        array.reassembly(),
+        ArrayReports.summary(array, List.of(), Optional.empty()),
+        reason,
+        array.shared().isPresent(),
+        pathLost,
+        nowMillis);
+  }
+
+  String name() {
+    return reassembly.request().array();
+  }
+
+  /** Returns the summary that {@code status} shows. */
+  public ArraySummary summary() {
+    return last.unavailable(cause().state());
+  }
+
+  AbsentArray absent(long nowMillis) {
+    return new AbsentArray(name(), reason, cause(), OptionalLong.of(nowMillis - sinceMillis));
+  }
+
+  private AbsentArray.Cause cause() {
+    return pathLost ? AbsentArray.Cause.PATH_LOST : AbsentArray.Cause.HALTED;
+  }
+
+  String text() {
+    return pathLost
+        ? "%s is not in use here until its disks answer again, which you can check now with assemble: %s"
+            .formatted(name(), reason)
+        : "%s is not in use here until this node is back in its cluster: %s"
+            .formatted(name(), reason);
+  }
+
+  /**
+   * Returns a copy for the case that the node has rejoined but the array's disks are still
+   * unavailable.
+   */
+  OfflineArray waitingForDisks(String why) {
+    return new OfflineArray(reassembly, last, why, shared, true, sinceMillis);
+  }
+
+  /** Returns the reassembly to attempt at the given time. */
+  Reassembly reassembly(long nowMillis) {
+    return nowMillis - sinceMillis < SPARES_MILLIS ? reassembly : reassembly.withoutSpares();
+  }
+}

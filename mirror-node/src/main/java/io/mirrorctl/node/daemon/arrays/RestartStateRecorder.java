@@ -1,0 +1,167 @@
+package io.mirrorctl.node.daemon.arrays;
+
+import com.google.common.collect.ImmutableList;
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.DiskSelection;
+import io.mirrorctl.node.daemon.disks.LastKnownDisks;
+import io.mirrorctl.node.daemon.disks.StartupArrays;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.Events;
+import java.lang.System.Logger.Level;
+import java.util.LinkedHashSet;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Phaser;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
+
+/**
+ * Ensures that the next start of the node finds the disks that its arrays have now. It records
+ * their names, and reports when the configuration does not cover them. It also records which hosts
+ * have the arrays attached.
+ *
+ * <p>Threading: thread-safe. Files are read and written on threads of the environment.
+ */
+public final class RestartStateRecorder {
+  private static final System.Logger LOG = System.getLogger(RestartStateRecorder.class.getName());
+
+  /** The maximum time that the node's shutdown waits for the file system. */
+  private static final long SHUTDOWN_TIMEOUT_SECONDS = 10;
+
+  private final StartupArrays startup;
+  private final LastKnownDisks last;
+  private final EventFeed events;
+  private final Env env;
+
+  /** The configuration gap that was last reported for each array. */
+  private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
+
+  /** Counts one party for this object and one for each pending write. */
+  private final Phaser pendingWrites = new Phaser(1);
+
+  public RestartStateRecorder(
+      StartupArrays startup, LastKnownDisks last, EventFeed events, Env env) {
+    this.startup = startup;
+    this.last = last;
+    this.events = events;
+    this.env = env;
+  }
+
+  private void later(Runnable task) {
+    pendingWrites.register();
+    env.ioWhenPossible(() -> {
+      try {
+        task.run();
+      } finally {
+        pendingWrites.arriveAndDeregister();
+      }
+    });
+  }
+
+  /** Waits until all pending records have been written. The node exits afterwards. */
+  void awaitWritten() {
+    try {
+      var _ =
+          pendingWrites.awaitAdvanceInterruptibly(
+              pendingWrites.arrive(), SHUTDOWN_TIMEOUT_SECONDS, TimeUnit.SECONDS);
+    } catch (TimeoutException e) {
+      LOG.log(
+          Level.WARNING,
+          "timed out while recording the disks of the arrays; the record may be out of date");
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** Handles an event of a running array. */
+  void onEvent(NodeArray array, ArrayEvent event) {
+    boolean isAboutMembers =
+        event instanceof ArrayEvent.MemberAdded
+            || event instanceof ArrayEvent.MemberInSync
+            || event instanceof ArrayEvent.MemberFailed
+            || event instanceof ArrayEvent.MemberRemoved;
+    if (isAboutMembers) {
+      changed(array);
+    }
+  }
+
+  /** Called when the array's set of disks has changed. */
+  void changed(NodeArray array) {
+    later(() -> recordAndCheck(array));
+  }
+
+  /**
+   * Returns the attach lock of an array, which knows the host that last attached it before this
+   * start. Nodes that share an array record the host jointly, which invalidates this node's own
+   * record.
+   */
+  public AttachLock attachLock(NodeArray array) {
+    if (array.shared().isPresent()) {
+      if (!last.claim(array.uuid()).equals(AttachLock.Claim.ELSEWHERE)) {
+        recordDisks(array);
+        last.replace(array.uuid(), AttachLock.Claim.ELSEWHERE);
+        last.save();
+      }
+      return new SharedAttachLock(array.shared().get().lockspace(), env);
+    }
+    return AttachLock.ofThisProcess(
+        last.claim(array.uuid()),
+        claim -> {
+          if (claim.isReleased()) {
+            last.replace(array.uuid(), claim);
+            later(last::save);
+            return true;
+          }
+          recordDisks(array); // Otherwise the file has no entry for the claim yet.
+          // The claim is recorded before anything is written.
+          return last.claimed(array.uuid(), claim);
+        });
+  }
+
+  private void recordDisks(NodeArray array) {
+    if (!DiskSelection.isInspection(array.request())) {
+      last.keep(
+          array.name(), new LastKnownDisks.Last(array.uuid(), names(array), array.inSyncDevices()));
+    } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
+      // Inspecting some of the disks does not imply that the others were removed.
+      last.keep(
+          array.name(), new LastKnownDisks.Last(array.uuid(), names(array), ImmutableList.of()));
+    }
+  }
+
+  /**
+   * Returns the current names of the array's disks, their persistent names, and the names in the
+   * assemble request. If other disks have these names after a reboot, they were not chosen by the
+   * operator.
+   */
+  private static ImmutableList<String> names(NodeArray array) {
+    Set<String> names = new LinkedHashSet<>(array.usedDisks());
+    array.usedDisks().stream().map(DeviceNames.HOST::best).forEach(names::add);
+    array.usedDisks().stream().map(DeviceNames.HOST::currentName).forEach(names::add);
+    array.request().disks().stream().filter(DeviceNames.HOST::isKernelAssigned).forEach(names::add);
+    return ImmutableList.copyOf(names);
+  }
+
+  private void recordAndCheck(NodeArray array) {
+    recordDisks(array);
+    Optional<String> gap = gap(array);
+    String before =
+        gap.isPresent()
+            ? reportedGaps.put(array.name(), gap.get())
+            : reportedGaps.remove(array.name());
+    if (gap.isPresent() && !gap.get().equals(before)) {
+      events.publish(
+          Events.notConfigured(events.now(), array.name(), gap.get()), LOG, Level.WARNING);
+    }
+  }
+
+  /** Returns what the configuration lacks in order to find the array in its current state. */
+  Optional<String> gap(NodeArray array) {
+    return startup.gap(array.name(), array.uuid(), array.usedDisks());
+  }
+}

@@ -1,0 +1,145 @@
+package io.mirrorctl.node.daemon.commands;
+
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.WantedArray;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.OfflineArray;
+import io.mirrorctl.node.daemon.disks.DeviceNames;
+import io.mirrorctl.node.daemon.disks.DiskPatterns;
+import io.mirrorctl.node.daemon.disks.Reassembly;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.function.Supplier;
+
+/**
+ * The current state of a node, expressed as a configuration file. A node that starts with this
+ * configuration runs the same arrays and targets.
+ *
+ * <p>Threading: any thread.
+ *
+ * @param nbd the NBD endpoints of the node, with the ports that the operating system assigned
+ */
+record RunningConfig(
+    NodeConfig config,
+    NodeArrays arrays,
+    ArrayScanner scans,
+    NodeIscsi iscsi,
+    Supplier<List<Endpoint>> nbd) {
+  private static final String NBD = "nbd";
+
+  /** Returns the keys of the configuration file, in order, with their values. */
+  Map<String, Object> keys() {
+    Map<String, Object> keys = new LinkedHashMap<>();
+    keys.put("name", config.name());
+    keys.putAll(config.settings());
+    if (keys.containsKey(NBD)) {
+      keys.put(NBD, nbd.get().stream().map(Endpoint::toString).toList());
+    }
+    Set<String> disks = new LinkedHashSet<>();
+    config.scan().disks().stream().map(RunningConfig::persistentPattern).forEach(disks::add);
+    List<Map<String, Object>> entries = wanted(disks).stream().map(RunningConfig::entry).toList();
+    keys.remove("targets");
+    List<Map<String, Object>> targets = iscsi.configEntries();
+    if (!disks.isEmpty()) {
+      keys.put("disks", disks);
+    }
+    if (!entries.isEmpty()) {
+      keys.put("arrays", entries);
+    }
+    if (!targets.isEmpty()) {
+      keys.put("targets", targets);
+    }
+    return keys;
+  }
+
+  private static String persistentPattern(String pattern) {
+    return DeviceNames.HOST.isKernelAssigned(pattern) && !DiskPatterns.hasWildcard(pattern)
+        ? DeviceNames.HOST.pattern(pattern)
+        : pattern;
+  }
+
+  /**
+   * Returns the arrays that are running, that were running and will be reassembled, or that the
+   * node is waiting for.
+   *
+   * @param places the patterns with which the node scans for disks; missing patterns are added to
+   *     this set
+   */
+  private List<WantedArray> wanted(Set<String> places) {
+    List<WantedArray> all = new ArrayList<>();
+    for (NodeArray array : arrays.all()) {
+      if (arrays.find(array.uuid()).count()
+          > 1) { // In a configuration file, a UUID identifies only one array.
+        List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
+        all.add(wanted(array.request(), disks, Optional.empty()));
+      } else {
+        addMissingPatterns(array.usedDisks(), places);
+        all.add(wanted(array.request(), List.of(), Optional.of(array.uuid())));
+      }
+    }
+    for (OfflineArray gone : arrays.away()) {
+      Reassembly back = gone.reassembly();
+      addMissingPatterns(back.request().disks(), places);
+      all.add(wanted(back.request(), List.of(), Optional.of(back.array())));
+    }
+    scans.missing().forEach(missing -> configured(missing.array()).ifPresent(all::add));
+    return all;
+  }
+
+  /**
+   * Returns the entry for an array. The run setting comes from the configuration, because starting
+   * an array without a disk once is no reason to do so again.
+   */
+  private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
+    boolean run = configured(array.array()).filter(WantedArray::run).isPresent();
+    boolean all = configured(array.array()).filter(WantedArray::requiresAllDisks).isPresent();
+    return new WantedArray(
+        array.array(), disks, uuid, run, array.readOnly(), array.coherent(), all);
+  }
+
+  private Optional<WantedArray> configured(String name) {
+    return config.scan().arrays().stream().filter(array -> array.name().equals(name)).findFirst();
+  }
+
+  /**
+   * Adds patterns that will match these disks after the next boot, unless the existing patterns
+   * already cover them.
+   */
+  private static void addMissingPatterns(List<String> disks, Set<String> places) {
+    List<String> covered = DiskPatterns.expand(List.copyOf(places));
+    disks.stream()
+        .filter(disk -> !DiskPatterns.isAmong(disk, covered))
+        .map(DeviceNames.HOST::pattern)
+        .forEach(places::add);
+  }
+
+  private static Map<String, Object> entry(WantedArray array) {
+    Map<String, Object> entry = new LinkedHashMap<>();
+    entry.put("name", array.name());
+    array
+        .uuid()
+        .ifPresentOrElse(
+            uuid -> entry.put("uuid", MdUuid.format(uuid)),
+            () -> entry.put("disks", array.disks()));
+    entry.put("coherent", array.coherent());
+    entry.put("readonly", array.readOnly());
+    entry.put("run", array.run());
+    entry.values().removeIf(Boolean.FALSE::equals);
+    if (array.requiresAllDisks()) {
+      entry.put("run", false);
+    }
+    return entry;
+  }
+}

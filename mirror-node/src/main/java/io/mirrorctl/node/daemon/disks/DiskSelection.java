@@ -1,0 +1,519 @@
+package io.mirrorctl.node.daemon.disks;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.array.ArrayException;
+import io.mirrorctl.core.block.ShellWord;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.disks.DiskSearch.FoundMember;
+import io.mirrorctl.node.daemon.disks.DiskSearch.ProbeResult;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.TreeSet;
+import java.util.UUID;
+import java.util.function.Predicate;
+
+/**
+ * The selection of the disks from which an array is started, including all reasons to refuse a
+ * start from those disks. Disk names only indicate where to search, because they can change from
+ * boot to boot, and the configuration may not list replacement disks. The superblocks and the
+ * node's own records determine the result. The selection opens and changes nothing, and gets all
+ * its information from one {@link DiskCatalog.Survey}.
+ *
+ * <p>The assembly determines the role and state of each selected disk, and reads them when no other
+ * node can change them.
+ */
+public final class DiskSelection {
+  /** The prefix of a notice about a disk that is excluded when the array starts. */
+  public static final String LEFT_OUT = "left out: ";
+
+  private final NodeRequest.Assemble request;
+  private final String name;
+  private final DiskCatalog.Survey look;
+
+  /** The members of any array that were found on the disks of the request. */
+  private final FoundDisks named;
+
+  private final List<String> notices = new ArrayList<>();
+
+  /** The named disks that do not belong to the array or cannot be read. */
+  private final List<ProbeResult> others = new ArrayList<>();
+
+  private FoundDisks members = FoundDisks.NONE;
+  private List<String> disks;
+
+  private DiskSelection(NodeRequest.Assemble request, DiskCatalog.Survey look) {
+    this.request = request;
+    this.name = request.array();
+    this.look = look;
+    this.named = FoundDisks.among(look.named());
+    this.disks = request.disks();
+  }
+
+  /**
+   * Selects the disks. Problems with a selected disk are reported by the code that opens and reads
+   * it.
+   *
+   * @param wanted the UUID of the array, if it is known
+   * @throws ArrayException if the disks belong to another array, or if missing disks require an
+   *     operator's decision
+   */
+  static DiskSelection of(
+      NodeRequest.Assemble request, Optional<UUID> wanted, DiskCatalog.Survey look)
+      throws ArrayException {
+    var decision = new DiskSelection(request, look);
+    Optional<UUID> array = wanted.isPresent() ? wanted : decision.findArray();
+    if (array.isPresent()) {
+      decision.findMembers(array.get(), wanted.isPresent());
+    } else if (decision.named.isEmpty()) {
+      decision.refuseMissing(look.named(), FoundDisks.NONE, false);
+    }
+    return decision;
+  }
+
+  /** Returns the disks to open. */
+  public List<String> disks() {
+    return disks;
+  }
+
+  /** Returns the request with the selected disks. */
+  public NodeRequest.Assemble request() {
+    return new NodeRequest.Assemble(
+        name, disks, request.run(), request.readOnly(), request.force(), request.coherent());
+  }
+
+  /** Returns notices about the selection for the operator. */
+  public List<String> notices() {
+    return List.copyOf(notices);
+  }
+
+  /**
+   * Returns whether the request only inspects the array: read-only and from the named disks alone,
+   * however old their data is.
+   */
+  public static boolean isInspection(NodeRequest.Assemble request) {
+    return request.run() && request.readOnly();
+  }
+
+  // Step 1: identify the array.
+
+  /**
+   * Returns the array whose superblocks have the requested name, or that had the name when it last
+   * ran on this node. Because an array may be assembled under any name, the fallback is the array
+   * on the named disks, unless there is evidence that disk names have been swapped. Returns empty
+   * if the disks contain no array, or several arrays that all have other names.
+   */
+  private Optional<UUID> findArray() throws ArrayException {
+    List<UUID> called = named.arraysNamed(name);
+    if (called.size() > 1) {
+      return Optional.empty();
+    }
+    Optional<UUID> before =
+        look.last(name).map(LastKnownDisks.Last::array).filter(named.arrays()::contains);
+    if (before.isPresent() && (called.isEmpty() || called.contains(before.get()))) {
+      return before;
+    }
+    Optional<UUID> moved = moved();
+    if (moved.isPresent() || named.isEmpty()) {
+      return moved.map(this::noteMoved);
+    }
+    if (!called.isEmpty()) {
+      return Optional.of(called.getFirst());
+    }
+    Optional<String> claim = Optional.empty();
+    if (named.arrays().size() == 1) {
+      FoundMember only = named.first();
+      claim = nameConflict(only);
+      if (claim.isEmpty()) {
+        refuseIfRequestedNameExists(only);
+        notices.add("its superblocks call it %s; here it is %s".formatted(only.arrayName(), name));
+        return Optional.of(only.array());
+      }
+    }
+    List<UUID> elsewhere = look.known().arraysNamed(name);
+    if (elsewhere.size() == 1) {
+      return Optional.of(noteMoved(elsewhere.getFirst()));
+    }
+    if (claim.isPresent()) {
+      throw otherArray(claim.get());
+    }
+    return Optional.empty();
+  }
+
+  /**
+   * Returns the array that had the requested name on this node and used these disk names, if the
+   * names now refer to another array and the original array is on other disks.
+   */
+  private Optional<UUID> moved() throws ArrayException {
+    Optional<LastKnownDisks.Last> last =
+        look.last(name)
+            .filter(before ->
+                request.disks().stream()
+                    .filter(disk ->
+                        DeviceNames.HOST
+                            .currentName(disk)
+                            .equals(disk)) // Only these names may have moved to another disk.
+                    .anyMatch(before.disks()::contains));
+    if (last.isEmpty()) {
+      return Optional.empty();
+    }
+    UUID array = last.get().array();
+    Predicate<FoundMember> hasMoved =
+        found ->
+            found.array().equals(array)
+                && !last.get().disks().contains(DeviceNames.HOST.currentName(found.disk()));
+    if (look.known().stream().anyMatch(hasMoved)
+        || look.host().stream().anyMatch(hasMoved)
+        || isStillIntended(array)) {
+      return Optional.of(array);
+    }
+    FoundDisks strays = look.beside().filter(hasMoved);
+    if (!strays.isEmpty() && !named.isEmpty()) {
+      throw otherArray("the array that was %s here is on %s".formatted(name, strays.text()));
+    }
+    return Optional.empty();
+  }
+
+  /**
+   * Returns whether the array is still at its last locations, and no other array has been created
+   * with its name.
+   */
+  private boolean isStillIntended(UUID array) {
+    FoundDisks there = visibleMembers(array);
+    return !named.arrays().contains(array)
+        && (there.isComplete() || (!there.isEmpty() && named.arraysNamed(name).isEmpty()));
+  }
+
+  private FoundDisks visibleMembers(UUID array) {
+    return FoundDisks.merged(array, look.known(), look.host());
+  }
+
+  private UUID noteMoved(UUID array) {
+    notices.add(
+        "the names of disks have changed places: %s%s is on %s"
+            .formatted(
+                named.isEmpty() ? "" : owners() + ", and ", name, visibleMembers(array).text()));
+    return array;
+  }
+
+  /**
+   * Returns the reason why the array on this disk must have another name on this node, or empty if
+   * there is none.
+   */
+  private Optional<String> nameConflict(FoundMember only) {
+    boolean isNewName = look.startup().of(name).isEmpty() && look.last(name).isEmpty();
+    List<String> noted = look.noted(only.array());
+    if (isNewName
+        && (isInspection(request)
+            || request.disks().stream().allMatch(disk -> DiskPatterns.isAmong(disk, noted)))) {
+      return Optional.empty(); // No client expects other data under that name.
+    }
+    for (StartupArrays.Entry entry : look.startup().all()) {
+      if (entry.name().equals(name)) {
+        continue;
+      }
+      if (entry.uuid().filter(only.array()::equals).isPresent()) {
+        return Optional.of("that array is configured as %s on this node".formatted(entry.name()));
+      }
+      if (entry.name().equals(only.arrayName()) && !hasAnother(entry, only.array())) {
+        return Optional.of(
+            "that array is also configured on this node, from %s: the names of disks have changed places"
+                .formatted(String.join(" and ", entry.disks())));
+      }
+    }
+    return Optional.of(only.arrayName())
+        .filter(look::isRenamed)
+        .map("this node has another array in use as %s"::formatted);
+  }
+
+  /**
+   * Returns whether the entry refers to a different array that only has the same name as this one.
+   */
+  private boolean hasAnother(StartupArrays.Entry entry, UUID array) {
+    List<UUID> own =
+        look.at(entry).filter(found -> found.arrayName().equals(entry.name())).arrays();
+    return entry.uuid().isPresent() || (!own.isEmpty() && !own.contains(array));
+  }
+
+  /**
+   * Refuses an array with a different name while an array with the requested name is visible,
+   * because disk names may have been swapped. The exception is a node that knows the requested name
+   * and has never run the other array under its own name: the operator has then substituted that
+   * array deliberately.
+   */
+  private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
+    if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
+      return;
+    }
+    String full = only.superblock().setName();
+    // The prefix identifies the same host or cluster.
+    String wanted = full.substring(0, full.indexOf(':') + 1) + name;
+    Set<String> namesakes =
+        new TreeSet<>(
+            look.known()
+                .plus(look.beside())
+                .filter(found -> found.superblock().setName().equals(wanted))
+                .names());
+    if (!namesakes.isEmpty()) {
+      throw otherArray("%s is on %s".formatted(name, String.join(" and ", namesakes)));
+    }
+  }
+
+  private ArrayException otherArray(String why) {
+    return ArrayException.refused(
+        "%s, and %s; specify the disks of %s by their current names, or identify the array by its uuid in the configuration file"
+            .formatted(owners(), why, name));
+  }
+
+  /** Describes the arrays to which the named disks belong. */
+  private String owners() {
+    return named.arrays().stream()
+        .map(named::ofArray)
+        .map(own ->
+            "%s to array %s (%s)"
+                .formatted(
+                    belong(own), own.first().arrayName(), MdUuid.format(own.first().array())))
+        .collect(joining(", "));
+  }
+
+  private static String belong(FoundDisks disks) {
+    return disks.text() + (disks.list().size() == 1 ? " belongs" : " belong");
+  }
+
+  /** Returns the node's record for an array name, if this array had that name. */
+  private Optional<LastKnownDisks.Last> last(String called, UUID array) {
+    return look.last(called).filter(last -> last.array().equals(array));
+  }
+
+  // Step 2: find the members of the array.
+
+  /**
+   * Finds the members of the array.
+   *
+   * @param isWanted true if a scan found the disks of the request; false if the operator named
+   *     exactly these disks
+   */
+  private void findMembers(UUID array, boolean isWanted) throws ArrayException {
+    members = named.ofArray(array);
+    look.named().stream()
+        .filter(sight -> sight.member().filter(members.list()::contains).isEmpty())
+        .forEach(others::add);
+    if (isWanted) {
+      excludeCopies(look.noted(array));
+    }
+    boolean isOutdated =
+        !others.isEmpty()
+            || members.stream()
+                .anyMatch(member -> !members.wants(member) || members.isStale(member));
+    // Otherwise, a request that names one of two disks means only that disk.
+    boolean joins = isWanted || members.isEmpty() || (isOutdated && !isInspection(request));
+    FoundDisks joined =
+        joins && !members.isComplete() ? unnamedMembers(array, isWanted) : FoundDisks.NONE;
+    join(joined);
+    if (members.isEmpty()) {
+      refuseMissing(look.named(), named, false);
+    }
+    boolean mayBeStale =
+        !members.isComplete() && !isInspection(request) && !(request.run() && request.force());
+    if (mayBeStale) {
+      refuseFailedMembers(array);
+    }
+    boolean areReplaced = members.isComplete() && others.size() <= joined.list().size();
+    if (!request.run() && !areReplaced) {
+      refuseMissing(others, members, isOutdated);
+    }
+    if (mayBeStale) {
+      refuseStaleMembers(array);
+    }
+    others.forEach(other -> notices.add(LEFT_OUT + other.whyNot()));
+    if (!members.hasAllRoles() && !isInspection(request)) {
+      look.unusable(array).stream()
+          .map(LEFT_OUT::concat)
+          .filter(notice -> !notices.contains(notice))
+          .forEach(notices::add);
+    }
+    disks = members.names();
+  }
+
+  /**
+   * Excludes disks that are copies of members. Duplicates remain if nothing shows which one is the
+   * member, and the assembly then refuses them. Older states of a member would be overwritten, so
+   * they are used only if the operator names them explicitly.
+   */
+  private void excludeCopies(List<String> noted) {
+    FoundDisks all = members;
+    for (FoundMember found : all.list()) {
+      FoundDisks originals = all.twinsOf(found).originals(noted);
+      if (!originals.list().contains(found)) {
+        members = members.filter(one -> !one.equals(found));
+        notices.add("%s is a copy of %s, and not used".formatted(found.disk(), originals.text()));
+      }
+    }
+    FoundDisks older = members.olderStates(noted);
+    String typed = members.names().stream().map(ShellWord::of).collect(joining(" "));
+    for (String disk : older.names()) {
+      others.add(
+          new ProbeResult.Excluded(
+              ("%s is an older state of a member, or a copy; to keep it, add another disk"
+                      + " instead. This command rebuilds it, and its current contents are lost:"
+                      + " mirrorctl assemble %s %s")
+                  .formatted(disk, name, typed)));
+    }
+    members = members.minus(older);
+  }
+
+  /**
+   * Returns the known disks that the members' superblocks refer to, directly or transitively. A
+   * disk with a kernel-assigned name may be a different disk since the last boot, so its membership
+   * has to be proven. If the node knows the array, any disk of the host is a candidate.
+   */
+  private FoundDisks unnamedMembers(UUID array, boolean isWanted) {
+    FoundDisks known = look.known().ofArray(array);
+    FoundDisks byKernel = known.filter(FoundMember::hasKernelAssignedName);
+    FoundDisks all = members;
+    while (!all.isComplete()) {
+      FoundDisks more = all.missedAmong(known.minus(byKernel)).minus(all);
+      if (more.isEmpty()) {
+        List<String> noted = look.noted(array);
+        FoundDisks host = isWanted || !noted.isEmpty() ? look.host() : FoundDisks.NONE;
+        return all.plus(all.provenAmong(FoundDisks.merged(array, byKernel, host), noted))
+            .minus(members);
+      }
+      all = all.plus(more);
+    }
+    return all.minus(members);
+  }
+
+  private void join(FoundDisks joined) {
+    for (String disk : joined.names()) {
+      int place = request.disks().indexOf(disk);
+      if (place >= 0) { // The disk has come online since it was probed.
+        others.remove(look.named().get(place));
+      } else if (!members
+          .isEmpty()) { // Otherwise an earlier notice has already listed all disks of the array.
+        notices.add("%s is also a member, according to its superblock".formatted(disk));
+      }
+    }
+    members = members.plus(joined);
+  }
+
+  // Step 3: check whether the array may start from these disks.
+
+  /**
+   * Refuses to start only from disks that had been marked as failed on this node. Their superblocks
+   * do not show the failure, because nothing is written to a failed disk. If other nodes have
+   * continued with such a disk alone, its superblock records that and lists no other disk as
+   * missing.
+   */
+  private void refuseFailedMembers(UUID array) throws ArrayException {
+    Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
+    if (last.isPresent()
+        && members.stream().map(FoundMember::device).noneMatch(last.get().holders()::contains)) {
+      refuseStaleMembers(array); // This refusal names the correct disks, if they are present.
+      throw ArrayException.refused(
+              ("%s had been marked as failed when the array was last in use here, on %s;"
+                      + " start the array with one of those disks. If all of them are permanently"
+                      + " lost, use --run --force; all writes that the stale disk missed are then"
+                      + " lost")
+                  .formatted(members.text(), String.join(" and ", last.get().shown())))
+          .withRemedy(ArrayException.Remedy.OPERATOR);
+    }
+  }
+
+  /**
+   * Refuses to start only from stale disks if another visible disk shows that the array continued
+   * without them.
+   */
+  private void refuseStaleMembers(UUID array) throws ArrayException {
+    FoundDisks all = FoundDisks.merged(array, look.known(), look.host(), look.beside());
+    FoundDisks current = all.filter(all::hasRole);
+    if (!current.isEmpty() && members.stream().noneMatch(all::wants)) {
+      throw ArrayException.refused(
+          "the array kept running without %s; start it from the disks that have all data: mirrorctl assemble %s %s"
+              .formatted(members.text(), name, current.asCommandArguments()));
+    }
+  }
+
+  /**
+   * Refuses named disks that cannot be members, with advice that never points to a disk that was
+   * replaced. The assembly handles members that are only missing.
+   *
+   * @param isOutdated whether the request names disks that no longer belong to the array
+   */
+  private void refuseMissing(List<ProbeResult> unfit, FoundDisks atHand, boolean isOutdated)
+      throws ArrayException {
+    String whyNot = unfit.stream().map(ProbeResult::whyNot).collect(joining("; "));
+    FoundDisks strays =
+        !atHand.isEmpty() && (isOutdated || atHand.missesAddedDisks())
+            ? atHand.missedAmong(look.beside().ofArray(atHand.first().array()))
+            : FoundDisks.NONE;
+    if (!strays.isEmpty()) {
+      FoundDisks all = atHand.plus(strays);
+      throw ArrayException.failed(
+          "%s to the array according to the superblocks, though not named%s; start %s"
+              .formatted(
+                  belong(strays),
+                  unfit.isEmpty() ? "" : " (" + whyNot + ")",
+                  howToStart(all.filter(all::wants))));
+    }
+    if (!unfit.isEmpty()) {
+      throw ArrayException.failed(whyNot + "; " + advice(atHand));
+    }
+  }
+
+  private String howToStart(FoundDisks from) {
+    return look.startup()
+            .of(name)
+            .filter(entry -> entry.typed() && entry.disks().equals(request.disks()))
+            .isPresent()
+        ? "the node with " + StartupArrays.option(name, from.names())
+        : "the array with it: mirrorctl assemble %s %s".formatted(name, from.asCommandArguments());
+  }
+
+  private String advice(FoundDisks atHand) {
+    if (atHand.isEmpty()) {
+      return "check that these are the intended disks, and that the node may read them";
+    }
+    if (atHand.isComplete()) {
+      return "omit it: the array starts without it";
+    }
+    Optional<LastKnownDisks.Last> last = last(name, atHand.first().array());
+    String unnamed =
+        last.stream()
+            .flatMap(of -> of.shown().stream())
+            .filter(disk ->
+                !request.disks().contains(disk) && !DiskPatterns.isAmong(disk, atHand.names()))
+            .collect(joining(" and "));
+    if (!unnamed.isEmpty()) {
+      return "when it was last in use here the array had %s, which cannot be found now; specify the disk by its current name"
+          .formatted(unnamed);
+    }
+    return (last.isEmpty() && atHand.missesAddedDisks()
+            ? "the array expects a disk that was added later (number %s): if that is a different disk, specify it instead; "
+                .formatted(atHand.absent().stream().map(String::valueOf).collect(joining(", ")))
+            : "")
+        + "reconnect the missing disk if possible. Otherwise, --run starts the array"
+        + " without it, and data that only that disk holds is lost";
+  }
+
+  /**
+   * Refuses to exclude a selected disk that cannot be opened if it is newer than the other disks,
+   * because the process that holds it may have started the array from it.
+   *
+   * @param own the disk's superblock, read after the other disks were opened
+   */
+  public static void refuseNewer(IOException why, Optional<Superblock> own, List<Superblock> opened)
+      throws ArrayException {
+    long events = opened.stream().mapToLong(Superblock::events).reduce(0, Math::max);
+    if (own.isPresent() && own.get().events() > events) {
+      throw ArrayException.refused(
+          "%s, and the array kept running there without the other disks"
+              .formatted(why.getMessage()));
+    }
+  }
+}

@@ -1,0 +1,206 @@
+package io.mirrorctl.node.daemon.disks;
+
+import com.google.common.collect.ImmutableList;
+import com.google.errorprone.annotations.CanIgnoreReturnValue;
+import io.mirrorctl.core.block.PreallocatedFile;
+import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.nbd.AttachLock;
+import io.mirrorctl.node.daemon.ControlJson;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.NoSuchFileException;
+import java.nio.file.Path;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+import org.jspecify.annotations.Nullable;
+import tools.jackson.core.JacksonException;
+
+/**
+ * A file-backed record of the disks that the node's arrays had when they were last in use. With it,
+ * the node finds disks that have replaced others since the configuration was written, and detects
+ * device names that have been swapped. The superblocks decide whether the record is still accurate,
+ * so the file may be outdated, belong to another node, or be missing. The file also records which
+ * host last attached each array.
+ *
+ * <p>Threading: safe to call from any thread. A failure to save is logged, and loses only the help
+ * that the record would have given.
+ */
+public final class LastKnownDisks {
+  private static final System.Logger LOG = System.getLogger(LastKnownDisks.class.getName());
+
+  /** The maximum number of arrays. Beyond this, only the most recently used arrays are kept. */
+  private static final int MAX_ARRAYS = 256;
+
+  private static final long MAX_FILE_BYTES = 1 << 20;
+
+  private final Optional<Path> file;
+
+  /** The arrays by name, with the most recently changed array last. */
+  private final Map<String, Last> arrays = new LinkedHashMap<>();
+
+  /** The hosts that last had the arrays attached, by array UUID. */
+  private final Map<UUID, AttachLock.Claim> claims = new ConcurrentHashMap<>();
+
+  /**
+   * The last known state of an array.
+   *
+   * @param array the array's UUID
+   * @param disks the members and spares, under all names that may refer to them
+   * @param holders the device UUIDs of the disks that held all data; empty if an earlier version
+   *     wrote the entry
+   */
+  public record Last(UUID array, ImmutableList<String> disks, ImmutableList<UUID> holders) {
+    /** Returns the disks for display, under names that survive a reboot if there are any. */
+    List<String> shown() {
+      return DeviceNames.HOST.persistent(disks);
+    }
+  }
+
+  /** An entry as it is stored in the file. */
+  private record Entry(
+      String name,
+      String uuid,
+      List<String> disks,
+      @Nullable List<UUID> holders,
+      AttachLock.@Nullable Claim attached) {}
+
+  private record Content(List<Entry> arrays) {}
+
+  /**
+   * Loads the record from the file.
+   *
+   * @param file the file; if empty, nothing outlives the process
+   */
+  public LastKnownDisks(Optional<Path> file) {
+    this.file = file;
+    file.ifPresent(this::load);
+  }
+
+  private void load(Path from) {
+    try {
+      if (Files.size(from) > MAX_FILE_BYTES) {
+        throw new IOException("it is too long");
+      }
+      for (Entry entry :
+          ControlJson.MAPPER.readValue(Files.readAllBytes(from), Content.class).arrays()) {
+        arrays.put(
+            entry.name(),
+            new Last(
+                MdUuid.parse(entry.uuid()),
+                ImmutableList.copyOf(entry.disks()),
+                entry.holders() == null
+                    ? ImmutableList.of()
+                    : ImmutableList.copyOf(entry.holders())));
+        if (entry.attached() != null) {
+          claims.put(MdUuid.parse(entry.uuid()), entry.attached());
+        }
+      }
+    } catch (NoSuchFileException e) {
+      // This is the first start.
+    } catch (IOException | JacksonException | IllegalArgumentException | NullPointerException e) {
+      LOG.log(
+          Level.WARNING,
+          "{0}, which records the disks that the arrays had, cannot be read and will be"
+              + " replaced: {1}",
+          from,
+          e.getMessage());
+    }
+  }
+
+  /** Returns the array that had the given name. */
+  public synchronized Optional<Last> of(String name) {
+    return Optional.ofNullable(arrays.get(name));
+  }
+
+  /** Returns all disks that any of the arrays had. */
+  synchronized List<String> all() {
+    return arrays.values().stream().flatMap(last -> last.disks().stream()).distinct().toList();
+  }
+
+  /** Returns the disks that an array had, under any array name. */
+  synchronized List<String> disksOf(UUID array) {
+    return arrays.values().stream()
+        .filter(last -> last.array().equals(array))
+        .flatMap(last -> last.disks().stream())
+        .distinct()
+        .toList();
+  }
+
+  /**
+   * Records the current disks of an array. If they have changed, this method blocks while it writes
+   * the file.
+   */
+  public synchronized void keep(String name, Last now) {
+    if (now.equals(arrays.get(name))) {
+      return;
+    }
+    arrays.remove(name);
+    arrays.put(name, now);
+    if (arrays.size() > MAX_ARRAYS) {
+      arrays.remove(arrays.keySet().iterator().next());
+    }
+    save();
+  }
+
+  /** Returns the host that last had an array attached, as far as is known. */
+  public AttachLock.Claim claim(UUID array) {
+    return claims.getOrDefault(array, AttachLock.Claim.NONE);
+  }
+
+  /** Replaces a claim that must not persist. The caller must {@linkplain #save save} the change. */
+  public void replace(UUID array, AttachLock.Claim now) {
+    claims.put(array, now);
+  }
+
+  /**
+   * Records which host has an array attached now. This method blocks, and returns false if the file
+   * cannot be written.
+   */
+  public synchronized boolean claimed(UUID array, AttachLock.Claim now) {
+    AttachLock.Claim before = claim(array);
+    claims.put(array, now);
+    boolean saved = save();
+    if (!saved) {
+      claims.put(array, before);
+    }
+    return saved;
+  }
+
+  /** Writes the file. This method blocks, and returns false if writing fails. */
+  @CanIgnoreReturnValue
+  public synchronized boolean save() {
+    return file.isEmpty() || write(file.get());
+  }
+
+  private boolean write(Path to) {
+    var content =
+        new Content(
+            arrays.entrySet().stream()
+                .map(array ->
+                    new Entry(
+                        array.getKey(),
+                        MdUuid.format(array.getValue().array()),
+                        array.getValue().disks(),
+                        array.getValue().holders(),
+                        claims.get(array.getValue().array())))
+                .toList());
+    try {
+      Files.createDirectories(to.getParent());
+      new PreallocatedFile(to).replace(ControlJson.MAPPER.writeValueAsBytes(content));
+      return true;
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "the list of the disks of the arrays cannot be saved in {0}: {1}; make its"
+              + " directory writable, or name another with XDG_STATE_HOME",
+          to,
+          e.getMessage());
+      return false;
+    }
+  }
+}

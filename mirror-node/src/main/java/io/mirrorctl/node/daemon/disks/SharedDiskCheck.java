@@ -1,0 +1,50 @@
+package io.mirrorctl.node.daemon.disks;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceFeature;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.util.List;
+
+/**
+ * The check whether several nodes can use a disk concurrently, which requires that each node reads
+ * what the others have written. An NBD server guarantees this with {@code NBD_FLAG_CAN_MULTI_CONN}.
+ * A server without that flag may keep a separate cache for each connection.
+ */
+public final class SharedDiskCheck {
+  private SharedDiskCheck() {}
+
+  /**
+   * Returns whether all nodes see the same data on the disk, according to its server or its name.
+   */
+  public static boolean isConsistent(BlockDevice disk) {
+    return !NbdUri.hasNbdScheme(disk.name())
+        || disk.features().contains(DeviceFeature.SHARED_FLUSH)
+        || NbdUri.parse(disk.name()).multiConn();
+  }
+
+  /** Applies {@link #check(BlockDevice)} to several disks. */
+  public static void check(List<BlockDevice> disks) throws CommandException {
+    for (BlockDevice disk : disks) {
+      check(disk);
+    }
+  }
+
+  /**
+   * Checks that a disk is suitable for an array that several nodes will share.
+   *
+   * @throws CommandException if the disk's server does not guarantee a consistent view
+   */
+  public static void check(BlockDevice disk) throws CommandException {
+    if (!isConsistent(disk)) {
+      throw new CommandException(
+          ExitCode.PROTECTED,
+          ("%s: its server does not guarantee that all connections see the same data; use"
+                  + " mirrorctl serve-disk there or, if you know that the server is consistent, name"
+                  + " the disk '%s'. Using --force skips this check, at the risk that nodes read"
+                  + " stale data and overwrite newer data with it")
+              .formatted(disk.name(), NbdUri.parse(disk.name()).withMultiConn()));
+    }
+  }
+}

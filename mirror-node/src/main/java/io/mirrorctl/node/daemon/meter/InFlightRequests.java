@@ -1,0 +1,86 @@
+package io.mirrorctl.node.daemon.meter;
+
+import com.google.common.base.Ticker;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.LongAdder;
+
+/**
+ * A tracker for the number of requests in flight and the age of the oldest one. A request costs two
+ * counter updates and no lock, because it is counted only in the generation in which it began.
+ * There are two generations, and a new one begins only when no request of the generation before the
+ * last is in flight. A request of the older generation is therefore at least as old as the newer
+ * generation.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+public final class InFlightRequests {
+  private final Ticker ticker;
+  private final LongAdder[] begun = {new LongAdder(), new LongAdder()};
+  private final LongAdder[] ended = {new LongAdder(), new LongAdder()};
+  private volatile int newer;
+
+  /** The time at which the newer generation began. Guarded by this. */
+  private long since;
+
+  InFlightRequests(Ticker ticker) {
+    this.ticker = ticker;
+    this.since = ticker.read();
+  }
+
+  /**
+   * A summary of the requests in flight.
+   *
+   * @param requests the number of requests
+   * @param atLeastMillis the minimum age of the oldest request
+   */
+  public record Oldest(long requests, long atLeastMillis) {}
+
+  /** Records the start of a request, and returns the value to pass to {@link #end}. */
+  int begin() {
+    int generation = newer;
+    begun[generation].increment();
+    return generation;
+  }
+
+  void end(int generation) {
+    ended[generation].increment();
+  }
+
+  /**
+   * Starts a new generation if possible. Must be called periodically; the interval between calls
+   * determines the resolution of the ages.
+   */
+  public synchronized void advanceGeneration() {
+    int older = 1 - newer;
+    if (count(older) == 0) {
+      since = ticker.read();
+      newer = older;
+    }
+  }
+
+  /** Returns a summary of the requests in flight, or an empty result if there are none. */
+  public synchronized Optional<Oldest> oldest() {
+    long old = count(1 - newer);
+    long all = old + count(newer);
+    if (all == 0) {
+      return Optional.empty();
+    }
+    long nanos = old == 0 ? 0 : ticker.read() - since;
+    return Optional.of(new Oldest(all, TimeUnit.NANOSECONDS.toMillis(nanos)));
+  }
+
+  /** Returns the minimum age of the oldest request, or 0 if none is in flight. */
+  public long oldestMillis() {
+    return oldest().map(Oldest::atLeastMillis).orElse(0L);
+  }
+
+  /**
+   * Returns the number of requests of a generation that are in flight. The result is never too low,
+   * because the completions are read first.
+   */
+  private long count(int generation) {
+    long over = ended[generation].sum();
+    return begun[generation].sum() - over;
+  }
+}

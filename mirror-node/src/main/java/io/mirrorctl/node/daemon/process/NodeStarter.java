@@ -1,0 +1,154 @@
+package io.mirrorctl.node.daemon.process;
+
+import static java.util.stream.Collectors.joining;
+
+import io.mirrorctl.core.env.Backoff;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.cluster.ClusterNode;
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import io.mirrorctl.node.cluster.ClusterEvent;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.MembershipLostException;
+import io.mirrorctl.node.daemon.NodeConfig;
+import io.mirrorctl.node.daemon.control.ControlSocket;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.events.Events;
+import io.mirrorctl.node.daemon.status.HttpEndpoint;
+import io.mirrorctl.node.daemon.status.NodeStatus;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.function.BooleanSupplier;
+
+/**
+ * Starts a node: joins its cluster and begins serving, and retries if the node loses its membership
+ * meanwhile.
+ */
+final class NodeStarter {
+  private static final System.Logger LOG = System.getLogger(Node.class.getName());
+  private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
+
+  /**
+   * The latest time at which a retry begins. That attempt joins the cluster or fails within another
+   * minute.
+   */
+  private static final long LAST_TRY_MILLIS = 60_000;
+
+  private final NodeConfig config;
+  private final Env env;
+  private final BooleanSupplier unwanted;
+  private final EventFeed events;
+  private final Optional<ClusterNode.Self> self;
+
+  NodeStarter(NodeConfig config, Env env, BooleanSupplier unwanted) {
+    this.config = config;
+    this.env = env;
+    this.unwanted = unwanted;
+    this.events = new EventFeed(env.wallClock());
+    this.self = config.cluster().map(ClusterMembership::newSelf);
+  }
+
+  Node run() throws IOException, InterruptedException {
+    long lastTry = env.millis() + LAST_TRY_MILLIS;
+    Duration pause = BACKOFF.first();
+    while (true) {
+      try {
+        return serve(open());
+      } catch (MembershipLostException failure) {
+        if (unwanted.getAsBoolean() || env.millis() + pause.toMillis() > lastTry) {
+          throw ended(failure);
+        }
+        LOG.log(Level.WARNING, "{0}; node {1} starts again", failure.getMessage(), config.name());
+      }
+      env.sleep(pause);
+      pause = BACKOFF.after(pause);
+    }
+  }
+
+  /**
+   * Returns the final startup failure. A node that never began serving is not restarted
+   * automatically.
+   */
+  private static IOException ended(IOException failure) {
+    return new CommandException(
+        ExitCode.FAILED,
+        failure.getMessage() + "; the node has stopped, so start it again",
+        failure);
+  }
+
+  /** Creates a node that has joined its cluster, if it has one, but is not serving yet. */
+  private Node open() throws IOException {
+    Optional<ControlSocket> socket =
+        config.socket().isPresent()
+            ? Optional.of(ControlSocket.open(config.socket().get()))
+            : Optional.empty();
+    Optional<HttpEndpoint> http = Optional.empty();
+    try {
+      if (config
+          .http()
+          .isPresent()) { // Start HTTP first, because joining the cluster may take a long time.
+        var joining = new NodeStatus.Joining(config.name(), events.now());
+        http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
+      }
+      Optional<ClusterMembership> membership =
+          self.isPresent()
+              ? Optional.of(
+                  ClusterMembership.take(
+                      config.cluster().orElseThrow(), self.get(), env, this::report, unwanted))
+              : Optional.empty();
+      return new Node(config, socket, http, membership, events, env);
+    } catch (IOException | RuntimeException | Error e) {
+      try (var _ = socket.orElse(null);
+          var _ = http.orElse(null)) {
+        throw e;
+      }
+    }
+  }
+
+  private void report(ClusterEvent event) {
+    events.publish(
+        Events.of(events.now(), event), LOG, event.trouble() ? Level.WARNING : Level.INFO);
+  }
+
+  /**
+   * Makes the node serve, and closes it if that fails.
+   *
+   * @throws MembershipLostException if the node lost its membership and has been cleaned up
+   *     completely
+   */
+  private Node serve(Node node) throws IOException, InterruptedException {
+    try {
+      node.serve(unwanted);
+      return node;
+    } catch (IOException | InterruptedException | RuntimeException | Error e) {
+      Optional<String> putOut = node.membership().flatMap(ClusterMembership::putOut);
+      Optional<String> over = node.membership().flatMap(ClusterMembership::startupFailure);
+      boolean mayTryAgain = closeAfter(node, e, putOut);
+      if (over.isEmpty() || !(e instanceof IOException)) {
+        throw e;
+      }
+      // The exception may report any consequence of the lost membership.
+      throw mayTryAgain
+          ? new MembershipLostException(over.get(), e)
+          : ended(new IOException(over.get(), e));
+    }
+  }
+
+  /**
+   * Closes the node after a failure. Returns whether it lost its membership and has been cleaned up
+   * completely.
+   */
+  private static boolean closeAfter(Node node, Throwable failure, Optional<String> putOut) {
+    try (node) {
+      if (putOut.isPresent()) {
+        node.awaitHalted(putOut.get());
+      }
+      return putOut.isPresent();
+    } catch (IOException e) {
+      failure.addSuppressed(e);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,194 @@
+package io.mirrorctl.node.daemon.process;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.base.Throwables;
+import com.google.common.primitives.Longs;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.PlainText;
+import java.lang.System.Logger.Level;
+import java.lang.foreign.Arena;
+import java.lang.foreign.FunctionDescriptor;
+import java.lang.foreign.Linker;
+import java.lang.foreign.MemorySegment;
+import java.lang.foreign.ValueLayout;
+import java.lang.invoke.MethodHandle;
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
+import java.util.Map;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BooleanSupplier;
+
+/**
+ * Reports this process's state to the service manager that started it, using the protocol of {@code
+ * sd_notify(3)}: datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names. The JDK has no
+ * Unix datagram sockets, so this class calls the C library. A failure to notify the manager has no
+ * other effect.
+ *
+ * <p>Threading: thread-safe.
+ */
+public final class SystemdNotifier {
+  private static final System.Logger LOG = System.getLogger(SystemdNotifier.class.getName());
+
+  /** The maximum name length that fits in {@code sockaddr_un} together with the terminating NUL. */
+  private static final int MAX_NAME_BYTES = 107;
+
+  /** Moves the stop deadline to 150 seconds after the message. Extensions do not add up. */
+  private static final String EXTEND_TIMEOUT =
+      "EXTEND_TIMEOUT_USEC=" + TimeUnit.SECONDS.toMicros(150);
+
+  private final Optional<String> socket;
+  private final Optional<Duration> watchdogTimeout;
+
+  /**
+   * Creates a notifier.
+   *
+   * @param socket a path, or a name that begins with {@code @}; empty if there is no manager to
+   *     notify
+   * @param patience the watchdog timeout, after which the manager treats a silent process as hung;
+   *     empty if there is no watchdog
+   */
+  public SystemdNotifier(Optional<String> socket, Optional<Duration> patience) {
+    this.socket = socket.filter(name -> name.startsWith("/") || name.startsWith("@"));
+    this.watchdogTimeout = patience;
+  }
+
+  /** Returns a notifier for the service manager that started this process, if there is one. */
+  public static SystemdNotifier ofEnvironment() {
+    Map<String, String> environment = System.getenv();
+    return new SystemdNotifier(
+        Optional.ofNullable(environment.get("NOTIFY_SOCKET")),
+        watchdogTimeout(environment, ProcessHandle.current().pid()));
+  }
+
+  /** Reads the watchdog timeout from the environment, as {@code sd_watchdog_enabled(3)} does. */
+  static Optional<Duration> watchdogTimeout(Map<String, String> environment, long pid) {
+    String whose = environment.getOrDefault("WATCHDOG_PID", Long.toString(pid));
+    return Optional.ofNullable(environment.get("WATCHDOG_USEC"))
+        .filter(_ -> whose.equals(Long.toString(pid)))
+        .map(Longs::tryParse)
+        .filter(micros -> micros > 0)
+        .map(micros -> Duration.of(micros, ChronoUnit.MICROS));
+  }
+
+  /**
+   * Reports that this process is ready to serve.
+   *
+   * @param status a human-readable status
+   */
+  public void ready(String status) {
+    tell("READY=1\nSTATUS=" + PlainText.of(status));
+  }
+
+  /**
+   * Starts sending watchdog notifications, which continue as long as this process's timer and
+   * threads are working. Does nothing if the manager has no watchdog.
+   */
+  public void startWatchdog(Env env) {
+    watchdogTimeout.ifPresent(longest -> {
+      Future<?> _ =
+          env.repeat(
+              "answer the service manager's watchdog",
+              longest.dividedBy(3),
+              () -> tell("WATCHDOG=1"));
+    });
+  }
+
+  /** Reports that this process is stopping, and extends the stop timeout once. */
+  public void stopping() {
+    tell("STOPPING=1\n" + EXTEND_TIMEOUT);
+  }
+
+  /**
+   * Extends the stop timeout periodically, until the result is cancelled. The manager kills a
+   * process that does not repeat the extension; see {@code systemd.service(5)}.
+   *
+   * @param advancing checked before each extension, so that a hung process is still killed
+   */
+  public Future<?> extendStopTimeout(Duration interval, BooleanSupplier advancing, Env env) {
+    return env.repeat(
+        "extend the stop timeout",
+        interval,
+        () -> {
+          if (advancing.getAsBoolean()) {
+            tell(EXTEND_TIMEOUT);
+          }
+        });
+  }
+
+  private void tell(String text) {
+    socket.ifPresent(name -> {
+      if (!Datagram.send(name, text.getBytes(UTF_8))) {
+        LOG.log(Level.WARNING, "cannot notify the service manager at {0}: {1}", name, text);
+      }
+    });
+  }
+
+  /** Calls into the C library. This class is loaded only if there is a manager to notify. */
+  @SuppressWarnings("restricted") // Calling C is the purpose of this class.
+  private static final class Datagram {
+    private static final int AF_UNIX = 1;
+    private static final int SOCK_DGRAM = 2;
+    private static final int SOCK_CLOEXEC = 0x80000;
+    private static final int MSG_NOSIGNAL = 0x4000;
+
+    private static final ValueLayout.OfInt INT = ValueLayout.JAVA_INT;
+    private static final MethodHandle SOCKET =
+        call("socket", FunctionDescriptor.of(INT, INT, INT, INT));
+    private static final MethodHandle SENDTO =
+        call(
+            "sendto",
+            FunctionDescriptor.of(
+                ValueLayout.JAVA_LONG,
+                INT,
+                ValueLayout.ADDRESS,
+                ValueLayout.JAVA_LONG,
+                INT,
+                ValueLayout.ADDRESS,
+                INT));
+    private static final MethodHandle CLOSE = call("close", FunctionDescriptor.of(INT, INT));
+
+    private static MethodHandle call(String name, FunctionDescriptor type) {
+      Linker linker = Linker.nativeLinker();
+      return linker.downcallHandle(linker.defaultLookup().findOrThrow(name), type);
+    }
+
+    /** Sends a datagram and returns whether that succeeded. */
+    static boolean send(String name, byte[] text) {
+      byte[] path = name.getBytes(UTF_8);
+      if (path.length > MAX_NAME_BYTES) {
+        return false;
+      }
+      try (Arena arena = Arena.ofConfined()) {
+        int fd = (int) SOCKET.invokeExact(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+        if (fd < 0) {
+          return false;
+        }
+        MemorySegment address = address(arena, path);
+        MemorySegment bytes = arena.allocateFrom(ValueLayout.JAVA_BYTE, text);
+        long sent =
+            (long)
+                SENDTO.invokeExact(
+                    fd, bytes, (long) text.length, MSG_NOSIGNAL, address, (int) address.byteSize());
+        int _ = (int) CLOSE.invokeExact(fd);
+        return sent == text.length;
+      } catch (Throwable e) {
+        Throwables.throwIfUnchecked(e);
+        throw new IllegalStateException(e); // The calls declare no checked exceptions.
+      }
+    }
+
+    /** The address's length marks the end of an abstract name, so nothing follows the name. */
+    private static MemorySegment address(Arena arena, byte[] path) {
+      MemorySegment address = arena.allocate(Short.BYTES + path.length);
+      address.set(ValueLayout.JAVA_SHORT, 0, (short) AF_UNIX);
+      MemorySegment.copy(path, 0, address, ValueLayout.JAVA_BYTE, Short.BYTES, path.length);
+      if (path[0] == '@') {
+        address.set(ValueLayout.JAVA_BYTE, Short.BYTES, (byte) 0);
+      }
+      return address;
+    }
+  }
+}

@@ -1,0 +1,203 @@
+package io.mirrorctl.node.daemon.status;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.cluster.AwayNode;
+import io.mirrorctl.node.cluster.ClusterMembers;
+import io.mirrorctl.node.cluster.ClusterMembership;
+import io.mirrorctl.node.cluster.ClusterSnapshot;
+import io.mirrorctl.node.daemon.ArrayDetail;
+import io.mirrorctl.node.daemon.Health;
+import io.mirrorctl.node.daemon.SyncState;
+import io.mirrorctl.node.daemon.Waiter;
+import io.mirrorctl.node.daemon.arrays.ArrayReports;
+import io.mirrorctl.node.daemon.arrays.ArrayScanner;
+import io.mirrorctl.node.daemon.arrays.NodeArray;
+import io.mirrorctl.node.daemon.arrays.NodeArrays;
+import io.mirrorctl.node.daemon.arrays.SlotNames;
+import io.mirrorctl.node.daemon.events.EventFeed;
+import io.mirrorctl.node.daemon.health.NodeHealth;
+import io.mirrorctl.node.daemon.iscsi.NodeIscsi;
+import io.mirrorctl.node.daemon.status.LiveState.Absent;
+import io.mirrorctl.node.daemon.status.LiveState.Peer;
+import io.mirrorctl.node.daemon.status.LiveState.Shown;
+import io.mirrorctl.node.daemon.status.LiveState.Window;
+import io.mirrorctl.node.daemon.why.WaitInspector;
+import java.io.IOException;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.stream.Stream;
+
+/**
+ * Collects the data that the status page at {@code /} shows. Values that may be slow to obtain,
+ * because they come from ZooKeeper or a disk, are served from a cache.
+ *
+ * <p>Threading: one thread at a time.
+ */
+final class StatusPageCollector {
+  private static final int MAX_EVENTS = 20;
+
+  /** An internal bookkeeping event that is of no interest to operators. */
+  private static final String SUPERBLOCKS = "superblocks-written";
+
+  private static final long CLUSTER_MILLIS = 500;
+
+  private static final long MAPS_MILLIS = 2_000;
+  private static final long WAITS_MILLIS = 1_000;
+
+  private final SlotNames slots;
+  private final NodeArrays arrays;
+  private final ArrayScanner scans;
+  private final EventFeed events;
+  private final Env env;
+  private final RecentRequests requests;
+  private final CachedLookup<Cluster> cluster;
+  private final NodeHealth health;
+  private final NodeIscsi iscsi;
+  private final CachedLookup<List<Waiter>> waits;
+  private final Map<NodeArray, CachedLookup<List<DirtyMap>>> maps = new HashMap<>();
+
+  /** The cluster state that this node's membership reports. */
+  private record Cluster(Optional<ClusterSnapshot> look, List<ClusterMembers.Member> members) {}
+
+  StatusPageCollector(
+      SlotNames slots,
+      NodeArrays arrays,
+      ArrayScanner scans,
+      NodeIscsi iscsi,
+      EventFeed events,
+      WaitInspector insight,
+      NodeHealth health,
+      Env env) {
+    this.slots = slots;
+    this.arrays = arrays;
+    this.scans = scans;
+    this.events = events;
+    this.env = env;
+    this.requests = new RecentRequests(env);
+    this.cluster =
+        new CachedLookup<>(
+            new Cluster(Optional.empty(), List.of()), this::queryCluster, CLUSTER_MILLIS, env);
+    this.health = health;
+    this.iscsi = iscsi;
+    this.waits =
+        new CachedLookup<>(List.of(), () -> insight.why(Optional.empty()), WAITS_MILLIS, env);
+  }
+
+  private Cluster queryCluster() throws IOException {
+    return slots.membership().isPresent()
+        ? new Cluster(
+            Optional.of(slots.membership().get().snapshot()),
+            slots.membership().get().members().nodes())
+        : new Cluster(Optional.empty(), List.of());
+  }
+
+  LiveState now() {
+    long now = env.wallClock().millis();
+    List<NodeArray> all = List.copyOf(arrays.all());
+    maps.keySet().retainAll(all);
+    Health problems = health.current();
+    List<Shown> shown = new ArrayList<>();
+    slots.syncs(all).forEach((array, sync) -> shown.add(shown(array, sync, problems)));
+    List<Absent> absent = absent();
+    Cluster there = cluster.get();
+    List<Peer> nodes = nodes(there, now);
+    return new LiveState(
+        slots.self(),
+        slots.membership().map(ClusterMembership::cluster),
+        problems,
+        shown,
+        absent,
+        nodes,
+        iscsi.list(),
+        health.iscsiPaths(),
+        waits.get(),
+        events.last().stream()
+            .filter(event -> !event.event().equals(SUPERBLOCKS))
+            .limit(MAX_EVENTS)
+            .map(event ->
+                new LiveState.RecentEvent(event.time(), event.severity(), event.sentence()))
+            .toList());
+  }
+
+  private Shown shown(NodeArray array, Optional<SyncState> sync, Health problems) {
+    ArrayDetail detail = ArrayReports.detail(array, slots, sync, Optional.empty());
+    List<Window> windows = new ArrayList<>();
+    array
+        .mirror()
+        .windows()
+        .forEach((slot, ranges) -> windows.add(window(slots.nameOf(array, slot), ranges)));
+    return new Shown(
+        detail,
+        requests.of(array.clients()),
+        detail.members().stream()
+            .map(disk -> arrays.disk(disk.path()).map(requests::of).orElse(List.of()))
+            .toList(),
+        maps.computeIfAbsent(array, this::maps).latest(),
+        windows,
+        health.outage(array, problems).orElse(detail.state()));
+  }
+
+  private CachedLookup<List<DirtyMap>> maps(NodeArray array) {
+    return new CachedLookup<>(
+        List.of(), () -> DirtyMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
+  }
+
+  /** Returns one window that spans all the ranges, because they are close together. */
+  private static Window window(String node, List<SectorRange> ranges) {
+    return Window.of(
+        node,
+        new SectorRange(
+            ranges.stream().mapToLong(SectorRange::start).min().orElseThrow(),
+            ranges.stream().mapToLong(SectorRange::end).max().orElseThrow()));
+  }
+
+  private List<Absent> absent() {
+    return scans.absent().stream()
+        .map(gone -> new Absent(gone.array(), gone.cause().state(), gone.reason()))
+        .sorted(Comparator.comparing(Absent::name))
+        .toList();
+  }
+
+  private List<Peer> nodes(Cluster there, long now) {
+    Map<Integer, ClusterSnapshot.Peer> silent = new HashMap<>();
+    there
+        .look()
+        .ifPresent(look ->
+            look.peers().stream()
+                .filter(peer -> peer.isSilent() || peer.waiting().isPresent())
+                .forEach(peer -> silent.put(peer.number(), peer)));
+    return Stream.concat(
+            there.members().stream()
+                .map(node -> peer(node, Optional.ofNullable(silent.get(node.number())), now)),
+            health.awayNodes().stream()
+                .filter(gone ->
+                    there.members().stream().noneMatch(node -> node.number() == gone.number()))
+                .map(StatusPageCollector::peer))
+        .sorted(Comparator.comparingInt(Peer::number))
+        .toList();
+  }
+
+  private static Peer peer(
+      ClusterMembers.Member node, Optional<ClusterSnapshot.Peer> silent, long now) {
+    return new Peer(
+        node.name(),
+        node.number(),
+        silent.isPresent() ? "silent" : node.state(),
+        silent.map(peer -> now - peer.silentMillis()),
+        node.waiting());
+  }
+
+  private static Peer peer(AwayNode gone) {
+    return new Peer(
+        gone.name(),
+        gone.number(),
+        gone.lost() ? "lost" : "left",
+        Optional.of(gone.sinceMillis()).filter(millis -> millis > 0),
+        Optional.empty());
+  }
+}

@@ -1,0 +1,169 @@
+package io.mirrorctl.node.daemon.status;
+
+import static com.google.common.html.HtmlEscapers.htmlEscaper;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.common.collect.ImmutableMap;
+import com.google.common.hash.Hashing;
+import com.google.common.io.Resources;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.node.answer.PlainText;
+import io.mirrorctl.node.daemon.ControlJson;
+import io.mirrorctl.node.daemon.status.HttpConnection.Page;
+import io.mirrorctl.node.daemon.status.HttpConnection.ResponseStream;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.Base64;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+
+/**
+ * Serves the status page at {@code /} and its server-sent events, which carry the state of the node
+ * once a second if it has changed. All viewers receive the same state, and no work is done while
+ * there are no viewers.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class StatusPageFeed {
+  private static final Duration PAUSE = Duration.ofSeconds(1);
+
+  /** Slightly less than the event interval, so that each event has a fresh state. */
+  private static final long FRESH_MILLIS = 900;
+
+  /**
+   * How long the page waits for a fresh state. In a browser without scripts, a stale state would
+   * never be corrected.
+   */
+  private static final long PAGE_MILLIS = 5_000;
+
+  private final CachedLookup<Optional<Snapshot>> state;
+  private final Env env;
+
+  /**
+   * Creates the feed.
+   *
+   * @param look returns the current state; never called concurrently
+   */
+  StatusPageFeed(Supplier<LiveState> look, Env env) {
+    this.state =
+        new CachedLookup<>(
+            Optional.empty(), () -> Optional.of(Snapshot.at(look.get())), FRESH_MILLIS, env);
+    this.env = env;
+  }
+
+  private record Snapshot(LiveState state, String json) {
+    static Snapshot at(LiveState state) {
+      return new Snapshot(state, ControlJson.MAPPER.writeValueAsString(state));
+    }
+  }
+
+  /**
+   * Returns the page with the current state embedded. The page may run only its own script. Its
+   * links are relative, so that it also works under a path prefix of a proxy.
+   */
+  Page page() {
+    String first =
+        state
+            .fresh(PAGE_MILLIS)
+            .flatMap(look -> look)
+            .map(this::header)
+            .orElse("<h1>Connecting</h1>");
+    return Page.of(
+        200,
+        "text/html; charset=utf-8",
+        Document.HTML.replace("<!-- first state -->", first),
+        Document.HEADERS);
+  }
+
+  /**
+   * Renders the problems for browsers without scripts, and embeds the complete state for the
+   * script.
+   */
+  private String header(Snapshot look) {
+    LiveState now = look.state();
+    var html = new StringBuilder();
+    html.append(
+        "<p id=\"first\" class=\"quiet\" data-now=\"%d\" data-state=\"%s\">Node %s</p>"
+            .formatted(
+                env.wallClock().millis(), htmlEscaper().escape(look.json()), text(now.node())));
+    List<String> lines =
+        now.health().problems().stream()
+            .flatMap(problem -> Stream.of(problem.message(), problem.remedy()))
+            .toList();
+    String fine = now.arrays().isEmpty() ? "No array is in use" : "All is well";
+    html.append("<h1>%s</h1>".formatted(text(lines.isEmpty() ? fine : lines.getFirst())));
+    lines.stream().skip(1).forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
+    now.health().stale().forEach(line -> html.append("<p>%s</p>".formatted(text(line))));
+    return html.toString();
+  }
+
+  /** Escapes text for HTML. Names come from users and must not be interpreted as markup. */
+  private static String text(String text) {
+    return htmlEscaper().escape(PlainText.of(text));
+  }
+
+  /** The HTML document, which is loaded on first use. */
+  private static final class Document {
+    private static final String HTML = read();
+    private static final String POLICY =
+        "default-src 'none'; script-src '%s'; style-src '%s'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+            .formatted(hash(HTML, "script"), hash(HTML, "style"));
+    private static final ImmutableMap<String, String> HEADERS =
+        ImmutableMap.of(
+            "Content-Security-Policy", POLICY,
+            "X-Content-Type-Options", "nosniff",
+            "Referrer-Policy", "no-referrer",
+            "Cache-Control", "no-store");
+
+    private static String read() {
+      try {
+        return Resources.toString(Resources.getResource(StatusPageFeed.class, "live.html"), UTF_8);
+      } catch (IOException e) {
+        throw new UncheckedIOException(e);
+      }
+    }
+
+    /** Returns the hash of the contents of the only element with the given tag. */
+    private static String hash(String html, String tag) {
+      String begin = "<" + tag + ">";
+      String inside =
+          html.substring(html.indexOf(begin) + begin.length(), html.indexOf("</" + tag + ">"));
+      byte[] hash = Hashing.sha256().hashString(inside, UTF_8).asBytes();
+      return "sha256-" + Base64.getEncoder().encodeToString(hash);
+    }
+  }
+
+  /** Returns the event stream for one viewer. */
+  Page eventStream() {
+    return new Page(
+        200,
+        "text/event-stream",
+        "retry: 2000\n\n",
+        Map.of("Cache-Control", "no-store", "X-Accel-Buffering", "no"),
+        Optional.of(new Events()));
+  }
+
+  private final class Events implements ResponseStream {
+    private String lastSent = "";
+    private boolean begun;
+
+    @Override
+    public String next() throws InterruptedException {
+      if (begun) {
+        env.sleep(PAUSE);
+      }
+      begun = true;
+      String clock = "event: now\ndata: %d\n\n".formatted(env.wallClock().millis());
+      String now = state.get().map(Snapshot::json).orElse("");
+      if (now.equals(lastSent)) {
+        return clock;
+      }
+      lastSent = now;
+      return clock + "data: " + now + "\n\n";
+    }
+  }
+}

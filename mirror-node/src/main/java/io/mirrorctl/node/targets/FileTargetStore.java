@@ -1,0 +1,180 @@
+package io.mirrorctl.node.targets;
+
+import static com.google.common.base.Preconditions.checkArgument;
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.mirrorctl.core.block.LockFile;
+import io.mirrorctl.core.block.SmallFile;
+import io.mirrorctl.scsi.state.LunFile;
+import io.mirrorctl.scsi.state.LunStore;
+import java.io.IOException;
+import java.nio.charset.CharacterCodingException;
+import java.nio.file.DirectoryStream;
+import java.nio.file.FileSystemException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Stores the targets of a standalone node, one file per target; see docs/reference/formats.md. Only
+ * one process can use the files at a time, until it closes this store or exits.
+ *
+ * <p>Threading: one thread at a time.
+ */
+final class FileTargetStore implements TargetStore {
+  private static final String TARGET_SUFFIX = ".target";
+  private static final String NUMBERS_SUFFIX = ".numbers";
+
+  private final Path directory;
+
+  /** The lock on the directory, or null until the directory exists and is first used. */
+  private @Nullable LockFile lock;
+
+  FileTargetStore(Path directory) {
+    this.directory = directory;
+  }
+
+  @Override
+  public List<TargetRecord> read() throws IOException {
+    List<TargetRecord> all = new ArrayList<>();
+    if (!Files.isDirectory(directory)) {
+      return all;
+    }
+    lock();
+    try (DirectoryStream<Path> files = Files.newDirectoryStream(directory, "*" + TARGET_SUFFIX)) {
+      for (Path file : files) {
+        all.add(read(file));
+      }
+    }
+    return all;
+  }
+
+  private void lock() throws IOException {
+    if (lock == null) {
+      lock =
+          LockFile.take(directory.resolve("targets"))
+              .orElseThrow(() ->
+                  new IOException(
+                      "the iSCSI targets in %s are in use by another process with a node of the same name; give one of the nodes another --name"
+                          .formatted(directory)));
+    }
+  }
+
+  private TargetRecord read(Path file) throws IOException {
+    TargetRecord target;
+    try {
+      target = TargetRecord.decode(SmallFile.readText(file));
+      checkArgument(
+          file.equals(file(target.name())), "it contains the definition of %s", target.name());
+    } catch (CharacterCodingException e) {
+      throw unusable(file, "it is not a text file");
+    } catch (FileSystemException e) {
+      throw e;
+    } catch (IOException | IllegalArgumentException e) {
+      throw unusable(file, e.getMessage());
+    }
+    return target;
+  }
+
+  private static IOException unusable(Path file, String why) {
+    return new IOException(
+        ("%s, which defines an iSCSI target, cannot be used: %s; restore it from a"
+                + " backup. If you remove it instead, the target's LUN mappings and access rules"
+                + " are lost, and you must create the target again")
+            .formatted(file, why));
+  }
+
+  @Override
+  public void put(TargetRecord target) throws IOException {
+    Files.createDirectories(
+        directory,
+        PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString("rwx------")));
+    lock();
+    SmallFile.replace(file(target.name()), target.encode().getBytes(UTF_8));
+  }
+
+  @Override
+  public void remove(String name) throws IOException {
+    SmallFile.delete(file(name));
+    SmallFile.delete(numbersFile(name));
+  }
+
+  @Override
+  public FormerLunNumbers numbers(String target) throws IOException {
+    Path file = numbersFile(target);
+    if (!Files.exists(file)) {
+      return FormerLunNumbers.NONE;
+    }
+    try {
+      return FormerLunNumbers.decode(SmallFile.readText(file));
+    } catch (CharacterCodingException | IllegalArgumentException e) {
+      throw new IOException(
+          ("%s, which records previously used LUN numbers, cannot be used: %s; restore it"
+                  + " from a backup. Remove it only if no host still has an unmapped LUN of %s open,"
+                  + " because that host could overwrite another array that reuses the number")
+              .formatted(file, e.getMessage(), target),
+          e);
+    }
+  }
+
+  @Override
+  public void putNumbers(String target, FormerLunNumbers numbers) throws IOException {
+    SmallFile.replace(numbersFile(target), numbers.encode().getBytes(UTF_8));
+  }
+
+  private Path numbersFile(String target) {
+    return directory.resolve(target + NUMBERS_SUFFIX);
+  }
+
+  @Override
+  public LunStore lun(UUID array) {
+    return new LunFile(lunFile(array));
+  }
+
+  @Override
+  public long lastCard(UUID array) throws IOException {
+    Path file = cardFile(array);
+    if (!Files.exists(file)) {
+      return 0;
+    }
+    String text = SmallFile.readText(file).strip();
+    if (!text.matches("\\d{1,18}")) {
+      throw unusable(file, "\"%s\" is not a number".formatted(text));
+    }
+    return Long.parseLong(text);
+  }
+
+  @Override
+  public void lastCard(UUID array, long number) throws IOException {
+    SmallFile.replace(cardFile(array), "%d\n".formatted(number).getBytes(UTF_8));
+  }
+
+  private Path cardFile(UUID array) {
+    return directory.resolve(array + ".card");
+  }
+
+  @Override
+  public void removeLun(UUID array) throws IOException {
+    SmallFile.delete(lunFile(array));
+  }
+
+  private Path lunFile(UUID array) {
+    return directory.resolve(array + ".lun");
+  }
+
+  private Path file(String name) {
+    return directory.resolve(name + TARGET_SUFFIX); // Target names contain no slashes.
+  }
+
+  @Override
+  public void close() throws IOException {
+    if (lock != null) {
+      lock.close();
+      lock = null;
+    }
+  }
+}

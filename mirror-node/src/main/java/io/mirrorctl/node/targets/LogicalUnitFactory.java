@@ -1,0 +1,151 @@
+package io.mirrorctl.node.targets;
+
+import com.google.common.io.Closer;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.ha.HeadGates;
+import io.mirrorctl.ha.SharedGate;
+import io.mirrorctl.scsi.LogicalUnit;
+import io.mirrorctl.scsi.PortGroups;
+import io.mirrorctl.scsi.ScsiTarget;
+import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunStore;
+import java.io.Closeable;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.function.BiFunction;
+import java.util.function.Supplier;
+
+/**
+ * A factory for SCSI targets and their logical units.
+ *
+ * <p>Threading: one thread at a time.
+ *
+ * @param gates this node's gates among the heads of its cluster, or empty on a standalone node
+ * @param groups returns the port groups of an array that is served in a given mode; empty for
+ *     targets without a mode
+ */
+record LogicalUnitFactory(
+    LunArrays arrays,
+    TargetStore store,
+    Optional<HeadGates> gates,
+    Optional<BiFunction<UUID, TargetMode, PortGroups>> groups,
+    Env env) {
+  private static final System.Logger LOG = System.getLogger(LogicalUnitFactory.class.getName());
+
+  /**
+   * An array that is open as a logical unit.
+   *
+   * @param medium the block device, whose size is 0 while the array is not running
+   * @param stranger supplies the LUN label on the array's disks if that label belongs to another
+   *     node
+   * @param rest the resources that the unit uses, including the medium; closed when the unit is no
+   *     longer a LUN of this node
+   */
+  record Unit(
+      LogicalUnit logical,
+      LunState state,
+      PortGroups groups,
+      BlockDevice medium,
+      Supplier<Optional<LunLabel>> stranger,
+      Closeable rest) {
+    UUID array() {
+      return logical.shape().identity();
+    }
+
+    boolean isReady() {
+      return medium.sizeBytes() > 0 && state.isServed();
+    }
+  }
+
+  /** Returns whether other heads serve the same units concurrently. */
+  boolean isJoint() {
+    return groups.isPresent();
+  }
+
+  /** Creates the SCSI target that initiators see under the given name. */
+  ScsiTarget target(String name) {
+    return isJoint()
+        ? new ScsiTarget(name, gates.orElseThrow().incarnation())
+        : new ScsiTarget(name);
+  }
+
+  /** Opens a logical unit. From then on, only initiators write to its array. */
+  Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
+    UUID array = lun.arrayUuid();
+    var card = new LunLabelKeeper(arrays.cards(), store, target, lun);
+    Closer rest = Closer.create(); // Closes the resources in reverse order.
+    LunState state = isJoint() ? openJoint(array, card, rest) : openAlone(lun, card, rest);
+    BlockDevice medium =
+        rest.register(
+            arrays.medium(
+                lun,
+                target.needsWriteOrdering(),
+                Optional.of(
+                    place -> card.admits(place, state.record().identity(), state::adoptNewer))));
+    PortGroups heads =
+        groups.map(of -> of.apply(array, target.mode().orElseThrow())).orElse(PortGroups.ONE_HEAD);
+    var logical = new LogicalUnit(medium, lun.shape(), state, heads, env);
+    return new Unit(logical, state, heads, medium, card::foreignLabel, rest);
+  }
+
+  private LunState openJoint(UUID array, LunLabelKeeper card, Closer rest) throws IOException {
+    HeadGates heads = gates.orElseThrow();
+    LunState state = SharedGate.open(heads, array, card.fallbackIdentity());
+    rest.register(() -> {
+      if (heads.hasLease()) {
+        state.close();
+      } else {
+        env.ioWhenPossible(state::close); // The cluster may no longer respond.
+      }
+    });
+    return state;
+  }
+
+  private LunState openAlone(TargetRecord.Lun lun, LunLabelKeeper card, Closer rest)
+      throws IOException {
+    UUID array = lun.arrayUuid();
+    if (!lun.sharedWithNbd()) {
+      arrays.claim(array);
+    }
+    LunStore kept = gates.isPresent() ? store.lun(array) : card.onDisks(store.lun(array));
+    LunState state = rest.register(LunState.open(kept, card.fallbackIdentity(), env));
+    if (state.isLost()) {
+      LOG.log(
+          Level.WARNING,
+          "array {0} is not served as a LUN on this node yet: {1}; see mirrorctl target list",
+          array,
+          LunState.LOST);
+    }
+    if (gates.isPresent()) {
+      HeadGates.Restorer restorer = state::restore;
+      gates.get().onLoss(array, restorer);
+      rest.register(() -> gates.get().forget(array, restorer));
+    }
+    return state;
+  }
+
+  /**
+   * Releases an array that has been unmapped and whose unit has been closed. With a single head,
+   * other clients may write to the array immediately. With several heads, each head releases its
+   * claim when it applies the change, and the LUN record remains until all of them have done so.
+   */
+  void release(TargetRecord.Lun lun) throws IOException {
+    UUID array = lun.arrayUuid();
+    try {
+      if (lun.atomic()) {
+        arrays.keepAtomicWrites(array, false, false);
+      }
+    } finally {
+      if (!isJoint()) {
+        arrays.release(array);
+      }
+    }
+    if (!isJoint()) {
+      store.removeLun(array);
+    }
+    LunLabelKeeper.markUnmapped(arrays.cards(), store, array);
+  }
+}

@@ -1,0 +1,185 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.format.NoteArea.Note;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordCodec;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A LUN label: the record on an array's disks that describes the array as a LUN and moves with the
+ * disks. See docs/reference/formats.md.
+ *
+ * @param owner the human-readable name of the standalone node or the cluster that owns the LUN;
+ *     {@code nobody} if the array is not currently a LUN
+ * @param target the target to which the LUN belongs
+ * @param lun the LUN number
+ * @param record the state that initiators have set; for a cluster's LUN only the identity is valid,
+ *     because ZooKeeper stores the rest
+ * @param blocks the block sizes that initiators have seen; empty in labels of earlier releases
+ * @param stale whether a program that does not update labels has used the array, so that the
+ *     reservations may be outdated
+ */
+public record LunLabel(
+    String owner,
+    String target,
+    int lun,
+    LunRecord record,
+    Optional<Blocks> blocks,
+    boolean stale) {
+  private static final String KIND = "mirrorctl-card 1";
+  private static final int LINES = 4;
+
+  private static final String NOBODY = "nobody";
+  private static final String OF_CLUSTER = "cluster ";
+
+  private static final int STALE = 1 << 16;
+
+  /** The logical and physical block size of a LUN in bytes. Both are powers of two. */
+  public record Blocks(int logical, int physical) {}
+
+  /** Creates a label without block sizes. */
+  LunLabel(String owner, String target, int lun, LunRecord record) {
+    this(owner, target, lun, record, Optional.empty(), false);
+  }
+
+  /** Returns the label of a mapped LUN. */
+  static LunLabel of(String owner, String target, TargetRecord.Lun lun, LunRecord record) {
+    return new LunLabel(
+        owner,
+        target,
+        lun.number(),
+        record,
+        Optional.of(new Blocks(lun.blockSize(), lun.physicalBlockSize())),
+        false);
+  }
+
+  /**
+   * Returns the label that remains after an unmap. Earlier releases require the owner "nobody" and
+   * ignore the target of such a label, so the last owner is appended to the target.
+   */
+  LunLabel unmapped() {
+    return isUnmapped()
+        ? this
+        : new LunLabel(
+            NOBODY, target + " " + owner, lun, LunRecord.first(record.identity()), blocks, false);
+  }
+
+  /** Returns the present or last mapping, or empty if an earlier release unmapped the LUN. */
+  Optional<LunLabel> lastMapping() {
+    if (!isUnmapped()) {
+      return Optional.of(this);
+    }
+    int blank = target.indexOf(' ');
+    return blank < 0
+        ? Optional.empty()
+        : Optional.of(
+            new LunLabel(
+                target.substring(blank + 1),
+                target.substring(0, blank),
+                lun,
+                record,
+                blocks,
+                false));
+  }
+
+  /** Encodes the fields that are not in the text, where earlier releases would reject them. */
+  public int attributes() {
+    int sizes =
+        blocks
+            .map(size ->
+                Integer.numberOfTrailingZeros(size.logical())
+                    | (Integer.numberOfTrailingZeros(size.physical()) << 8))
+            .orElse(0);
+    return stale ? sizes | STALE : sizes;
+  }
+
+  /**
+   * Reads the label in a note; an empty note has none.
+   *
+   * @param stale whether the note's seal shows that another program has used the array
+   * @throws IOException if the text or the block sizes are invalid
+   */
+  public static Optional<LunLabel> read(Note note, boolean stale) throws IOException {
+    if (note.text().isEmpty()) {
+      return Optional.empty();
+    }
+    LunLabel text = decode(note.text());
+    return Optional.of(
+        new LunLabel(
+            text.owner,
+            text.target,
+            text.lun,
+            text.record,
+            decodeBlocks(note.attributes()),
+            stale || (note.attributes() & STALE) != 0));
+  }
+
+  private static Optional<Blocks> decodeBlocks(int attributes) throws IOException {
+    int logical = attributes & 0xff;
+    int physical = (attributes >> 8) & 0xff;
+    if (logical == 0 && physical == 0) {
+      return Optional.empty();
+    }
+    if ((logical != 9 && logical != 12) || physical < logical || physical > 30) {
+      throw new IOException(
+          "the block sizes 2^%d and 2^%d are invalid".formatted(logical, physical));
+    }
+    return Optional.of(new Blocks(1 << logical, 1 << physical));
+  }
+
+  /** Returns whether the array is not currently a LUN. */
+  boolean isUnmapped() {
+    return owner.equals(NOBODY);
+  }
+
+  /**
+   * Returns whether the LUN belonged to a cluster. ZooKeeper then stored the reservations, and the
+   * label does not record them.
+   */
+  boolean isOfCluster() {
+    return owner.startsWith(OF_CLUSTER);
+  }
+
+  /** Returns the text that {@link #decode} reads. */
+  public String encode() {
+    return "%s\nowner %s\ntarget %s\nlun %d\n%s"
+        .formatted(KIND, owner, target, lun, LunRecordCodec.encode(record));
+  }
+
+  /**
+   * Parses a label.
+   *
+   * @throws IOException if the text is invalid; the message describes the problem
+   */
+  public static LunLabel decode(String text) throws IOException {
+    List<String> lines = text.lines().limit(LINES).toList();
+    if (lines.size() < LINES || !lines.getFirst().equals(KIND)) {
+      throw new IOException("it does not begin with \"%s\"".formatted(KIND));
+    }
+    String number = value(lines.get(3), "lun ");
+    if (!number.matches("\\d{1,3}")) {
+      throw new IOException("\"%s\" is not a LUN number".formatted(number));
+    }
+    int length = lines.stream().mapToInt(line -> line.length() + 1).sum();
+    return new LunLabel(
+        value(lines.get(1), "owner "),
+        value(lines.get(2), "target "),
+        Integer.parseInt(number),
+        LunRecordCodec.decode(text.substring(Math.min(length, text.length()))));
+  }
+
+  private static String value(String line, String key) throws IOException {
+    if (!line.startsWith(key)) {
+      throw new IOException("\"%s\" does not begin with \"%s\"".formatted(line, key));
+    }
+    return line.substring(key.length());
+  }
+
+  /** Returns a human-readable description of the label. */
+  @Override
+  public String toString() {
+    return "LUN %d of %s on %s".formatted(lun, target, owner);
+  }
+}

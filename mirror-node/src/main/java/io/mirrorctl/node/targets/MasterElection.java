@@ -1,0 +1,341 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.state.HeadRoles;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
+
+/**
+ * The component that ensures that each LUN has a master. The LUN record alone determines which head
+ * is the master. The record changes only when no head has a command in flight at the array that was
+ * admitted under the old record, and when the unfinished work of a dead head has been taken over.
+ *
+ * <p>Threading: one thread calls {@link #look}, and any thread may call the other methods.
+ */
+final class MasterElection {
+  private static final System.Logger LOG = System.getLogger(MasterElection.class.getName());
+
+  /** The time after which a head that has returned takes a LUN back from a less suitable master. */
+  static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
+
+  /** The time after which any head takes over a LUN if the designated successor has not done so. */
+  private static final Duration SUCCESSOR_TIMEOUT = Duration.ofSeconds(3);
+
+  private final int own;
+  private final Supplier<Heads> heads;
+  private final Env env;
+  private final Map<UUID, LunElection> elections = new ConcurrentHashMap<>();
+
+  /**
+   * Creates the election logic of one head.
+   *
+   * @param own the tag of this head's portal group
+   * @param heads supplies the current heads
+   */
+  MasterElection(int own, Supplier<Heads> heads, Env env) {
+    this.own = own;
+    this.heads = heads;
+    this.env = env;
+  }
+
+  /**
+   * Starts making this head the master of each LUN that it should lead. Does not wait for the
+   * result.
+   */
+  void look(Map<UUID, LogicalUnitFactory.Unit> units) {
+    elections.keySet().retainAll(units.keySet());
+    units.forEach((array, unit) ->
+        elections.computeIfAbsent(array, _ -> new LunElection(array, unit)).look());
+  }
+
+  /**
+   * Waits until this head has become the master of the LUN or has failed to, if it has started to
+   * take the LUN over.
+   */
+  void awaitElection(UUID array) {
+    LunElection care = elections.get(array);
+    if (care != null) {
+      care.taking.join();
+    }
+  }
+
+  /**
+   * Prevents this head from taking back any LUN that it does not currently lead, until it has been
+   * unavailable again. Returns when no attempt to take over a LUN is in progress.
+   */
+  void abstain() {
+    elections.values().forEach(LunElection::abstain);
+    elections.keySet().forEach(this::awaitElection);
+  }
+
+  /** Whether this head may take a LUN back from a working master. Times are ticker readings. */
+  private sealed interface Candidacy {
+    /** This head cannot be the master, for example because it does not have the array in use. */
+    record Unavailable() implements Candidacy {}
+
+    /** This head abstained while it was unavailable, and becomes {@link Settled} if it returns. */
+    record Abstained() implements Candidacy {}
+
+    /**
+     * This head can be the master, and may take the LUN back {@link #FAILBACK_DELAY} after its
+     * return.
+     */
+    record Returning(long availableSince) implements Candidacy {}
+
+    /**
+     * This head has been the master since its return, or has abstained. Another master is therefore
+     * intended, until the LUN's preference changes to this head.
+     */
+    record Settled(long availableSince) implements Candidacy {}
+  }
+
+  /** Whether a LUN had a master when this head last checked. */
+  private sealed interface Leadership {
+    /** The LUN has a master, or its master has only just been appointed. */
+    record Led() implements Leadership {}
+
+    /** The LUN has had no master since this ticker reading. */
+    record Vacant(long since) implements Leadership {}
+  }
+
+  /** This head's election state for one LUN. */
+  private final class LunElection {
+    private final UUID array;
+    private final LogicalUnitFactory.Unit unit;
+
+    private Candidacy candidacy = new Candidacy.Unavailable();
+    private Leadership leadership = new Leadership.Led();
+
+    /**
+     * Whether the LUN prefers this head. A change of the preference may express a newer decision of
+     * the operator.
+     */
+    private boolean preferred;
+
+    private volatile CompletableFuture<Void> taking = CompletableFuture.completedFuture(null);
+
+    LunElection(UUID array, LogicalUnitFactory.Unit unit) {
+      this.array = array;
+      this.unit = unit;
+    }
+
+    synchronized void abstain() {
+      candidacy =
+          switch (candidacy) {
+            case Candidacy.Unavailable() -> new Candidacy.Abstained();
+            case Candidacy.Returning(long since) -> new Candidacy.Settled(since);
+            case Candidacy.Abstained _, Candidacy.Settled _ -> candidacy;
+          };
+    }
+
+    /** Returns the next state of a head that can be the master at this time. */
+    private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
+      long since =
+          switch (candidacy) {
+            case Candidacy.Unavailable _, Candidacy.Abstained _ -> time;
+            case Candidacy.Returning(long earlier) -> earlier;
+            case Candidacy.Settled(long earlier) -> earlier;
+          };
+      boolean wasSettled =
+          candidacy instanceof Candidacy.Settled || candidacy instanceof Candidacy.Abstained;
+      return isMaster || (wasSettled && !newlyPreferred)
+          ? new Candidacy.Settled(since)
+          : new Candidacy.Returning(since);
+    }
+
+    synchronized void look() {
+      Heads now = heads.get();
+      HeadRoles roles = unit.state().record().roles();
+      long time = env.ticker().read();
+      if (now.eligible(own, array).isEmpty()) {
+        candidacy = new Candidacy.Unavailable();
+        return;
+      }
+      Optional<Heads.Head> master = now.master(roles, array);
+      if (master.isPresent() || now.isMasterNew(roles)) {
+        leadership = new Leadership.Led();
+      } else if (leadership instanceof Leadership.Led) {
+        leadership = new Leadership.Vacant(time);
+      }
+      boolean isPreferred = roles.preferred().filter(one -> one == own).isPresent();
+
+      boolean isOurs = master.filter(this::isOwn).isPresent();
+      boolean newlyPreferred = isPreferred && !preferred;
+      candidacy = whileAvailable(time, isOurs, newlyPreferred);
+      preferred = isPreferred;
+      if (!taking.isDone() || isOurs) {
+        return;
+      }
+      boolean inherits =
+          leadership instanceof Leadership.Vacant(long vacantSince)
+              && (now.successor(roles, array, usesInterlink(unit)).filter(this::isOwn).isPresent()
+                  || time - vacantSince >= SUCCESSOR_TIMEOUT.toNanos());
+      boolean returns =
+          candidacy instanceof Candidacy.Returning(long availableSince)
+              && master.isPresent()
+              && (isPreferred || isOnlyPath(unit, now, master.get().entry().group()))
+              && !isOnlyPath(unit, now, own)
+              && time - availableSince >= FAILBACK_DELAY.toNanos();
+      if (inherits || returns) {
+        var done = new CompletableFuture<Void>();
+        taking = done;
+        env.ioWhenPossible(() -> {
+          try {
+            take(roles.master());
+          } finally {
+            done.complete(null);
+          }
+        });
+      }
+    }
+
+    private boolean isOwn(Heads.Head head) {
+      return head.entry().group() == own;
+    }
+
+    private void take(Optional<HeadRoles.Master> from) {
+      try {
+        Optional<String> _ = appointMaster(unit.state(), array, from, own);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      }
+    }
+  }
+
+  /**
+   * Makes another head the master of a LUN, if this head is its master.
+   *
+   * @return the reason why no other head became the master; empty on success
+   */
+  Optional<String> handOver(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException {
+    Heads now = heads.get();
+    HeadRoles roles = unit.state().record().roles();
+    Optional<Heads.Head> master = now.master(roles, array);
+    if (master.filter(head -> head.entry().group() == own).isEmpty()) {
+      return Optional.empty();
+    }
+    Optional<Heads.Head> next =
+        now.candidates(array, usesInterlink(unit))
+            .filter(head -> head.entry().group() != own)
+            .findFirst();
+    return next.isPresent()
+        ? appointMaster(unit.state(), array, roles.master(), next.get().entry().group())
+        : Optional.of("no other node has it in use");
+  }
+
+  /**
+   * Makes the preferred head of a LUN its master, if the LUN has a preferred head.
+   *
+   * @return the reason why that failed; empty on success
+   */
+  Optional<String> failBack(UUID array, LogicalUnitFactory.Unit unit) throws InterruptedException {
+    Heads now = heads.get();
+    HeadRoles roles = unit.state().record().roles();
+    if (roles.preferred().isEmpty()) {
+      return Optional.empty();
+    }
+    int to = roles.preferred().get();
+    return isOnlyPath(unit, now, to)
+        ? Optional.of("the interlink connects other nodes, so that node would be the only path")
+        : appointMaster(unit.state(), array, roles.master(), to);
+  }
+
+  /**
+   * Returns whether a head would be the only path if it were the master, because no interlink
+   * reaches it.
+   */
+  private static boolean isOnlyPath(LogicalUnitFactory.Unit unit, Heads now, int head) {
+    return usesInterlink(unit) && now.isInReserve(head);
+  }
+
+  /** Returns whether the other heads reach the master only through an interlink. */
+  private static boolean usesInterlink(LogicalUnitFactory.Unit unit) {
+    return unit.groups().proxy() != null;
+  }
+
+  /**
+   * Makes a head the master of a LUN, unless another head has become the master in the meantime.
+   * The change may have to wait until a node is declared dead, after which the set of heads is
+   * different.
+   *
+   * @param from the current master according to the record
+   * @return the reason why the head cannot become the master now; empty on success
+   */
+  private Optional<String> appointMaster(
+      LunState state, UUID array, Optional<HeadRoles.Master> from, int to)
+      throws InterruptedException {
+    Optional<String> obstacle = obstacle(to, array);
+    if (obstacle.isPresent()) {
+      return obstacle;
+    }
+    try {
+      LunRecord record =
+          state.change(
+              new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
+              old -> {
+                Optional<Heads.Head> next = heads.get().eligible(to, array);
+                Optional<HeadRoles.Master> master = old.roles().master();
+                return next.isPresent() && (master.isEmpty() || master.equals(from))
+                    ? old.with(withMaster(old.roles(), next.get()))
+                    : old;
+              });
+      return heads
+              .get()
+              .master(record.roles(), array)
+              .filter(head -> head.entry().group() == to)
+              .isPresent()
+          ? Optional.empty()
+          : obstacle(to, array)
+              .or(() -> Optional.of("another node has become the master meanwhile"));
+    } catch (Refusal e) {
+      LOG.log(Level.DEBUG, "head {0} is not the master of {1} yet: {2}", to, array, e.getMessage());
+      return Optional.of(e.getMessage());
+    }
+  }
+
+  /** Returns the reason why a head cannot be the master of a LUN now, or empty if it can. */
+  private Optional<String> obstacle(int head, UUID array) {
+    Heads now = heads.get();
+    if (now.eligible(head, array).isPresent()) {
+      return Optional.empty();
+    }
+    String node =
+        Optional.ofNullable(now.all().get(head)).map(one -> one.entry().node()).orElse("it");
+    return Optional.of(node + (now.isUp(head) ? " does not have the array assembled" : " is away"));
+  }
+
+  /**
+   * Changes the head roles of a LUN.
+   *
+   * @return the reason why the change is not possible now; empty on success
+   */
+  Optional<String> change(LogicalUnitFactory.Unit unit, UnaryOperator<HeadRoles> to)
+      throws InterruptedException {
+    try {
+      LunRecord _ =
+          unit.state()
+              .change(
+                  new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
+                  old -> old.with(to.apply(old.roles())));
+      return Optional.empty();
+    } catch (Refusal e) {
+      return Optional.of(e.getMessage());
+    }
+  }
+
+  private static HeadRoles withMaster(HeadRoles roles, Heads.Head by) {
+    HeadRoles named =
+        roles.preferred().isPresent() ? roles : roles.withPreferred(by.entry().group());
+    return named.withMaster(Optional.of(by.asMaster()));
+  }
+}

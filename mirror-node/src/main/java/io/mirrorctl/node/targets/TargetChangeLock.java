@@ -1,0 +1,256 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.dlm.lock.Lock;
+import io.mirrorctl.dlm.lock.LockMode;
+import io.mirrorctl.dlm.lock.LockOutcome;
+import io.mirrorctl.dlm.lock.LockRequest;
+import io.mirrorctl.dlm.lock.Lockspace;
+import io.mirrorctl.dlm.lock.Step;
+import java.io.Closeable;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * Serializes target changes among the heads of a cluster, and ensures that every head has applied a
+ * change before it is acknowledged. See docs/protocols/heads.md.
+ *
+ * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head
+ * holds {@code targets-known} in PR mode. After making a change, a head requests that lock in EX
+ * mode, and each other head releases it once it has applied the change.
+ *
+ * <p>Threading: may be used from any thread.
+ */
+final class TargetChangeLock implements Closeable {
+  private static final System.Logger LOG = System.getLogger(TargetChangeLock.class.getName());
+  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
+
+  /**
+   * The timeout for waiting on another change by this node, which equals the timeout for changes by
+   * other nodes.
+   */
+  private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
+
+  private final Lockspace lockspace;
+  private final Lock turn;
+  private final Lock known;
+  private final ChangeFollower follow;
+  private final Env env;
+
+  /**
+   * Held by the thread that uses {@link #turn}. Must be acquired before {@link #knownLockGuard}.
+   */
+  private final ReentrantLock changing = new ReentrantLock(true);
+
+  /** Held by the thread that uses {@link #known}. */
+  private final ReentrantLock knownLockGuard = new ReentrantLock();
+
+  /**
+   * Whether another head is waiting for this head, and no local thread has started to handle that
+   * yet.
+   */
+  private final AtomicBoolean releaseRequested = new AtomicBoolean();
+
+  private volatile boolean closed;
+
+  /** Applies the changes that other heads have made. */
+  @FunctionalInterface
+  interface ChangeFollower {
+    /** Returns when all changes have taken effect on this node. */
+    void follow() throws IOException;
+  }
+
+  TargetChangeLock(Lockspace lockspace, ChangeFollower follow, Env env) {
+    this.lockspace = lockspace;
+    this.follow = follow;
+    this.env = env;
+    this.turn = lockspace.lock("targets-turn");
+    this.known = lockspace.lock("targets-known", _ -> scheduleAcknowledgement());
+  }
+
+  /** Registers this head, so that other heads wait until it has applied their changes. */
+  void begin() throws IOException {
+    knownLockGuard.lock();
+    try {
+      take(known, LockMode.PR, LockMode.NL, "joining the nodes that serve targets");
+    } finally {
+      knownLockGuard.unlock();
+    }
+  }
+
+  /** Runs a change while no other head makes one. */
+  <T> T change(Await.Task<T> change) throws IOException {
+    acquireLocalLock();
+    try {
+      take(turn, LockMode.EX, LockMode.NL, "waiting for another change of targets");
+      try {
+        return change.run();
+      } finally {
+        downConvert(turn, LockMode.NL);
+      }
+    } finally {
+      changing.unlock();
+    }
+  }
+
+  private void acquireLocalLock() throws IOException {
+    try {
+      if (!changing.tryLock(LOCAL_LOCK_TIMEOUT.toSeconds(), TimeUnit.SECONDS)) {
+        throw new IOException(
+            "another change of targets on this node is still waiting; mirrorctl nodes"
+                + " shows which node it is waiting for");
+      }
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      throw (IOException) new InterruptedIOException("interrupted").initCause(e);
+    }
+  }
+
+  /**
+   * Waits until all heads have applied the changes made so far. Must be called from within {@link
+   * #change}.
+   */
+  void awaitAll() throws IOException {
+    knownLockGuard.lock();
+    try {
+      take(
+          known,
+          LockMode.EX,
+          LockMode.PR,
+          "the change was made, but another node that serves the targets is not responding");
+      downConvert(known, LockMode.PR);
+    } finally {
+      knownLockGuard.unlock();
+    }
+  }
+
+  /**
+   * Converts the lock to the given mode and waits for the grant. If this method fails, the lock
+   * does not remain in that mode, even if the grant arrives late.
+   *
+   * @param before the mode in which the lock is currently held
+   */
+  static void take(Lock lock, LockMode mode, LockMode before, String what) throws IOException {
+    CompletableFuture<LockOutcome> asked = lock.convert(mode);
+    LockOutcome outcome;
+    try {
+      outcome = Await.answer(asked, what);
+    } catch (IOException e) {
+      outcome = cancelRequest(lock, asked, before, e);
+    }
+    if (!(outcome instanceof LockOutcome.Granted)) {
+      throw new IOException(what + ": this node no longer serves targets");
+    }
+  }
+
+  /**
+   * Cancels a lock request that has timed out. Returns the outcome if the request completed before
+   * the cancellation.
+   */
+  private static LockOutcome cancelRequest(
+      Lock lock, CompletableFuture<LockOutcome> asked, LockMode before, IOException why)
+      throws IOException {
+    lock.cancel();
+    try {
+      LockOutcome outcome = Await.answer(asked, "canceling a lock request");
+      if (!(outcome instanceof LockOutcome.Cancelled)) {
+        return outcome;
+      }
+    } catch (IOException e) { // The ZooKeeper servers are unreachable.
+      why.addSuppressed(e);
+      Background.onSuccess(
+          asked,
+          late -> {
+            if (late instanceof LockOutcome.Granted) {
+              var _ = lock.convert(before);
+            }
+          });
+    }
+    throw why;
+  }
+
+  /**
+   * Converts the lock to a weaker mode, so that other heads can continue. The conversion takes
+   * effect even if the wait for it fails.
+   */
+  private static void downConvert(Lock lock, LockMode mode) throws IOException {
+    var _ = Await.answer(lock.convert(mode), "ending a change of targets");
+  }
+
+  /** Schedules the handling of a change for which another head is waiting. Called on the loop. */
+  private void scheduleAcknowledgement() {
+    if (!releaseRequested.getAndSet(true)) {
+      env.ioWhenPossible(this::applyAndAcknowledge);
+    }
+  }
+
+  private void applyAndAcknowledge() {
+    knownLockGuard.lock();
+    try {
+      releaseRequested.set(false);
+      while (!closed && !tryApplyChanges()) {
+        env.sleep(RETRY_DELAY);
+      }
+      if (!closed) {
+        // Queue behind the other requests. Otherwise, when several heads release the lock, one of
+        // them would always regain PR before the last one has released it.
+        var again = new Step(known, LockRequest.to(LockMode.PR).behindOthers());
+        var _ =
+            Await.answer(
+                lockspace.run(List.of(Step.to(known, LockMode.NL), again)),
+                "acknowledging a change of targets");
+      }
+    } catch (IOException e) {
+      LOG.log(Level.DEBUG, e.getMessage()); // This node has left the cluster or is about to.
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    } finally {
+      knownLockGuard.unlock();
+    }
+  }
+
+  private boolean tryApplyChanges() {
+    try {
+      follow.follow();
+      return true;
+    } catch (IOException e) {
+      LOG.log(
+          Level.WARNING,
+          "a change of targets has not taken effect on this node yet: {0}",
+          e.getMessage());
+      return false;
+    } catch (
+        RuntimeException
+            e) { // This is a bug. Without a retry, the heads that wait for this head would wait
+      // forever.
+      LOG.log(Level.ERROR, "a change of targets has not taken effect on this node yet", e);
+      return false;
+    }
+  }
+
+  /** Stops applying changes. A head that makes a change then waits until this object is closed. */
+  void end() {
+    closed = true;
+  }
+
+  /**
+   * Releases the locks, so that other heads stop waiting for this head, which no longer serves any
+   * targets.
+   */
+  @Override
+  public void close() throws IOException {
+    end();
+    for (Lock lock : List.of(turn, known)) {
+      var _ = Await.answer(lock.unlock(), "leaving the nodes that serve targets");
+    }
+  }
+}

@@ -1,0 +1,321 @@
+package io.mirrorctl.node.targets;
+
+import static java.util.stream.Collectors.toSet;
+
+import io.mirrorctl.node.answer.CommandException;
+import io.mirrorctl.node.answer.ExitCode;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.CopyOnWriteArraySet;
+import java.util.stream.Stream;
+
+/**
+ * Applies the targets of a node's configuration file. LUNs and initiators that the file omits are
+ * removed, and LUNs that already match keep their reservations.
+ *
+ * <p>The file is applied only when the node starts. Afterwards the stored targets are
+ * authoritative, so that a failover to a node with a different file changes nothing.
+ *
+ * <p>Threading: any thread.
+ */
+public final class TargetConfigApplier {
+  private static final System.Logger LOG = System.getLogger(TargetConfigApplier.class.getName());
+
+  private final List<WantedTarget> wanted;
+  private final KnownTargets known;
+  private final TargetOperations operations;
+  private final LunArrays arrays;
+
+  /** The configured LUNs that could not be mapped yet, in the order of the file. */
+  private final Set<TargetChange.Map> pending = new CopyOnWriteArraySet<>();
+
+  /** Whether this process has already applied its file or decided not to. */
+  private boolean started;
+
+  /**
+   * The names of the targets whose configuration conflicts with another head's; see {@link
+   * #compareWithOtherHeads}.
+   */
+  private Set<String> disputed = Set.of();
+
+  public TargetConfigApplier(List<WantedTarget> wanted, NodeTargets targets) {
+    this.wanted = wanted;
+    this.known = targets.known();
+    this.operations = targets.operations();
+    this.arrays = known.arrays();
+  }
+
+  /**
+   * Makes {@link #applyOnce} skip each entry that has not been edited since this node's previous
+   * start and differs from another head's. Otherwise the order in which the nodes boot would decide
+   * which file wins.
+   */
+  public synchronized void compareWithOtherHeads(SharedTargets shared) throws IOException {
+    if (!wanted.isEmpty()) {
+      disputed = ConfigDigests.disputed(shared, known.node(), wanted);
+    }
+  }
+
+  /** Records in the cluster that this node has started with its present entries. */
+  public void recordStart(SharedTargets shared) throws IOException {
+    if (!wanted.isEmpty()) {
+      ConfigDigests.record(shared, known.node(), wanted);
+    }
+  }
+
+  /**
+   * Applies the file on the first call, unless {@link #adoptRunning} was called before.
+   *
+   * @return the arrays whose LUNs are still pending
+   */
+  public synchronized Set<String> applyOnce() throws IOException {
+    return started ? pending.stream().map(TargetChange.Map::array).collect(toSet()) : apply();
+  }
+
+  /** Keeps the targets as another head has served them, and warns where the file differs. */
+  public synchronized void adoptRunning() {
+    started = true;
+    pending.clear();
+    wanted.forEach(this::warnIfDifferent);
+  }
+
+  private void warnIfDifferent(WantedTarget one) {
+    if (known.all().stream().noneMatch(one::matches)) {
+      LOG.log(
+          Level.WARNING,
+          "the configuration file of node {0} differs from the cluster for target {1}, and the cluster keeps its settings; change the target with mirrorctl target if necessary, then save the output of mirrorctl config on every node",
+          known.node(),
+          one.name());
+    }
+  }
+
+  /** Drops the pending LUNs that an operator's successful command has superseded. */
+  public void changed(TargetChange change) {
+    if (change instanceof TargetChange.Map map) {
+      pending.removeIf(lun -> lun.array().equals(map.array()));
+    } else if (change instanceof TargetChange.Delete) {
+      pending.removeIf(lun -> lun.target().equals(change.target()));
+    }
+  }
+
+  /** Returns the configuration that reproduces all current targets, including pending LUNs. */
+  public List<WantedTarget> current() {
+    return known.all().stream().map(this::current).toList();
+  }
+
+  private WantedTarget current(TargetRecord target) {
+    String name = target.name();
+    Stream<TargetChange.Map> waiting =
+        pending.stream()
+            .filter(lun -> lun.target().equals(name) && !isMapped(lun.array()))
+            .filter(lun -> lun.lun().stream().noneMatch(target.numbers()::contains));
+    return new WantedTarget(
+        name,
+        target.mode(),
+        Stream.concat(target.luns().stream().map(lun -> lun.command(name)), waiting).toList(),
+        target.initiators().stream()
+            .map(one -> new TargetChange.Allow(name, one.name(), one.chap(), one.mutual()))
+            .toList());
+  }
+
+  private boolean isMapped(String array) {
+    return known.all().stream()
+        .flatMap(target -> target.luns().stream())
+        .anyMatch(lun -> lun.array().equals(array));
+  }
+
+  /**
+   * Applies as much of the configuration as is possible when the node starts.
+   *
+   * @return the arrays that are configured as LUNs but are not running yet
+   */
+  synchronized Set<String> apply() throws IOException {
+    Set<String> missing = new LinkedHashSet<>();
+    for (WantedTarget one : wanted) {
+      if (disputed.contains(one.name()) && known.localRecord(one.name()).isPresent()) {
+        warnIfDifferent(one);
+        continue;
+      }
+      createIfMissing(one);
+      operations.allowOnly(
+          one.name(), one.initiators().stream().map(TargetRecord.Initiator::of).toList());
+      applyLuns(one, missing);
+    }
+    started = true;
+    return missing;
+  }
+
+  private void createIfMissing(WantedTarget one) throws IOException {
+    Optional<TargetRecord> made = known.localRecord(one.name());
+    if (made.isEmpty()) {
+      var _ = operations.change(new TargetChange.Create(one.name(), one.mode()));
+    } else if (!made.get().mode().equals(one.mode())) {
+      throw TargetOperations.refused(
+          ("target %s was created %s, but the configuration defines it %s; the mode of a"
+                  + " target cannot be changed, so correct the file. If you delete the target"
+                  + " instead, it is recreated from the file, and LUN mappings and access rules"
+                  + " that are not in the file are lost")
+              .formatted(one.name(), describeMode(made.get().mode()), describeMode(one.mode())));
+    }
+  }
+
+  private static String describeMode(Optional<TargetMode> mode) {
+    return mode.map(one ->
+            "with mode %s%s"
+                .formatted(one.word(), one == TargetMode.BALANCED ? " and balanced" : ""))
+        .orElse("without a mode");
+  }
+
+  private TargetRecord record(WantedTarget one) {
+    return known.localRecord(one.name()).orElseThrow();
+  }
+
+  private void applyLuns(WantedTarget one, Set<String> missing) throws IOException {
+    for (TargetRecord.Lun lun : record(one).luns()) {
+      if (one.luns().stream().noneMatch(lun::matches)) {
+        var _ = operations.change(new TargetChange.Unmap(one.name(), lun.number()));
+      }
+    }
+    Map<TargetChange.Map, Integer> former = formerNumbers(one);
+    // Map these first, because hosts already know their numbers.
+    Set<TargetChange.Map> luns = new LinkedHashSet<>(former.keySet());
+    luns.addAll(one.luns());
+    for (TargetChange.Map map : luns) {
+      if (!mapIfMissing(one, map, former)) {
+        missing.add(map.array());
+      }
+    }
+  }
+
+  /**
+   * Returns the previous LUN numbers of the arrays that are about to be mapped again. Reads the
+   * disks of each array.
+   */
+  private Map<TargetChange.Map, Integer> formerNumbers(WantedTarget one) throws IOException {
+    Map<TargetChange.Map, Integer> former = new LinkedHashMap<>();
+    for (TargetChange.Map map : one.luns()) {
+      Optional<UUID> array = hasMatchingLun(map) ? Optional.empty() : inUse(map.array());
+      if (array.isPresent()) {
+        formerNumber(one.name(), array.get()).ifPresent(number -> former.put(map, number));
+      }
+    }
+    return former;
+  }
+
+  /**
+   * Returns the LUN number that the array previously had in the target, according to the local
+   * store or the LUN label on its disks.
+   */
+  private OptionalInt formerNumber(String target, UUID array) throws IOException {
+    OptionalInt kept = numbers(target).of(array);
+    Optional<LunLabels.LabelStorage> place = arrays.cards().of(array);
+    if (kept.isPresent() || place.isEmpty()) {
+      return kept;
+    }
+    try {
+      return place.get().read().card().stream()
+          .filter(card -> card.target().equals(target))
+          .mapToInt(LunLabel::lun)
+          .findFirst();
+    } catch (IOException e) {
+      return OptionalInt.empty(); // Mapping the array will report the failure.
+    }
+  }
+
+  private FormerLunNumbers numbers(String target) throws IOException {
+    Optional<ServedTargets> among = known.servedSetOf(target);
+    return (among.isPresent() ? among.get() : known.requireSingle()).store().numbers(target);
+  }
+
+  /** Returns the UUID of the array, or empty if the array cannot be mapped now. */
+  private Optional<UUID> inUse(String array) {
+    try {
+      return Optional.of(arrays.find(array).uuid());
+    } catch (IOException e) {
+      return Optional.empty();
+    }
+  }
+
+  /**
+   * Maps the array as a LUN unless it is already mapped. Returns false if the array is not running.
+   */
+  private boolean mapIfMissing(
+      WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
+      throws IOException {
+    if (hasMatchingLun(map)) {
+      pending.remove(map);
+      return true;
+    }
+    pending.add(map);
+    if (inUse(map.array()).isEmpty()) {
+      return false;
+    }
+    try {
+      var _ = operations.change(numbered(one, map, former));
+      pending.remove(map);
+    } catch (CommandException e) {
+      if (e.code() != ExitCode.PROTECTED) {
+        throw e;
+      }
+      // The other LUNs are still mapped.
+      LOG.log(Level.ERROR, "{0} is not mapped as a LUN yet: {1}", map.array(), e.getMessage());
+    }
+    return true;
+  }
+
+  private boolean hasMatchingLun(TargetChange.Map map) {
+    return known.localRecord(map.target()).stream()
+        .flatMap(record -> record.luns().stream())
+        .anyMatch(lun -> lun.matches(map));
+  }
+
+  /**
+   * Returns the command that maps the array at its previous LUN number or, if it had none, at a
+   * number derived from its position in the list. Arrays may start in any order, and a node that
+   * has lost its state must assign the same numbers again.
+   */
+  private TargetChange.Map numbered(
+      WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)
+      throws IOException {
+    if (map.lun().isPresent() || former.containsKey(map)) {
+      return map;
+    }
+    FormerLunNumbers numbers = numbers(one.name());
+    Set<Integer> taken = record(one).numbers();
+    taken.addAll(former.values());
+    one.luns().forEach(other -> other.lun().ifPresent(taken::add));
+    int number = 0;
+    for (TargetChange.Map other : one.luns()) {
+      if (other.lun().isPresent() || hasMatchingLun(other) || former.containsKey(other)) {
+        continue;
+      }
+      while (taken.contains(number) || numbers.has(number)) {
+        number++;
+      }
+      if (other.equals(map)) {
+        break;
+      }
+      number++;
+    }
+    return number > TargetRecord.HIGHEST_LUN ? map : map.at(number);
+  }
+
+  /** Maps the pending LUNs of an array that was missing and may be running now. */
+  public synchronized void arrived(String array) throws IOException {
+    for (WantedTarget one : wanted) {
+      for (TargetChange.Map map : one.luns()) {
+        if (map.array().equals(array) && pending.contains(map)) {
+          var _ = mapIfMissing(one, map, formerNumbers(one));
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,29 @@
+package io.mirrorctl.ha;
+
+import com.google.common.base.Throwables;
+import java.util.function.BiFunction;
+
+/**
+ * Runs a {@link HeadWorld} with the classes of its own class loader, and returns the violation, or
+ * null if there is none. The {@link #CALM} profile injects no faults, and the {@link #ALONE}
+ * profile runs a {@link LoneHeadWorld}.
+ */
+public final class HeadSimulationRun implements BiFunction<String, Long, String> {
+  static final String CALM = "calm";
+  static final String TROUBLED = "troubled";
+  static final String ALONE = "alone";
+
+  @Override
+  public String apply(String profile, Long seed) {
+    try {
+      if (profile.equals(ALONE)) {
+        new LoneHeadWorld(seed, false).run();
+      } else {
+        new HeadWorld(seed, profile.equals(CALM)).run();
+      }
+      return null;
+    } catch (AssertionError e) {
+      return Throwables.getRootCause(e).getMessage();
+    }
+  }
+}

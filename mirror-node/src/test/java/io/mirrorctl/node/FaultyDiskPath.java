@@ -1,0 +1,93 @@
+package io.mirrorctl.node;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.ForwardingDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.nbd.server.NbdExports;
+import io.mirrorctl.nbd.server.NbdServer;
+import io.mirrorctl.nbd.server.NbdServerConfig;
+import io.mirrorctl.net.Endpoint;
+import java.io.Closeable;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * One node's path to a disk that other nodes reach through their own paths. The path can be made to
+ * fail immediately.
+ */
+final class FaultyDiskPath implements Closeable {
+  private final NbdServer server;
+  private volatile boolean cut;
+
+  /** A future that is complete while the path responds to requests. */
+  private volatile CompletableFuture<Void> answers = CompletableFuture.completedFuture(null);
+
+  FaultyDiskPath(BlockDevice disk) throws IOException {
+    var exports = new NbdExports();
+    exports.add("disk", new Reached(disk), "");
+    server = NbdServer.start(NbdServerConfig.on(new Endpoint.Tcp("127.0.0.1", 0)), exports);
+  }
+
+  /** Returns the URI under which the node opens the disk. */
+  String uri() {
+    return "nbd://%s/disk".formatted(server.addresses().getFirst());
+  }
+
+  void cut() {
+    cut = true;
+  }
+
+  void restore() {
+    cut = false;
+  }
+
+  /** Blocks all further requests until {@link #resume} is called. */
+  void hang() {
+    answers = new CompletableFuture<>();
+  }
+
+  void resume() {
+    answers.complete(null);
+  }
+
+  @Override
+  public void close() throws IOException {
+    resume();
+    server.close();
+  }
+
+  private final class Reached extends ForwardingDevice {
+    Reached(BlockDevice disk) {
+      super(disk);
+    }
+
+    private void pass() throws DeviceException {
+      if (cut) {
+        throw new DeviceException(IoFailure.OTHER, name() + " is not reached");
+      }
+      answers.join();
+    }
+
+    @Override
+    public void read(long offset, ByteBuffer into) throws IOException {
+      pass();
+      super.read(offset, into);
+    }
+
+    @Override
+    public void write(long offset, ByteBuffer from, Set<WriteOption> options) throws IOException {
+      pass();
+      super.write(offset, from, options);
+    }
+
+    @Override
+    public void flush() throws IOException {
+      pass();
+      super.flush();
+    }
+  }
+}

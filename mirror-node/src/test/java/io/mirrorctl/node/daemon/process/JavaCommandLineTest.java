@@ -1,0 +1,29 @@
+package io.mirrorctl.node.daemon.process;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.util.List;
+import java.util.Map;
+import org.junit.jupiter.api.Test;
+
+class JavaCommandLineTest {
+  private static final List<String> NODE = List.of("node");
+
+  @Test
+  void theCollectorOfTheUserIsTheOnlyOne() {
+    List<String> serial = List.of(JavaCommandLine.SERIAL, "-Xlog:disable");
+    String other = "-XX:+UseParallelGC";
+
+    assertThat(JavaCommandLine.command(serial, NODE, Map.of("JAVA_TOOL_OPTIONS", "-Xmx1g")))
+        .contains(JavaCommandLine.SERIAL, "-Xlog:disable")
+        .endsWith("io.mirrorctl.cli.Main", "node");
+    for (String variable : List.of("JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS")) {
+      assertThat(JavaCommandLine.command(serial, NODE, Map.of(variable, "-Xmx1g " + other)))
+          .contains("-Xlog:disable")
+          .doesNotContain(JavaCommandLine.SERIAL);
+    }
+    assertThat(JavaCommandLine.command(List.of(JavaCommandLine.SERIAL, other), NODE, Map.of()))
+        .contains(other)
+        .doesNotContain(JavaCommandLine.SERIAL);
+  }
+}

@@ -1,0 +1,22 @@
+package io.mirrorctl.node.daemon.status;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.env.Env;
+import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Test;
+
+class CachedLookupTest {
+  @Test
+  void anOldAnswerIsNotPassedOffAsFresh() {
+    var answer = new CompletableFuture<String>();
+    var cached = new CachedLookup<>("old", answer::join, 0, Env.system());
+
+    assertThat(cached.fresh(1)).isEmpty();
+    assertThat(cached.get()).isEqualTo("old");
+
+    answer.complete("new");
+    assertThat(cached.fresh(GiveUp.AFTER.toMillis())).contains("new");
+  }
+}

@@ -1,0 +1,59 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.format.NoteArea.Note;
+import java.io.IOException;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.UUID;
+import java.util.concurrent.ConcurrentHashMap;
+
+/**
+ * Fake LUN labels that persist when a node stops.
+ *
+ * @param notes the notes as stored on the disks; a sealed note counts as stale
+ * @param away the arrays that are not running
+ */
+record FakeLunLabels(String owner, Map<UUID, Note> notes, Set<UUID> away) implements LunLabels {
+
+  FakeLunLabels(String owner) {
+    this(owner, new ConcurrentHashMap<>());
+  }
+
+  FakeLunLabels(String owner, Map<UUID, Note> notes) {
+    this(owner, notes, ConcurrentHashMap.newKeySet());
+  }
+
+  /** Returns the LUN label of an array that has one. */
+  LunLabel card(UUID array) throws IOException {
+    return place(array).read().card().orElseThrow();
+  }
+
+  @Override
+  public Optional<LabelStorage> of(UUID array) {
+    return away.contains(array) ? Optional.empty() : Optional.of(place(array));
+  }
+
+  private LabelStorage place(UUID array) {
+    return new LabelStorage() {
+      @Override
+      public StoredLabel read() throws IOException {
+        Note note = notes.getOrDefault(array, new Note(0, ""));
+        return new StoredLabel(note.number(), LunLabel.read(note, note.seal() != 0));
+      }
+
+      @Override
+      public long write(Optional<LunLabel> card) {
+        long number = notes.getOrDefault(array, new Note(0, "")).number() + 1;
+        notes.put(
+            array,
+            new Note(
+                number,
+                card.map(LunLabel::encode).orElse(""),
+                card.map(LunLabel::attributes).orElse(0),
+                0));
+        return number;
+      }
+    };
+  }
+}

@@ -1,0 +1,82 @@
+package io.mirrorctl.node.targets;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.iscsi.TargetDirectory;
+import io.mirrorctl.net.Endpoint;
+import io.mirrorctl.node.targets.NodeTargets.LoginReport;
+import io.mirrorctl.scsi.Nexus;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import org.junit.jupiter.api.io.TempDir;
+
+/**
+ * The base class for tests of a standalone node. It provides the node's arrays and directory, and
+ * collects its reports.
+ */
+abstract class SingleNodeFixture {
+
+  static final String DISKS = "iqn.2026-01.com.example:disks";
+  static final String HOST = "iqn.2026-01.com.example:host";
+  static final UUID ARRAY = new UUID(1, 2);
+
+  @TempDir Path directory;
+
+  final FakeArrays arrays = new FakeArrays();
+
+  final Told told = new Told();
+
+  static final class Told implements LoginReport {
+    final List<String> all = new ArrayList<>();
+
+    @Override
+    public void refused(String initiator, String message) {
+      all.add("refused " + initiator + " " + message);
+    }
+
+    @Override
+    public void lost(String initiator, String message) {
+      all.add("lost " + initiator + " " + message);
+    }
+  }
+
+  NodeTargets open() throws IOException {
+    var targets = new NodeTargets("n1", directory.resolve("targets"), arrays, told, Env.system());
+    try {
+      targets.load();
+    } catch (IOException e) {
+      targets.close();
+      throw e;
+    }
+    targets.servedAt(List.of(new Endpoint.Tcp("10.0.0.7", 3260)));
+    return targets;
+  }
+
+  static TargetChange.Map map() {
+    return map("vol");
+  }
+
+  static TargetChange.Map map(String array) {
+    return new TargetChange.Map(DISKS, array);
+  }
+
+  static TargetChange.Allow allow(String initiator) {
+    return new TargetChange.Allow(DISKS, initiator);
+  }
+
+  static Nexus connect(NodeTargets targets, String initiator, Runnable end)
+      throws TargetDirectory.Unavailable {
+    return targets.logins().connect(DISKS, new InitiatorPort(initiator, 1), 1, end);
+  }
+
+  static int numberOf(NodeTargets targets) {
+    return targets.known().localRecord(DISKS).orElseThrow().luns().stream()
+        .filter(lun -> lun.array().equals("vol"))
+        .mapToInt(TargetRecord.Lun::number)
+        .findFirst()
+        .orElseThrow();
+  }
+}

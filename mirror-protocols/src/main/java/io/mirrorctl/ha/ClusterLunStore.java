@@ -1,0 +1,146 @@
+package io.mirrorctl.ha;
+
+import io.mirrorctl.core.env.Await;
+import io.mirrorctl.dlm.record.PutOutcome;
+import io.mirrorctl.dlm.record.SharedRecord;
+import io.mirrorctl.dlm.record.SharedRecords;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecordCodec;
+import io.mirrorctl.scsi.state.LunStore;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.UUID;
+
+/**
+ * The store for a LUN record that is kept in the cluster. Threading: may be used by one thread at a
+ * time.
+ */
+final class ClusterLunStore implements LunStore {
+  private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
+  private static final int MAX_POLLS = 50;
+
+  private final HeadGates gates;
+  private final UUID array;
+
+  /** Signals that the cluster has no record and that no head has rewritten it. */
+  static final class LostException extends IOException {
+    private static final long serialVersionUID = 1L;
+
+    private LostException(ClusterLunStore record) {
+      super(record + " is lost");
+    }
+  }
+
+  /** The version of the record in the store. */
+  private OptionalInt stored = OptionalInt.empty();
+
+  ClusterLunStore(HeadGates gates, UUID array) {
+    this.gates = gates;
+    this.array = array;
+  }
+
+  @Override
+  public boolean canLose() {
+    return true;
+  }
+
+  @Override
+  public int maxBytes() {
+    return SharedRecords.MAX_BYTES;
+  }
+
+  @Override
+  public Optional<LunRecord> load() throws IOException {
+    Optional<SharedRecord> found =
+        Await.done(gates.luns().read(array.toString()), "reading " + this);
+    stored = found.map(one -> OptionalInt.of(one.version())).orElseGet(OptionalInt::empty);
+    if (found.isEmpty()) {
+      return Optional.empty();
+    }
+    try {
+      return Optional.of(LunRecordCodec.decode(found.get().text()));
+    } catch (IOException e) {
+      throw new IOException("%s cannot be used: %s".formatted(this, e.getMessage()), e);
+    }
+  }
+
+  /**
+   * Loads a record that must exist. If it is missing, this method waits briefly, because a head
+   * that has a copy may be about to rewrite it.
+   *
+   * @throws LostException if no head rewrites the record
+   */
+  LunRecord known() throws IOException {
+    Optional<LunRecord> found = load();
+    for (int i = 0; i < MAX_POLLS && found.isEmpty(); i++) {
+      pause();
+      found = load();
+    }
+    return found.orElseThrow(() -> new LostException(this));
+  }
+
+  /** Sleeps until the next poll for the record. */
+  void pause() {
+    try {
+      gates.env().sleep(POLL_INTERVAL);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * Replaces the record that all heads use. The change is durable when this method returns.
+   *
+   * @param old the previous record, which the heads retain if the cluster has lost it
+   */
+  @Override
+  public void replace(LunRecord old, LunRecord next) throws IOException {
+    if (!tryPut(next)) {
+      if (!load().orElse(old).equals(old)) {
+        throw changedExternally();
+      }
+      save(next); // A head may have rewritten the record.
+    }
+  }
+
+  @Override
+  public void save(LunRecord record) throws IOException {
+    if (!tryPut(record)) {
+      throw changedExternally();
+    }
+  }
+
+  /** Writes the record if the cluster has none. Another head may write it concurrently. */
+  @Override
+  public boolean restore(LunRecord record) throws IOException {
+    return load().isEmpty() && tryPut(record);
+  }
+
+  /**
+   * Writes the record. Returns false if the version in the cluster differs from the version that
+   * was last read or written.
+   */
+  private boolean tryPut(LunRecord next) throws IOException {
+    String text = LunRecordCodec.encode(next);
+    return switch (Await.done(
+        gates.luns().put(array.toString(), text, stored), "writing " + this)) {
+      case PutOutcome.Done(int version) -> {
+        stored = OptionalInt.of(version);
+        yield true;
+      }
+      case PutOutcome.Outdated _ -> false;
+      case PutOutcome.Over _ -> throw new IOException("this node is no longer in its cluster");
+    };
+  }
+
+  private IOException changedExternally() {
+    return new IOException("%s was changed by a node that is not a head".formatted(this));
+  }
+
+  @Override
+  public String toString() {
+    return "the LUN record of array " + array;
+  }
+}

@@ -1,0 +1,64 @@
+package io.mirrorctl.ha;
+
+import static java.util.stream.Collectors.toUnmodifiableMap;
+
+import io.mirrorctl.net.ProtocolViolation;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.Map;
+import java.util.UUID;
+
+/** The type of a message about forwarded commands, which is encoded in its first four bytes. */
+enum ProxyMessageType {
+  /**
+   * Part of the text that announces a session that forwards commands; see {@link ReceivedCommands}.
+   */
+  SESSION(0),
+  /** A session has ended. */
+  SESSION_OVER(1),
+  /** A command to execute. */
+  EXECUTE(2),
+  /** An update of how long the initiator is certain to keep waiting for a command. */
+  COUNTS(3),
+  /** A request to abort a command as soon as possible. */
+  ABORT(4),
+  /** The result of a command. */
+  RESULT(5);
+
+  private static final Map<Integer, ProxyMessageType> BY_NUMBER =
+      Arrays.stream(values()).collect(toUnmodifiableMap(word -> word.number, word -> word));
+
+  private final int number;
+
+  ProxyMessageType(int number) {
+    this.number = number;
+  }
+
+  /**
+   * Reads a message type from the buffer's current position.
+   *
+   * @throws ProtocolViolation if the type is unknown
+   */
+  static ProxyMessageType read(ByteBuffer from) throws ProtocolViolation {
+    int number = from.getInt();
+    ProxyMessageType word = BY_NUMBER.get(number);
+    if (word == null) {
+      throw new ProtocolViolation("a command message has the unknown type " + number);
+    }
+    return word;
+  }
+
+  /** Writes this type at the start of a message. */
+  ByteBuffer begin(ByteBuffer message) {
+    return message.putInt(number);
+  }
+
+  static UUID uuid(ByteBuffer from) {
+    long high = from.getLong();
+    return new UUID(high, from.getLong());
+  }
+
+  static ByteBuffer put(ByteBuffer into, UUID uuid) {
+    return into.putLong(uuid.getMostSignificantBits()).putLong(uuid.getLeastSignificantBits());
+  }
+}

@@ -1,0 +1,140 @@
+package io.mirrorctl.iscsi;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.ByteBudget;
+import java.util.ArrayDeque;
+
+/**
+ * The memory budget for the data buffers of one iSCSI session. Commands receive memory in order.
+ * The reader thread never waits for memory, because a command without memory may be followed by the
+ * data of commands that already have some. Unsolicited data needs a buffer immediately, and
+ * therefore has its own budget. Commands with little data never wait: they include reservation
+ * commands, and other commands may hold all the memory until the reservations have taken effect.
+ *
+ * <p>Threading: safe to call from any thread.
+ */
+final class SessionMemoryBudget {
+  /**
+   * The buffer size up to which memory is always granted. All commands of a session together need
+   * at most 2.5 MiB for such buffers.
+   */
+  static final int SMALL_BUFFER_BYTES = 16 << 10;
+
+  private final Env env;
+  private final ByteBudget.Share little;
+  private final ByteBudget.Share asked;
+  private final ByteBudget.Share unasked;
+
+  @GuardedBy("this")
+  private final ArrayDeque<Waiting> waiting = new ArrayDeque<>();
+
+  /** Whether the first waiting task has a request queued in the budget. */
+  @GuardedBy("this")
+  private boolean inTurn;
+
+  @GuardedBy("this")
+  private boolean closed;
+
+  private record Waiting(IscsiTask task, int bytes, Runnable then) {}
+
+  /**
+   * Creates the budget of a session.
+   *
+   * @param little the unlimited share for small buffers
+   * @param asked the share for read data and solicited write data
+   * @param unasked the share for unsolicited data that initiators send with their commands
+   */
+  SessionMemoryBudget(
+      Env env, ByteBudget.Share little, ByteBudget.Share asked, ByteBudget.Share unasked) {
+    this.env = env;
+    this.little = little;
+    this.asked = asked;
+    this.unasked = unasked;
+  }
+
+  /**
+   * Reserves a buffer of the given size for a task. Returns false if no memory is available now.
+   */
+  boolean tryTake(IscsiTask task, int bytes) {
+    int size = AlignedBuffers.sizeFor(bytes);
+    if (size <= SMALL_BUFFER_BYTES) {
+      return take(task, little, size);
+    }
+    synchronized (this) {
+      if (!waiting.isEmpty() || !asked.tryTake(size)) {
+        return false;
+      }
+    }
+    task.holds(asked, size);
+    return true;
+  }
+
+  /**
+   * Reserves a buffer for unsolicited data that has already arrived or is in flight. Returns false
+   * if no memory is available now.
+   */
+  boolean tryTakeUnsolicited(IscsiTask task, int bytes) {
+    int size = AlignedBuffers.sizeFor(bytes);
+    return take(task, size <= SMALL_BUFFER_BYTES ? little : unasked, size);
+  }
+
+  private static boolean take(IscsiTask task, ByteBudget.Share from, int size) {
+    boolean taken = from.tryTake(size);
+    if (taken) {
+      task.holds(from, size);
+    }
+    return taken;
+  }
+
+  /**
+   * Reserves a buffer for a task as soon as memory is available.
+   *
+   * @param then runs after the reservation, unless {@link #forget} was called first; that method
+   *     waits for a running callback. It also runs once the budget has been closed.
+   */
+  synchronized void takeLater(IscsiTask task, int bytes, Runnable then) {
+    if (closed) {
+      then.run();
+      return;
+    }
+    waiting.addLast(new Waiting(task, AlignedBuffers.sizeFor(bytes), then));
+    takeTurn();
+  }
+
+  @GuardedBy("this")
+  private void takeTurn() {
+    if (!inTurn && !closed && !waiting.isEmpty()) {
+      inTurn = true;
+      int bytes = waiting.getFirst().bytes();
+      asked.takeLater(bytes, () -> env.ioWhenPossible(() -> taken(bytes)));
+    }
+  }
+
+  private synchronized void taken(int bytes) {
+    inTurn = false;
+    Waiting first = waiting.peekFirst();
+    if (first == null
+        || first.bytes() != bytes) { // The memory was granted for a task that is no longer waiting.
+      asked.give(bytes);
+    } else {
+      waiting.removeFirst();
+      first.task().holds(asked, bytes);
+      first.then().run();
+    }
+    takeTurn();
+  }
+
+  /** Cancels the task's request for memory. Returns false if the task was not waiting. */
+  synchronized boolean forget(IscsiTask task) {
+    return waiting.removeIf(one -> one.task() == task);
+  }
+
+  /** Closes the budget, so that no further waiting task receives memory. */
+  synchronized void close() {
+    closed = true;
+    waiting.forEach(one -> one.then().run());
+    waiting.clear();
+  }
+}

@@ -1,0 +1,80 @@
+package io.mirrorctl.nbd.client;
+
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.VolatileDevice.Admission;
+import java.io.IOException;
+import java.util.Optional;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A check of the identity of a server's disk, which runs before this device sends the disk any
+ * request. After a restart, a different disk may be served at the same address.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class DiskIdentityCheck {
+  private final ClientSession.Setup setup;
+  private final boolean serverKnowsNodes;
+  private volatile @Nullable Admission admission;
+
+  /**
+   * Creates a check for a device.
+   *
+   * @param export the export's properties at the time the device was opened
+   */
+  DiskIdentityCheck(ClientSession.Setup setup, ServerExport export) {
+    this.setup = setup;
+    this.serverKnowsNodes = export.storage().isPresent();
+  }
+
+  /** See {@link io.mirrorctl.core.block.VolatileDevice#setAdmission}. */
+  void admitBy(Admission next) {
+    admission = next;
+  }
+
+  /**
+   * Checks the disk as a read-only client. A writer or a node would leave state on a disk server,
+   * which could lock out the disk's rightful users. If the server keeps no such state, this method
+   * does not check the disk; {@link #check} does that later.
+   *
+   * @throws IOException if a different disk is being served, or its identity cannot be determined
+   */
+  void probe(Deadline deadline) throws IOException {
+    Admission by = admission;
+    if (by == null) {
+      return;
+    }
+    Optional<ClientSession> visit = ClientSession.probe(setup, serverKnowsNodes, deadline);
+    if (visit.isPresent()) {
+      check(visit.get(), by, deadline);
+      visit.get().finish(0);
+      visit.get().awaitEnd();
+    }
+  }
+
+  /**
+   * Checks the disk through a session that is about to be used and has not yet sent a request.
+   *
+   * @throws IOException if the session must not be used, in which case it has been aborted
+   */
+  void check(ClientSession session, Deadline deadline) throws IOException {
+    Admission by = admission;
+    if (by != null) {
+      check(session, by, deadline);
+    }
+  }
+
+  private void check(ClientSession session, Admission by, Deadline deadline) throws IOException {
+    boolean admitted = false;
+    try {
+      session.check(by, setup, deadline);
+      admitted = true;
+    } finally {
+      if (!admitted) {
+        session.abort(new DeviceException(IoFailure.OTHER, "not used"));
+        session.awaitEnd();
+      }
+    }
+  }
+}

@@ -1,0 +1,47 @@
+package io.mirrorctl.nbd.client;
+
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Detects whether a server's host is still alive while a reply is outstanding. The detection relies
+ * on the two kernels, so the server process may be slow or stalled for any length of time.
+ *
+ * <p>Threading: confined to the thread that reads from the server.
+ */
+final class HostLivenessMonitor {
+  /** How long a server must be silent before its host is probed. */
+  private static final long PROBE_DELAY_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /**
+   * The number of retransmissions after which the host counts as dead. The kernel first retransmits
+   * after at least 0.2 s and doubles the interval each time, so this takes about 1.5 seconds.
+   */
+  private static final int MAX_RETRANSMISSIONS = 3;
+
+  private final ClientSocket socket;
+  private boolean probing;
+
+  HostLivenessMonitor(ClientSocket socket) {
+    this.socket = socket;
+  }
+
+  /**
+   * Returns whether the host has left data unacknowledged for too long. If the host dies after
+   * acknowledging all data, the kernel closes the connection instead.
+   *
+   * @param silentNanos how long the server has been silent while a reply is outstanding
+   */
+  boolean isUnreachable(long silentNanos) {
+    boolean asks = silentNanos >= PROBE_DELAY_NANOS;
+    if (asks != probing) {
+      probing = asks;
+      socket.probe(asks);
+    }
+    return asks && socket.retransmissions() >= MAX_RETRANSMISSIONS;
+  }
+
+  /** Returns whether the server has been silent for so long that the kernel is probing its host. */
+  boolean isProbing() {
+    return probing;
+  }
+}

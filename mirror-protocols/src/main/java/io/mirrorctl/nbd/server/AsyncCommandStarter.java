@@ -1,0 +1,139 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.DeviceException;
+import io.mirrorctl.core.block.Transfer;
+import io.mirrorctl.nbd.Nbd;
+import java.nio.ByteBuffer;
+import java.util.function.BooleanSupplier;
+import java.util.function.Consumer;
+
+/**
+ * Starts reads and writes on the device asynchronously, many with a single {@link Batch#submit}, so
+ * that no thread has to wait for each request.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class AsyncCommandStarter {
+  /**
+   * The maximum length of an asynchronous request. Longer requests are rare, and a thread adds
+   * little to their cost.
+   */
+  private static final int MAX_LENGTH = 128 << 10;
+
+  private final BlockDevice device;
+  private final NbdCommandExecutor commands;
+  private final AlignedBuffers memory;
+  private final BooleanSupplier mayBegin;
+  private final Consumer<Request> undone;
+  private final Consumer<Reply> done;
+
+  /**
+   * Creates a starter for a device.
+   *
+   * @param mayBegin returns whether writes may still start
+   * @param undone called with each request that must be executed on a thread after all; must not
+   *     block
+   * @param done called with the reply to each other request; must not block
+   */
+  AsyncCommandStarter(
+      BlockDevice device,
+      NbdCommandExecutor commands,
+      AlignedBuffers memory,
+      BooleanSupplier mayBegin,
+      Consumer<Request> undone,
+      Consumer<Reply> done) {
+    this.device = device;
+    this.commands = commands;
+    this.memory = memory;
+    this.mayBegin = mayBegin;
+    this.undone = undone;
+    this.done = done;
+  }
+
+  /**
+   * Starts a request when the batch is next submitted. Returns false if a thread must execute the
+   * request instead.
+   */
+  boolean start(Request request, Batch batch) {
+    boolean plain =
+        request.fault() == null
+            && request.length() > 0
+            && request.length() <= MAX_LENGTH
+            && (request.flags() & ~(Nbd.CMD_FLAG_FUA | Nbd.CMD_FLAG_DF)) == 0;
+    if (!plain) {
+      return false;
+    }
+    return switch (request.type()) {
+      case Nbd.CMD_READ -> read(request, batch);
+      case Nbd.CMD_WRITE -> write(request, batch);
+      default -> false;
+    };
+  }
+
+  private boolean write(Request request, Batch batch) {
+    return device.start(batch, request.offset(), request.payload(), new Write(request));
+  }
+
+  /** An asynchronous write, which may have to wait before it starts. */
+  private final class Write extends Transfer.Write {
+    private final Request request;
+
+    private Write(Request request) {
+      super(request.has(Nbd.CMD_FLAG_FUA));
+      this.request = request;
+    }
+
+    @Override
+    public boolean mayBegin() {
+      return mayBegin.getAsBoolean();
+    }
+
+    @Override
+    public void ended(Outcome outcome) {
+      if (isKnown(outcome)) {
+        memory.release(request.payload());
+        done.accept(reply(request, outcome, new Reply.Done(request)));
+      } else {
+        undone.accept(request);
+      }
+    }
+  }
+
+  private boolean read(Request request, Batch batch) {
+    ByteBuffer payload = memory.acquire((int) request.length());
+    boolean started =
+        device.start(
+            batch,
+            request.offset(),
+            payload,
+            Transfer.read(outcome -> {
+              if (outcome.equals(Transfer.Outcome.DONE)) {
+                done.accept(commands.data(request, payload));
+                return;
+              }
+              memory.release(payload);
+              if (isKnown(outcome)) {
+                done.accept(reply(request, outcome, null));
+              } else {
+                undone.accept(request);
+              }
+            }));
+    if (!started) {
+      memory.release(payload);
+    }
+    return started;
+  }
+
+  private static boolean isKnown(Transfer.Outcome outcome) {
+    return outcome.equals(Transfer.Outcome.DONE) || outcome instanceof Transfer.Failed;
+  }
+
+  private Reply reply(Request request, Transfer.Outcome outcome, Reply success) {
+    return outcome instanceof Transfer.Failed(DeviceException cause)
+        ? commands.failed(request, cause)
+        : success;
+  }
+}

@@ -1,0 +1,82 @@
+package io.mirrorctl.nbd.server;
+
+import com.google.errorprone.annotations.concurrent.GuardedBy;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import java.util.Optional;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * The grace period during which an array stays reserved for a disconnected host that has it
+ * attached, because the host may be failing over to another node. Other hosts can have the array
+ * once this node has seen the same claim for a minute without its holder, so no clocks need to be
+ * compared.
+ *
+ * <p>Time is counted in steps, and a late step counts as at most two steps, because no host can
+ * reconnect to this node while the node is stalled.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class AttachGracePeriod {
+  private static final long GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
+  private static final long STEP_NANOS = TimeUnit.SECONDS.toNanos(1);
+
+  /**
+   * Messages round the remaining time to this many seconds, so that a waiting client does not
+   * report every attempt.
+   */
+  private static final long REPORT_STEP_SECONDS = 10;
+
+  @GuardedBy("this")
+  private AttachLock.Claim seen = AttachLock.Claim.NONE;
+
+  /** The remaining grace period of the last seen claim, in nanoseconds. */
+  @GuardedBy("this")
+  private long left;
+
+  @GuardedBy("this")
+  private boolean stepping;
+
+  @GuardedBy("this")
+  private long lastStep;
+
+  /**
+   * Returns the reason why another host cannot have the array yet, or empty if it can.
+   *
+   * @param claim a claim that is still held although its holder is disconnected
+   */
+  synchronized Optional<String> refusalReason(AttachLock.Claim claim, Env env) {
+    if (!claim.equals(seen)) {
+      seen = claim;
+      left = GRACE_NANOS;
+      lastStep = env.ticker().read();
+      if (!stepping) {
+        stepping = true;
+        scheduleStep(env);
+      }
+    }
+    return left <= 0
+        ? Optional.empty()
+        : Optional.of(
+            "%s has it attached but is disconnected; unless that client reconnects, others can attach it in %d s"
+                .formatted(
+                    claim.holder().name(),
+                    Math.ceilDiv(left, TimeUnit.SECONDS.toNanos(REPORT_STEP_SECONDS))
+                        * REPORT_STEP_SECONDS));
+  }
+
+  private void scheduleStep(Env env) {
+    Future<?> _ = env.timer().schedule(() -> step(env), STEP_NANOS, TimeUnit.NANOSECONDS);
+  }
+
+  private synchronized void step(Env env) {
+    long now = env.ticker().read();
+    left -= Math.min(now - lastStep, 2 * STEP_NANOS);
+    lastStep = now;
+    stepping = left > 0;
+    if (stepping) {
+      scheduleStep(env);
+    }
+  }
+}

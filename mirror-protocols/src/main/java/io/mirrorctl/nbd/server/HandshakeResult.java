@@ -1,0 +1,45 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.nbd.DiskClient;
+import io.mirrorctl.nbd.Nbd;
+import io.mirrorctl.nbd.SessionId;
+import java.util.Optional;
+
+/**
+ * The parameters that a client and the server agreed on during the handshake.
+ *
+ * @param export the export that is served
+ * @param rules the rules for validating requests
+ * @param headers the header format of requests and replies
+ * @param client the client's identity, as far as the client has stated it to a disk server
+ * @param session the session of the client's device, if the client has stated it
+ */
+record HandshakeResult(
+    Export export,
+    RequestValidator rules,
+    Headers headers,
+    DiskClient client,
+    Optional<SessionId> session) {
+  /** The wire format of requests and replies. */
+  enum Headers {
+    /** Replies have no type, and lengths have 32 bits. */
+    SIMPLE,
+    /** Read replies and errors are sent in chunks. */
+    STRUCTURED,
+    /**
+     * Every reply is sent in chunks, lengths have 64 bits, and requests indicate whether a payload
+     * follows.
+     */
+    EXTENDED;
+
+    /** Returns whether replies can be sent in chunks. */
+    boolean haveChunks() {
+      return this != SIMPLE;
+    }
+
+    /** Returns the size of a request header. */
+    int requestBytes() {
+      return this == EXTENDED ? Nbd.EXTENDED_REQUEST_BYTES : Nbd.REQUEST_BYTES;
+    }
+  }
+}

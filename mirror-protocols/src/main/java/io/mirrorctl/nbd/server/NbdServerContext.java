@@ -1,0 +1,40 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.net.ByteBudget;
+import io.mirrorctl.net.ConnectionResources;
+import io.mirrorctl.net.ConnectionWatchdog;
+import io.mirrorctl.net.Quota;
+import io.mirrorctl.net.SharedReader;
+import java.util.Optional;
+
+/**
+ * The resources that all connections of one NBD server share.
+ *
+ * @param fences decides which clients may use the export; present only on a disk server
+ */
+record NbdServerContext(
+    Env env,
+    NbdServerConfig config,
+    NbdExports exports,
+    AlignedBuffers memory,
+    ByteBudget budget,
+    Quota extraThreads,
+    ConnectionWatchdog watch,
+    SharedReader reader,
+    Optional<NodeFences> fences,
+    ShutdownAnnouncer shutdown) {
+
+  /** Returns the resources and limits of a connection to the given device. */
+  ConnectionResources terms(BlockDevice device) {
+    return new ConnectionResources(
+        env,
+        watch,
+        Optional.of(reader.of(device)),
+        extraThreads,
+        config.requestsPerConnection(),
+        config.stallLimit());
+  }
+}

@@ -1,0 +1,109 @@
+package io.mirrorctl.nbd.server;
+
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.nbd.Nbd;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The rules that determine which requests a client may make on its export. A request is checked
+ * from its header alone, before any of its payload is read.
+ *
+ * @param device the device, whose size at the time of the request applies
+ * @param flags the transmission flags that were sent to the client
+ * @param allocation whether the client selected base:allocation
+ * @param maxRequest the maximum payload in bytes, in either direction
+ */
+record RequestValidator(BlockDevice device, int flags, boolean allocation, int maxRequest) {
+
+  /**
+   * Returns the error for an invalid request, or null if the request may be passed to the device.
+   */
+  @Nullable RequestError check(Request request) {
+    int type = request.type();
+    long offset = request.offset();
+    long length = request.length();
+    int allowed =
+        switch (type) {
+          case Nbd.CMD_READ -> offered(Nbd.FLAG_SEND_DF) ? Nbd.CMD_FLAG_DF : 0;
+          case Nbd.CMD_WRITE, Nbd.CMD_FLUSH, Nbd.CMD_TRIM, Nbd.CMD_CACHE -> 0;
+          case Nbd.CMD_WRITE_ZEROES ->
+              Nbd.CMD_FLAG_NO_HOLE
+                  | (offered(Nbd.FLAG_SEND_FAST_ZERO) ? Nbd.CMD_FLAG_FAST_ZERO : 0);
+          case Nbd.CMD_BLOCK_STATUS -> Nbd.CMD_FLAG_REQ_ONE;
+          default -> -1;
+        };
+    if (allowed < 0) {
+      return RequestError.invalid("unknown command " + type);
+    }
+    int unknown = request.flags() & ~(allowed | Nbd.CMD_FLAG_FUA);
+    if (unknown != 0) {
+      return RequestError.invalid("command %d does not take flags 0x%x".formatted(type, unknown));
+    }
+    return switch (type) {
+      case Nbd.CMD_FLUSH ->
+          offset == 0 && length == 0
+              ? null
+              : RequestError.invalid(
+                  "a flush covers the whole export; offset and length must be 0");
+      case Nbd.CMD_WRITE -> change(type, offset, length, true);
+      case Nbd.CMD_WRITE_ZEROES -> change(type, offset, length, true);
+      case Nbd.CMD_TRIM -> change(type, offset, length, offered(Nbd.FLAG_SEND_TRIM));
+      case Nbd.CMD_BLOCK_STATUS -> {
+        if (!allocation) {
+          yield RequestError.invalid("block status of an export without a selected context");
+        }
+        yield length == 0
+            ? RequestError.invalid("block status of an empty range")
+            : range(type, offset, length);
+      }
+      default -> range(type, offset, length, request.has(Nbd.CMD_FLAG_DF));
+    };
+  }
+
+  private @Nullable RequestError change(int type, long offset, long length, boolean offered) {
+    if (offered(Nbd.FLAG_READ_ONLY)) {
+      return new RequestError(Nbd.EPERM, "the export is read-only");
+    }
+    return offered
+        ? range(type, offset, length)
+        : RequestError.invalid("command %d was not offered for this export".formatted(type));
+  }
+
+  private @Nullable RequestError range(int type, long offset, long length) {
+    return range(type, offset, length, false);
+  }
+
+  private @Nullable RequestError range(int type, long offset, long length, boolean dontFragment) {
+    if ((type == Nbd.CMD_READ || type == Nbd.CMD_WRITE)
+        && Long.compareUnsigned(length, maxRequest) > 0) {
+      return new RequestError(
+          dontFragment ? Nbd.EOVERFLOW : Nbd.EINVAL,
+          "%s bytes in one request; at most %d are allowed"
+              .formatted(Long.toUnsignedString(length), maxRequest));
+    }
+    long size = device.sizeBytes();
+    if (offset < 0 || length < 0 || offset > size || length > size - offset) {
+      boolean writes = type == Nbd.CMD_WRITE || type == Nbd.CMD_WRITE_ZEROES;
+      return new RequestError(
+          writes ? Nbd.ENOSPC : Nbd.EINVAL,
+          "%s bytes at offset %s reach beyond the export of %d bytes"
+              .formatted(Long.toUnsignedString(length), Long.toUnsignedString(offset), size));
+    }
+    int block = device.blockSizes().minimum();
+    if (((offset | length) & (block - 1)) != 0) {
+      return RequestError.invalid(
+          "offset %d and length %d are not multiples of the minimum block size %d"
+              .formatted(offset, length, block));
+    }
+    return null;
+  }
+
+  /** Returns whether the client has read-only access. */
+  boolean isReadOnly() {
+    return offered(Nbd.FLAG_READ_ONLY);
+  }
+
+  private boolean offered(int flag) {
+    return (flags & flag) != 0;
+  }
+}

@@ -1,0 +1,112 @@
+package io.mirrorctl.net;
+
+import io.mirrorctl.core.block.AlignedBuffers;
+import java.io.Closeable;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+
+/**
+ * A buffer that collects outgoing messages so that a single gathering write sends them all. Short
+ * messages are encoded into one staging buffer, and data is sent directly from the buffer that a
+ * device filled.
+ *
+ * <p>Threading: used by one thread at a time.
+ */
+public final class GatheringWriteBuffer implements Closeable {
+  private static final int STAGING_BYTES = 32 << 10;
+
+  /** Roughly the number of buffers that the kernel accepts in one write. */
+  private static final int MAX_PARTS = 192;
+
+  /**
+   * The amount of data above which no further message is added, so that no message waits long for
+   * others.
+   */
+  private static final long TARGET_DATA_BYTES = 1 << 20;
+
+  private final AlignedBuffers memory;
+  private final ByteBuffer staging;
+  private final ByteBuffer[] parts = new ByteBuffer[MAX_PARTS];
+  private int count;
+  private int stagedUpTo;
+  private long dataBytes;
+
+  public GatheringWriteBuffer(AlignedBuffers memory) {
+    this.memory = memory;
+    this.staging = memory.acquire(STAGING_BYTES);
+  }
+
+  /**
+   * Returns whether another message should be added.
+   *
+   * @param bytes the maximum number of bytes that the message encodes
+   * @param data the maximum number of data buffers in the message
+   */
+  public boolean hasRoom(int bytes, int data) {
+    return staging.remaining() >= bytes
+        && count + 2 * data < MAX_PARTS
+        && dataBytes < TARGET_DATA_BYTES;
+  }
+
+  /**
+   * Returns the buffer into which short items are encoded. They are sent in order with the data
+   * buffers.
+   */
+  public ByteBuffer staging() {
+    return staging;
+  }
+
+  /** Adds the remaining bytes of a buffer, which must not change until it has been sent. */
+  public void addData(ByteBuffer part) {
+    closeStaged();
+    parts[count++] = part;
+    dataBytes += part.remaining();
+  }
+
+  /** Returns the number of bytes to be sent. */
+  public long bytes() {
+    return dataBytes + staging.position();
+  }
+
+  /**
+   * Sends all messages, or resumes sending them.
+   *
+   * @return whether everything was sent; always true if the call may wait
+   */
+  public boolean writeTo(Transport transport, boolean mayWait) throws IOException {
+    closeStaged();
+    if (!mayWait) {
+      return transport.writeNow(parts, count);
+    }
+    if (count == 1) {
+      transport.write(parts[0]);
+    } else {
+      transport.write(parts, count);
+    }
+    return true;
+  }
+
+  /** Discards all messages. */
+  public void clear() {
+    Arrays.fill(parts, 0, count, null);
+    count = 0;
+    dataBytes = 0;
+    staging.clear();
+    stagedUpTo = 0;
+  }
+
+  /** Turns the bytes encoded since the previous call into a separate part. */
+  private void closeStaged() {
+    int end = staging.position();
+    if (end > stagedUpTo) {
+      parts[count++] = staging.duplicate().position(stagedUpTo).limit(end);
+      stagedUpTo = end;
+    }
+  }
+
+  @Override
+  public void close() {
+    memory.release(staging);
+  }
+}

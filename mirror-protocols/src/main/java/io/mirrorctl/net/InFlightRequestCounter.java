@@ -1,0 +1,160 @@
+package io.mirrorctl.net;
+
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.locks.Condition;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.BooleanSupplier;
+
+/**
+ * Counts the requests of a connection that are in flight, and lets threads wait for them.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class InFlightRequestCounter {
+  private final int limit;
+
+  /** Requests read and not yet answered. */
+  private final AtomicInteger inFlight = new AtomicInteger();
+
+  /**
+   * Requests in flight that have no reply yet. Counted separately because the next request may
+   * arrive before {@code inFlight} is decremented.
+   */
+  private final AtomicInteger executing = new AtomicInteger();
+
+  /** Requests in flight that arrived before the connection began draining. */
+  private final AtomicInteger due = new AtomicInteger();
+
+  /** Guards waiting for the counts to fall and for the connection to end. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  private final Condition progress = lock.newCondition();
+  private volatile boolean hasWaiters;
+  private boolean over;
+
+  /**
+   * Creates a counter.
+   *
+   * @param most the maximum number of requests in flight
+   */
+  InFlightRequestCounter(int most) {
+    this.limit = most;
+  }
+
+  boolean isEmpty() {
+    return inFlight.get() == 0;
+  }
+
+  boolean isFull() {
+    return inFlight.get() >= limit;
+  }
+
+  /** Returns the number of requests that have no reply yet. */
+  int executing() {
+    return executing.get();
+  }
+
+  void begun() {
+    inFlight.incrementAndGet();
+    executing.incrementAndGet();
+    due.incrementAndGet();
+  }
+
+  /** Records that a request has its reply, or will never have one. */
+  void done() {
+    executing.decrementAndGet();
+  }
+
+  /** Records that a counted request is rejected, so that no thread waits for it. */
+  void notDue() {
+    due.decrementAndGet();
+    signalIfAwaited();
+  }
+
+  /**
+   * Records that the reply to a request has been sent or can never be sent.
+   *
+   * @param refused whether the request was already marked as {@linkplain #notDue not due}
+   * @return whether no requests remain
+   */
+  boolean gone(boolean refused) {
+    boolean last = inFlight.decrementAndGet() == 0;
+    if (refused) {
+      signalIfAwaited();
+    } else {
+      notDue();
+    }
+    return last;
+  }
+
+  /** Waits until another request may start, or the connection is cut. */
+  void awaitRoom(BooleanSupplier isCut) throws InterruptedException {
+    lock.lock();
+    try {
+      hasWaiters = true;
+      while (isFull() && !isCut.getAsBoolean()) {
+        progress.await();
+        hasWaiters = true;
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Waits until all due requests have been answered. Returns false on timeout. */
+  boolean awaitAnswered(long nanos) throws InterruptedException {
+    return await(nanos, false);
+  }
+
+  /** Waits until {@link #over} is called. Returns false on timeout. */
+  boolean awaitOver(long nanos) throws InterruptedException {
+    return await(nanos, true);
+  }
+
+  private boolean await(long nanos, boolean untilOver) throws InterruptedException {
+    lock.lock();
+    try {
+      long left = nanos;
+      while (true) {
+        hasWaiters = true;
+        if (over || (!untilOver && due.get() == 0)) {
+          return true;
+        }
+        if (left <= 0) {
+          return false;
+        }
+        left = progress.awaitNanos(left);
+      }
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Records that no more requests will arrive. */
+  void over() {
+    lock.lock();
+    try {
+      over = true;
+      progress.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  private void signalIfAwaited() {
+    if (hasWaiters) {
+      signal();
+    }
+  }
+
+  /** Wakes the waiting threads to check again. */
+  void signal() {
+    lock.lock();
+    try {
+      hasWaiters = false;
+      progress.signalAll();
+    } finally {
+      lock.unlock();
+    }
+  }
+}

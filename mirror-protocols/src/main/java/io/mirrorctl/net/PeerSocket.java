@@ -1,0 +1,442 @@
+package io.mirrorctl.net;
+
+import com.google.common.base.Ticker;
+import java.io.IOException;
+import java.io.InterruptedIOException;
+import java.net.InetSocketAddress;
+import java.net.SocketAddress;
+import java.net.StandardSocketOptions;
+import java.nio.ByteBuffer;
+import java.nio.channels.AsynchronousCloseException;
+import java.nio.channels.ByteChannel;
+import java.nio.channels.ClosedChannelException;
+import java.nio.channels.ClosedSelectorException;
+import java.nio.channels.GatheringByteChannel;
+import java.nio.channels.SelectionKey;
+import java.nio.channels.Selector;
+import java.nio.channels.SocketChannel;
+import java.util.concurrent.TimeUnit;
+import jdk.net.ExtendedSocketOptions;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A connected socket, with blocking reads and writes, that can detect whether its peer is still
+ * connected.
+ *
+ * <p>The only way to see that a peer has closed its side is to read all the data that it sent. A
+ * caller that must know, such as a second connection that may replace this connection, calls {@link
+ * #requestOpenCheck} and then polls {@link #wasOpenAfter} until the answer is certain. To support
+ * this, the underlying socket is non-blocking, and a reader that is waiting for data can be woken
+ * to check again.
+ *
+ * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
+ * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
+ */
+public final class PeerSocket implements ByteChannel, GatheringByteChannel {
+  /**
+   * A client that has silently lost its connection has sent nothing for longer than this, because
+   * it waits for a reply or for its own timeouts before it opens a new connection.
+   */
+  private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
+
+  /**
+   * The default keepalive settings, in seconds. A silent peer is probed after a minute and dropped
+   * half a minute later.
+   */
+  private static final Keepalive DEFAULT_KEEPALIVE = new Keepalive(60, 10, 3);
+
+  /**
+   * The keepalive settings used while another client waits for this connection to end. They detect
+   * a dead peer after three seconds.
+   */
+  private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
+
+  /**
+   * The number of retransmissions after which the peer counts as unresponsive. The kernel first
+   * retransmits after at least 0.2 s and doubles the interval each time, so this takes about three
+   * seconds.
+   */
+  private static final int MAX_RETRANSMISSIONS = 4;
+
+  /** A reader that waits before reading still tries an immediate read once in this many reads. */
+  private static final int TRY_EVERY = 8;
+
+  /**
+   * A wait shorter than this means that data was already available, because a thread that really
+   * sleeps takes longer.
+   */
+  private static final long IMMEDIATE_NANOS = 5_000;
+
+  private final SocketChannel socket;
+  private final Ticker ticker;
+  private final Selector readable;
+
+  /** Created by the writer the first time that it has to wait. */
+  private volatile @Nullable Selector writable;
+
+  /** A time at which the end of the peer's stream had not arrived. */
+  private volatile long knownOpen;
+
+  /** The time at which data was last read. */
+  private volatile long lastReceivedNanos;
+
+  /** Whether the peer is on this host, in which case its disconnect always arrives. */
+  private final boolean local;
+
+  /**
+   * The registration with the shared reader, which may read instead of the connection's own reader.
+   */
+  private volatile SharedReader.@Nullable Registration registration;
+
+  // State of the reading thread.
+  private boolean emptied;
+  private boolean foundNothing;
+  private boolean ended;
+  private long lastReadBegan;
+  private final Polling polling = new Polling();
+  private boolean waitsBeforeRead;
+  private boolean polls;
+  private int reads;
+  private boolean dataWasReady;
+
+  /**
+   * Wraps a connected socket.
+   *
+   * @param socket the socket, which is closed if the constructor fails
+   */
+  public PeerSocket(SocketChannel socket, Ticker ticker) throws IOException {
+    this.socket = socket;
+    this.ticker = ticker;
+    this.knownOpen = ticker.read();
+    this.lastReceivedNanos = knownOpen;
+    try {
+      this.local = isLocal(socket.getRemoteAddress());
+      DEFAULT_KEEPALIVE.startOn(socket);
+      socket.configureBlocking(false);
+      this.readable = Selector.open();
+      socket.register(readable, SelectionKey.OP_READ);
+    } catch (IOException e) {
+      socket.close();
+      throw e;
+    }
+  }
+
+  private static boolean isLocal(SocketAddress peer) {
+    return !(peer instanceof InetSocketAddress inet) || inet.getAddress().isLoopbackAddress();
+  }
+
+  /**
+   * Switches between urgent and default keepalive settings, which determine how quickly the kernel
+   * detects a dead peer.
+   */
+  public void probe(boolean urgently) {
+    (urgently ? URGENT_KEEPALIVE : DEFAULT_KEEPALIVE).startOn(socket);
+  }
+
+  /** Returns whether the peer's host has left data unacknowledged for several seconds. */
+  public boolean isUnresponsive() {
+    return !local && Retransmissions.of(socket) >= MAX_RETRANSMISSIONS;
+  }
+
+  /**
+   * Returns whether the data of the last read was available without waiting. Called by the reading
+   * thread.
+   */
+  public boolean wasLastReadImmediate() {
+    return dataWasReady;
+  }
+
+  /**
+   * Sets whether a read that expects no data yet waits before it reads. This saves a system call
+   * when the expectation is right. An immediate read is still tried occasionally.
+   */
+  public void setWaitBeforeRead(boolean value) {
+    waitsBeforeRead = value;
+  }
+
+  /** Sets whether a read that has to wait first busy-polls the socket, as long as that pays off. */
+  void poll(boolean value) {
+    polls = value;
+  }
+
+  /**
+   * Registers the socket with a selector that reports available data, for a reader that uses {@link
+   * #readNow}.
+   */
+  SelectionKey register(Selector selector, SharedReader.Registration reader)
+      throws ClosedChannelException {
+    registration = reader;
+    return socket.register(selector, SelectionKey.OP_READ, reader);
+  }
+
+  /** Wakes a waiting reader so that it checks whether the end of the stream has arrived. */
+  public void requestOpenCheck() {
+    readable.wakeup();
+    SharedReader.Registration other = registration;
+    if (other != null) {
+      other.requestCheck();
+    }
+  }
+
+  /** Returns whether the last read found neither data nor the end of the stream. */
+  boolean isEmpty() {
+    return foundNothing;
+  }
+
+  /** Returns whether the last read found the end of the stream. */
+  boolean hasEnded() {
+    return ended;
+  }
+
+  /**
+   * Returns whether the peer had certainly not closed its side at the given time. That is known if
+   * a later read found neither data nor the end of the stream, or if a later read drained the
+   * socket and the next read found more data.
+   *
+   * @param time the ticker time in nanoseconds
+   */
+  public boolean wasOpenAfter(long time) {
+    return knownOpen - time > 0;
+  }
+
+  /**
+   * Like {@link #wasOpenAfter}, but also requires that a remote peer has sent data recently,
+   * because its host or the network may have failed silently.
+   */
+  public boolean wasAliveAfter(long time) {
+    return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < SILENCE_NANOS);
+  }
+
+  @Override
+  public int read(ByteBuffer into) throws IOException {
+    if (!into.hasRemaining()) {
+      return 0;
+    }
+    if (polls && polling.isWorthwhile()) {
+      int count = poll(into);
+      if (count != 0) {
+        return count;
+      }
+    }
+    boolean expectsNothing = waitsBeforeRead && emptied && ++reads % TRY_EVERY != 0;
+    dataWasReady = true;
+    if (foundNothing || expectsNothing) {
+      long began = ticker.read();
+      await(readable);
+      dataWasReady = ticker.read() - began < IMMEDIATE_NANOS;
+    }
+    while (true) {
+      int count = readNow(into);
+      if (count != 0) {
+        return count;
+      }
+      dataWasReady = false;
+      await(readable);
+    }
+  }
+
+  private int poll(ByteBuffer into) throws IOException {
+    long began = ticker.read();
+    int count = readNow(into);
+    dataWasReady = count != 0;
+    while (count == 0 && ticker.read() - began < Polling.NANOS) {
+      Thread.onSpinWait();
+      count = readNow(into);
+    }
+    polling.ended(count != 0);
+    return count;
+  }
+
+  /** Reads the available data. Returns 0 if there is none, or -1 at the end of the stream. */
+  public int readNow(ByteBuffer into) throws IOException {
+    int room = into.remaining();
+    long began = ticker.read();
+    int count = socket.read(into);
+    foundNothing = count == 0;
+    ended = count < 0;
+    if (foundNothing) {
+      knownOpen = began;
+      emptied = false;
+    } else if (count > 0) {
+      if (emptied) {
+        knownOpen = lastReadBegan;
+      }
+      emptied = count < room;
+      lastReadBegan = began;
+      lastReceivedNanos = began;
+    }
+    return count;
+  }
+
+  /** Writes as much data as the kernel accepts, and returns whether all data was written. */
+  public boolean writeNow(ByteBuffer[] from, int count) throws IOException {
+    int first = 0;
+    while (first < count) {
+      if (!from[first].hasRemaining()) {
+        first++;
+      } else if (send(from, first, count - first) == 0) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  /** Writes the buffers. A single buffer is cheaper to write without a gathering write. */
+  private long send(ByteBuffer[] from, int first, int count) throws IOException {
+    return count == 1 ? socket.write(from[first]) : socket.write(from, first, count);
+  }
+
+  @Override
+  public int write(ByteBuffer from) throws IOException {
+    while (true) {
+      int count = socket.write(from);
+      if (count > 0 || !from.hasRemaining()) {
+        return count;
+      }
+      awaitWritable();
+    }
+  }
+
+  @Override
+  public long write(ByteBuffer[] from, int offset, int length) throws IOException {
+    while (true) {
+      long count = socket.write(from, offset, length);
+      if (count > 0) {
+        return count;
+      }
+      awaitWritable();
+    }
+  }
+
+  @Override
+  public long write(ByteBuffer[] from) throws IOException {
+    return write(from, 0, from.length);
+  }
+
+  private void awaitWritable() throws IOException {
+    Selector selector = writable;
+    if (selector == null) {
+      selector = Selector.open();
+      // Publish the selector before registering it, so that a thread that closes the socket later
+      // sees it.
+      writable = selector;
+      try {
+        socket.register(selector, SelectionKey.OP_WRITE);
+      } catch (IOException e) {
+        selector.close();
+        throw e;
+      }
+    }
+    await(selector);
+  }
+
+  private void await(Selector selector) throws IOException {
+    try {
+      selector.select(_ -> {});
+    } catch (ClosedSelectorException e) {
+      throw new AsynchronousCloseException();
+    }
+    if (Thread.currentThread().isInterrupted()) {
+      throw new InterruptedIOException("interrupted while waiting for the peer");
+    }
+    if (!socket.isOpen()) {
+      throw new AsynchronousCloseException();
+    }
+  }
+
+  @Override
+  public boolean isOpen() {
+    return socket.isOpen();
+  }
+
+  /**
+   * Closes the connection immediately. Threads that are blocked in a read or write get an
+   * exception.
+   */
+  public void abort() {
+    try {
+      close();
+    } catch (IOException e) {
+      // Nothing more can be done about a socket that fails to close.
+    }
+  }
+
+  @Override
+  public void close() throws IOException {
+    // Close the socket first. A later wait then fails, and a wait in progress ends when its
+    // selector is closed.
+    try {
+      socket.close();
+    } finally {
+      readable.close();
+      Selector selector = writable;
+      if (selector != null) {
+        selector.close();
+      }
+      SharedReader.Registration other = registration;
+      if (other != null) {
+        other.requestCheck(); // The kernel socket is closed only after every selector has run.
+      }
+    }
+  }
+
+  /**
+   * Decides whether a reader briefly busy-polls its socket before it sleeps. A client on this host
+   * that waits for each reply often sends its next request faster than a thread can wake up.
+   * Polling costs processor time, so after each unsuccessful poll it is skipped for an increasing
+   * number of reads.
+   *
+   * <p>Threading: used by the reading thread.
+   */
+  static final class Polling {
+    /**
+     * How long to poll. A client needs 20 to 40 µs to process a reply and send its next request.
+     */
+    static final long NANOS = 50_000;
+
+    private static final int MAX_SKIPPED_READS = 1023;
+
+    private int pause;
+    private int left;
+
+    /** Returns whether to poll for the next read. */
+    boolean isWorthwhile() {
+      if (left > 0) {
+        left--;
+        return false;
+      }
+      return true;
+    }
+
+    /** Records whether data arrived while polling. */
+    void ended(boolean found) {
+      pause = found ? 0 : Math.min(2 * pause + 1, MAX_SKIPPED_READS);
+      left = pause;
+    }
+  }
+
+  /**
+   * TCP keepalive settings: when the kernel probes a silent peer, and how many probes it sends
+   * before it drops the connection.
+   *
+   * @param idle the number of seconds before the first probe
+   * @param interval the number of seconds between two probes
+   */
+  public record Keepalive(int idle, int interval, int count) {
+
+    /** Applies these settings to a socket. Has no effect on a Unix socket or a closed socket. */
+    public void startOn(SocketChannel socket) {
+      if (!socket.supportedOptions().contains(ExtendedSocketOptions.TCP_KEEPIDLE)) {
+        return;
+      }
+      try {
+        socket.setOption(StandardSocketOptions.SO_KEEPALIVE, true);
+        socket.setOption(ExtendedSocketOptions.TCP_KEEPINTERVAL, interval);
+        socket.setOption(ExtendedSocketOptions.TCP_KEEPCOUNT, count);
+        socket.setOption(ExtendedSocketOptions.TCP_KEEPIDLE, idle);
+      } catch (IOException e) {
+        // The connection has ended, or its end will be detected later.
+      }
+    }
+  }
+}

@@ -1,0 +1,49 @@
+package io.mirrorctl.net;
+
+/**
+ * A heuristic that infers from the arrival of requests whether a client keeps several requests in
+ * flight. A client that waits for each reply is best served by one thread, because needlessly
+ * waking a second reader costs more than the rest of a small request.
+ *
+ * <p>A wrong guess affects only performance: either too many threads are woken, or a request waits
+ * until the {@link ConnectionWatchdog} notices it.
+ *
+ * <p>Threading: used by the thread that has the reader role.
+ */
+public final class PipeliningDetector {
+  /**
+   * The number of consecutive single requests after which a client is assumed to send one request
+   * at a time.
+   */
+  private static final int SINGLE_REQUEST_THRESHOLD = 16;
+
+  /**
+   * The number of consecutive requests that were already available when read that is unlikely to be
+   * a coincidence.
+   */
+  private static final int READY_THRESHOLD = 8;
+
+  private int lone;
+  private int ready;
+
+  /**
+   * Records a request that was read.
+   *
+   * @param othersInFlight the number of other unanswered requests
+   * @param moreArrived whether the next request has already arrived
+   * @param layReady whether the request was available without waiting
+   * @return whether another thread should continue reading while this request is executed
+   */
+  public boolean expectMore(int othersInFlight, boolean moreArrived, boolean layReady) {
+    ready = layReady ? ready + 1 : 0;
+    if (othersInFlight > 0 || moreArrived || ready >= READY_THRESHOLD) {
+      lone = 0;
+      return true;
+    }
+    if (lone < SINGLE_REQUEST_THRESHOLD) {
+      lone++;
+      return true;
+    }
+    return false;
+  }
+}

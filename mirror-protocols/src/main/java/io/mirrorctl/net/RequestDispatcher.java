@@ -1,0 +1,603 @@
+package io.mirrorctl.net;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.block.CompletionBurst;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.lang.System.Logger.Level;
+import java.util.Locale;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A dispatcher that reads the requests of one connection, executes them, and sends their replies in
+ * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
+ * that have to block run on {@link ConnectionThreads}.
+ *
+ * <p>A dispatcher ends in one of two ways. It is <em>cut</em> if the peer has disconnected, has
+ * violated the protocol or has timed out: the socket is closed, requests that have not started are
+ * abandoned, and requests in flight on a device are awaited. It is <em>drained</em> if the peer
+ * requests a disconnect or the resource that it uses is removed: every request that has been read
+ * is first completed and answered.
+ *
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
+ * which may be before the dispatcher ends. The other methods are thread-safe.
+ *
+ * @param <Q> the type of a request
+ * @param <R> the type of a reply or other message to the peer
+ */
+public final class RequestDispatcher<Q, R>
+    implements ConnectionThreads.Worker<RequestDispatcher.Work<Q>>,
+        Outbox.SendListener<R>,
+        ConnectionWatchdog.Watched,
+        SharedReader.Guest {
+  private static final System.Logger LOG = System.getLogger(RequestDispatcher.class.getName());
+
+  /**
+   * The protocol-specific handling of requests and replies. {@link #next} and {@link #tryNext} are
+   * called by one thread at a time.
+   */
+  public interface Protocol<Q, R> {
+    /** Returns the human-readable name of the protocol, such as "NBD". */
+    String protocolName();
+
+    /**
+     * Waits for the next request. Returns null at the end of the stream.
+     *
+     * @throws ProtocolViolation if the received data is not a request
+     */
+    @Nullable Q next() throws IOException, InterruptedException;
+
+    /** Returns the next request if it can be read without waiting, or null otherwise. */
+    @Nullable Q tryNext() throws IOException, InterruptedException;
+
+    /** Returns whether at least the beginning of another request has arrived. */
+    boolean moreArrived();
+
+    /**
+     * Returns whether part of a request has arrived that {@link #tryNext} will return once the rest
+     * arrives. If so, the rest must arrive within the stall limit.
+     */
+    default boolean awaitsRest() {
+      return false;
+    }
+
+    /**
+     * Returns whether a partly received message has exceeded the stall limit at the given ticker
+     * time.
+     */
+    boolean isStalled(long now);
+
+    /**
+     * Returns whether the request announces that the peer will send nothing more and expects no
+     * reply.
+     */
+    boolean isDisconnect(Q request);
+
+    /**
+     * Called when a request has been counted. A call to {@link #reply}, {@link #start} or {@link
+     * #discard} follows.
+     */
+    void taken(Q request);
+
+    /** Releases the resources of a request that will not be executed. */
+    void discard(Q request);
+
+    /** Discards a request, and returns a copy that will be answered with a shutdown error. */
+    Q refused(Q request);
+
+    /**
+     * Starts a request when the batch is next submitted. {@link RequestDispatcher#ended} or {@link
+     * RequestDispatcher#executeOnThread} reports the outcome. Returns false, and does nothing, if a
+     * thread must execute the request.
+     */
+    boolean start(Q request, Batch batch);
+
+    /** Executes a request, blocking for as long as necessary. */
+    R reply(Q request);
+
+    /** Called when a reply has been sent or can never be sent. Returns what the reply completed. */
+    Ended gone(R reply);
+
+    /**
+     * Called when the dispatcher is cut and starts no more requests. Waiting operations should end
+     * soon. Must not block.
+     */
+    default void wasCut(String why) {}
+  }
+
+  /** The kind of work that a sent message completes. */
+  public enum Ended {
+    REQUEST,
+    /** A request that was rejected because the dispatcher was about to end. */
+    REFUSED,
+    NOTHING
+  }
+
+  /**
+   * The work for which the reading thread releases the reader role. It is either a batch or a
+   * single request but never both, because a batch may block its thread and must not delay another
+   * request.
+   *
+   * @param batch requests that start when the batch is submitted
+   * @param request a request to execute
+   * @param lone whether the peer is likely to wait for the work to complete before it sends more
+   */
+  public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
+
+  /**
+   * The number of requests that a connection reads itself before it returns to the shared reader.
+   * Switching threads costs more than several requests.
+   */
+  private static final int REQUESTS_BEFORE_LENDING = 32;
+
+  private enum State {
+    OPEN,
+    /** Requests that were already read are completed, and new requests are rejected. */
+    DRAINING,
+    /** No more requests are started. */
+    CUT
+  }
+
+  private final String name;
+  private final Transport transport;
+  private final Protocol<Q, R> protocol;
+  private final StallTimer leaving;
+  private final Outbox<R> outbox;
+  private final Runnable sending;
+  private final ConnectionThreads<Work<Q>> pool;
+  private final Env env;
+
+  private final SpareBatch batches = new SpareBatch();
+
+  /**
+   * The registration with the shared reader, or null if the shared reader cannot serve this
+   * connection.
+   */
+  private final SharedReader.@Nullable Registration registration;
+
+  /**
+   * A request that was read but could not join the previous batch. Accessed only with the reader
+   * role.
+   */
+  private @Nullable Q postponed;
+
+  /** Whether the last request was the only one in flight. Accessed only with the reader role. */
+  private boolean lone;
+
+  /**
+   * The number of requests to read here before the shared reader may take over again. Accessed only
+   * with the reader role.
+   */
+  private int stay;
+
+  private final PipeliningDetector pace = new PipeliningDetector();
+  private final ConnectionWatchdog watch;
+  private final Runnable whenOver;
+
+  private final AtomicReference<State> state = new AtomicReference<>(State.OPEN);
+
+  private final InFlightRequestCounter tally;
+
+  /** Whether all threads have exited. Replies may still be in transit. */
+  private volatile boolean left;
+
+  private final AtomicBoolean ended = new AtomicBoolean();
+
+  /**
+   * Creates a dispatcher.
+   *
+   * @param name a human-readable name of the connection
+   * @param packing the reply encoder, which is closed when the dispatcher ends
+   * @param whenOver runs when the last thread has exited and the socket is closed
+   */
+  public RequestDispatcher(
+      String name,
+      Transport transport,
+      Protocol<Q, R> protocol,
+      Outbox.BatchEncoder<R> packing,
+      ConnectionResources terms,
+      Runnable whenOver) {
+    this.name = protocol.protocolName().toLowerCase(Locale.ROOT) + " " + name;
+    this.transport = transport;
+    this.protocol = protocol;
+    this.watch = terms.watch();
+    this.tally = new InFlightRequestCounter(terms.requests());
+    this.whenOver = whenOver;
+    this.env = terms.env();
+    this.leaving = new StallTimer(env.ticker(), terms.stallLimit());
+    this.outbox = new Outbox<>(transport, packing, env::ioWhenPossible, this);
+    this.sending = outbox::sendWithoutWaiting;
+    this.registration =
+        terms
+            .reader()
+            .filter(_ -> !transport.isTls()) // TLS can buffer bytes that a selector does not see.
+            .map(reader -> reader.register(this, transport.line()))
+            .orElse(null);
+    this.pool =
+        new ConnectionThreads<>(this, this.name, env.io(), terms.requests(), terms.extraThreads());
+  }
+
+  @Override
+  public String toString() {
+    return name;
+  }
+
+  /** Serves requests on the calling thread, and on additional threads where that helps. */
+  public void serve() {
+    watch.add(this);
+    pool.lead();
+  }
+
+  /**
+   * Releases all resources. Called instead of {@link #serve} for a connection that was not
+   * admitted.
+   */
+  public void abandon() {
+    outbox.close();
+    tally.over();
+  }
+
+  /** Returns whether no further requests are accepted. */
+  public boolean isEnding() {
+    return state.get() != State.OPEN;
+  }
+
+  /** Returns whether no more requests may be started. */
+  public boolean isCut() {
+    return state.get() == State.CUT;
+  }
+
+  public PeerSocket line() {
+    return transport.line();
+  }
+
+  public Ticker ticker() {
+    return env.ticker();
+  }
+
+  /** Rejects new requests. Requests that have already been read continue. */
+  public void drain() {
+    state.compareAndSet(State.OPEN, State.DRAINING);
+  }
+
+  /** Ends the dispatcher immediately. No further request is started, and the socket is closed. */
+  public void cut(String why, Level level) {
+    if (state.getAndSet(State.CUT) == State.CUT) {
+      return;
+    }
+    LOG.log(level, "{0}: {1}", name, why);
+    transport.abort();
+    protocol.wasCut(why);
+    pool.shutdown(true);
+    if (registration != null) {
+      registration.recall();
+    }
+    tally.signal();
+  }
+
+  /** Waits until every request read so far has been answered. Returns false on timeout. */
+  public boolean awaitAnswered(long nanos) throws InterruptedException {
+    return tally.awaitAnswered(nanos);
+  }
+
+  /** Waits until the last thread has exited and the owner has been notified. */
+  public void awaitOver() throws InterruptedException {
+    var _ = tally.awaitOver(Long.MAX_VALUE);
+  }
+
+  /** Waits until the last thread has exited. Returns false on timeout. */
+  public boolean awaitOver(long nanos) throws InterruptedException {
+    return tally.awaitOver(nanos);
+  }
+
+  /** Reads and starts requests for as long as none has to block. */
+  @Override
+  public @Nullable Work<Q> next() {
+    Q request = postponed == null ? read(false) : postponed;
+    postponed = null;
+    if (request == null) {
+      return null;
+    }
+    lone = isLone();
+    Batch batch = batches.take();
+    if (!start(request, batch)) {
+      batches.give(batch);
+      return new Work<>(null, request, lone);
+    }
+    if (!lone) {
+      startMore(batch);
+    }
+    return new Work<>(batch, null, lone);
+  }
+
+  @Override
+  public boolean lendsRole() {
+    stay = Math.max(0, stay - 1);
+    return registration != null
+        && registration.isOneOfMany()
+        && lone
+        && stay == 0
+        && postponed == null
+        && !protocol.moreArrived()
+        && !isEnding();
+  }
+
+  @Override
+  public void lent() {
+    registration.take();
+  }
+
+  @Override
+  public boolean beginNext(Batch batch) {
+    lone = !tally.isFull() && beginLone(batch);
+    return lone;
+  }
+
+  /**
+   * Starts the request that has already arrived, if any. Returns false if the connection needs a
+   * thread that can block.
+   */
+  private boolean beginLone(Batch batch) {
+    Q request = read(true);
+    if (request == null) {
+      if (protocol.awaitsRest() && !isEnding() && !transport.line().hasEnded()) {
+        return true;
+      }
+      if (protocol
+          .moreArrived()) { // This request needs a thread that can block, and the next request may
+        // too.
+        stay = REQUESTS_BEFORE_LENDING;
+        return false;
+      }
+      return transport.line().isEmpty();
+    }
+    if (!start(request, batch)) {
+      executeOnThread(request);
+    }
+    return !protocol.moreArrived();
+  }
+
+  @Override
+  public void readAlone() {
+    env.ioWhenPossible(pool::resumeReading);
+  }
+
+  /**
+   * Starts the other requests that have already arrived, up to the first that cannot join the
+   * batch.
+   */
+  private void startMore(Batch batch) {
+    Q request;
+    do {
+      request = batch.hasRoom() ? read(true) : null;
+    } while (request != null && start(request, batch));
+    postponed = request;
+  }
+
+  /**
+   * Returns whether the request that was just read is likely to be answered before another arrives.
+   */
+  private boolean isLone() {
+    PeerSocket line = transport.line();
+    boolean lone =
+        !pace.expectMore(
+            tally.executing() - 1, protocol.moreArrived(), line.wasLastReadImmediate());
+    line.setWaitBeforeRead(lone);
+    line.poll(lone && registration != null && registration.isOneOfFew());
+    return lone;
+  }
+
+  private boolean start(Q request, Batch batch) {
+    try {
+      return !isCut() && protocol.start(request, batch);
+    } catch (RuntimeException
+        | Error e) { // For example, memory is exhausted. The thread that executes the request will
+      // report the error.
+      LOG.log(Level.DEBUG, name, e);
+      return false;
+    }
+  }
+
+  /**
+   * Reads and counts the next request.
+   *
+   * @param atOnce whether to return immediately instead of waiting
+   * @return the request, or null if none is available or none will follow
+   */
+  private @Nullable Q read(boolean atOnce) {
+    try {
+      if (tally.isFull()) {
+        if (atOnce) {
+          return null;
+        }
+        tally.awaitRoom(this::isCut);
+      }
+      if (isCut()) {
+        return null;
+      }
+      Q request = atOnce ? protocol.tryNext() : protocol.next();
+      if (request == null) {
+        if (!atOnce) {
+          cut("client closed the connection", Level.DEBUG);
+        }
+        return null;
+      }
+      if (protocol.isDisconnect(request)) {
+        LOG.log(Level.DEBUG, "{0}: the client requested a disconnect", name);
+        state.compareAndSet(State.OPEN, State.DRAINING);
+        pool.shutdown(false);
+        return null;
+      }
+      return begin(request);
+    } catch (ProtocolViolation e) {
+      cut(
+          "closed, this is not %s: %s".formatted(protocol.protocolName(), e.getMessage()),
+          Level.WARNING);
+    } catch (IOException e) {
+      cut("connection lost: " + e, Level.DEBUG);
+    } catch (InterruptedException e) {
+      // This thread is interrupted only when the dispatcher ends.
+      cut("interrupted", Level.DEBUG);
+    } catch (RuntimeException | Error e) {
+      LOG.log(Level.ERROR, name, e);
+      cut("internal error", Level.ERROR);
+    }
+    return null;
+  }
+
+  /**
+   * Counts a request. A thread that ends the dispatcher concurrently either sees the request or is
+   * noticed here.
+   */
+  private @Nullable Q begin(Q request) {
+    tally.begun();
+    protocol.taken(request);
+    return switch (state.get()) {
+      case OPEN -> request;
+      case DRAINING -> {
+        tally.notDue();
+        yield protocol.refused(request);
+      }
+      case CUT -> {
+        protocol.discard(request);
+        tally.done();
+        var _ = tally.gone(false);
+        yield null;
+      }
+    };
+  }
+
+  @Override
+  public boolean expectMore(Work<Q> work) {
+    boolean more = work.request != null && !work.lone;
+    if (!more) {
+      watch.attention(); // The thread returns soon, unless a disk blocks it.
+    }
+    return more;
+  }
+
+  @Override
+  public void execute(Work<Q> work) {
+    if (work.batch != null) {
+      pool.apart(work.lone ? work.batch::submitAndDeliver : work.batch::submit);
+      batches.give(work.batch);
+    } else {
+      answer(work.request);
+    }
+  }
+
+  /**
+   * Reports that a started request has completed with the given reply. Called on a thread that must
+   * not be blocked.
+   */
+  public void ended(R reply) {
+    tally.done();
+    send(reply);
+  }
+
+  /**
+   * Sends a message that is not a reply to a request, and so completes {@link Ended#NOTHING}. Does
+   * not block.
+   */
+  public void send(R message) {
+    outbox.add(message);
+    CompletionBurst.afterwards(sending);
+  }
+
+  /** Reports that a started request must be executed on a thread after all. */
+  public void executeOnThread(Q request) {
+    env.ioWhenPossible(() -> answer(request));
+  }
+
+  private void answer(Q request) {
+    R reply;
+    try {
+      reply = protocol.reply(request);
+    } catch (RuntimeException | Error e) {
+      LOG.log(Level.ERROR, name, e);
+      cut("internal error", Level.ERROR);
+      tally.done();
+      countOut(Ended.REQUEST);
+      return;
+    }
+    tally.done();
+    outbox.send(reply);
+  }
+
+  @Override
+  public void gone(R reply) {
+    countOut(protocol.gone(reply));
+  }
+
+  private void countOut(Ended what) {
+    if (what == Ended.NOTHING) {
+      return;
+    }
+    boolean last = tally.gone(what == Ended.REFUSED);
+    if (last && left) {
+      env.ioWhenPossible(this::end);
+    }
+  }
+
+  @Override
+  public void writing(long bytes) {
+    if (bytes > 0) {
+      leaving.begin(bytes);
+    } else {
+      leaving.end();
+    }
+  }
+
+  @Override
+  public void broken(IOException cause) {
+    cut("cannot send a reply: " + cause, Level.DEBUG);
+  }
+
+  @Override
+  public void check(long now) {
+    if (protocol.isStalled(now)) {
+      cut("closed, client stopped in the middle of a request", Level.WARNING);
+    } else if (leaving.isExpired(now)) {
+      cut("closed, client is not reading its replies", Level.WARNING);
+    } else {
+      pool.wakeReaderIfStalled();
+    }
+  }
+
+  /** Called when the last thread has exited. */
+  @Override
+  public void over() {
+    Q unbegun = postponed;
+    if (unbegun != null) {
+      executeOnThread(unbegun);
+    }
+    left = true;
+    if (tally.isEmpty()) {
+      end();
+    }
+  }
+
+  private void end() {
+    if (!ended.compareAndSet(false, true)) {
+      return;
+    }
+    try {
+      outbox.close();
+      if (state.get() == State.DRAINING) {
+        leaving.begin(0);
+        transport.close();
+      }
+    } finally {
+      transport.abort();
+      watch.remove(this);
+      try {
+        whenOver.run();
+      } finally {
+        tally.over();
+      }
+    }
+  }
+}

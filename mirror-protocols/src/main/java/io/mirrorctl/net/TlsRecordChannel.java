@@ -1,0 +1,212 @@
+package io.mirrorctl.net;
+
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.channels.ByteChannel;
+import java.util.concurrent.locks.ReentrantLock;
+
+/**
+ * A buffered channel between TLS and a socket. TLS reads and writes one record at a time, while
+ * this channel transfers many records per system call. A read fetches all data that has arrived and
+ * returns one record of it. Written data is sent when it is {@link #flush flushed}.
+ *
+ * <p>Threading: one thread reads and one thread flushes. TLS ensures that one thread at a time
+ * writes.
+ */
+final class TlsRecordChannel implements ByteChannel {
+  static final int BUFFER_BYTES = 64 << 10;
+
+  /**
+   * The size of a record header, which starts with the record type and ends with the two-byte
+   * length of the body.
+   */
+  private static final int HEADER_BYTES = 5;
+
+  /** The record type of handshake messages. */
+  private static final int HANDSHAKE = 22;
+
+  /** What a reader does when no complete record is buffered. */
+  enum Reading {
+    /** Waits for a record. */
+    WAIT,
+    /** Checks once, without waiting, whether more data has arrived. */
+    LOOK,
+    /** Returns without a record. */
+    LEAVE
+  }
+
+  private final PeerSocket line;
+  private volatile boolean handshakeComplete;
+
+  // State of the reading thread.
+  private ByteBuffer arrived = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
+  private Reading reading = Reading.WAIT;
+
+  /** The number of bytes of the current record that have not been returned yet. */
+  private int left;
+
+  // State of the flushing thread.
+  private ByteBuffer sending = ByteBuffer.allocateDirect(BUFFER_BYTES).limit(0);
+
+  /** Guards the following field. Never held while waiting for the peer. */
+  private final ReentrantLock lock = new ReentrantLock();
+
+  /** Written data that is queued behind the data being sent. */
+  private ByteBuffer leaving = ByteBuffer.allocateDirect(BUFFER_BYTES);
+
+  TlsRecordChannel(PeerSocket line) {
+    this.line = line;
+  }
+
+  /** Switches to larger buffers. Nothing may have been written since the handshake. */
+  void enlargeBuffers(int bytes) {
+    arrived = ByteBuffer.allocateDirect(bytes).put(arrived).flip();
+    sending = ByteBuffer.allocateDirect(bytes).limit(0);
+    leaving = ByteBuffer.allocateDirect(bytes);
+  }
+
+  void setReading(Reading value) {
+    reading = value;
+  }
+
+  /** Returns whether {@link #read} has data to return. */
+  boolean hasRecord() throws IOException {
+    return left > 0 || nextRecord() > 0;
+  }
+
+  /**
+   * Reads from the current record. Returns 0 if no record is available and the reader must not
+   * wait.
+   */
+  @Override
+  public int read(ByteBuffer into) throws IOException {
+    int found = left > 0 ? left : nextRecord();
+    if (found <= 0) {
+      return found;
+    }
+    int count = Math.min(left, into.remaining());
+    into.put(into.position(), arrived, arrived.position(), count).position(into.position() + count);
+    arrived.position(arrived.position() + count);
+    left -= count;
+    return count;
+  }
+
+  /**
+   * Advances to the next record. Returns its length, 0 if no record is available yet, or -1 at the
+   * end of the stream.
+   */
+  private int nextRecord() throws IOException {
+    for (left = wholeRecord(); left == 0; left = wholeRecord()) {
+      int count = fill();
+      if (count <= 0) {
+        return count;
+      }
+    }
+    return left;
+  }
+
+  /** Returns the length of the next record, or 0 if it has not fully arrived. */
+  private int wholeRecord() throws ProtocolViolation {
+    if (arrived.remaining() < HEADER_BYTES) {
+      return 0;
+    }
+    if (handshakeComplete && arrived.get(arrived.position()) == HANDSHAKE) {
+      // TLS would wait inside a read for the handshake to finish, and writers would wait for TLS.
+      throw new ProtocolViolation("TLS: the peer started a second handshake");
+    }
+    int length = Short.toUnsignedInt(arrived.getShort(arrived.position() + HEADER_BYTES - 2));
+    // A record that is too long for the buffer is invalid, which TLS will report.
+    int record = Math.min(HEADER_BYTES + length, BUFFER_BYTES);
+    return arrived.remaining() < record ? 0 : record;
+  }
+
+  private int fill() throws IOException {
+    if (reading == Reading.LEAVE) {
+      return 0;
+    }
+    arrived.compact();
+    try {
+      if (reading == Reading.WAIT) {
+        return line.read(arrived);
+      }
+      reading = Reading.LEAVE;
+      return line.readNow(arrived);
+    } finally {
+      arrived.flip();
+    }
+  }
+
+  /**
+   * Records that the handshake is complete. From now on, written data waits for {@link #flush}, and
+   * another handshake is rejected.
+   */
+  void handshakeComplete() {
+    handshakeComplete = true;
+  }
+
+  /**
+   * Writes data. Never blocks once the handshake is {@link #handshakeComplete complete}, because
+   * the reading thread also calls this method, for responses that TLS generates automatically.
+   */
+  @Override
+  public int write(ByteBuffer from) throws IOException {
+    if (!handshakeComplete) {
+      return line.write(from);
+    }
+    lock.lock();
+    try {
+      int count = from.remaining();
+      if (count > leaving.remaining()) {
+        throw new ProtocolViolation(
+            "TLS: the peer requests new keys but does not read the responses");
+      }
+      leaving.put(from);
+      return count;
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  /** Sends all written data. */
+  void flush() throws IOException {
+    while (sending.hasRemaining() || swapBuffers()) {
+      line.write(sending);
+    }
+  }
+
+  /** Sends as much as possible without waiting, and returns whether all data was sent. */
+  boolean flushNow() throws IOException {
+    boolean taken = true;
+    while (taken && (sending.hasRemaining() || swapBuffers())) {
+      taken = line.writeNow(new ByteBuffer[] {sending}, 1);
+    }
+    return taken;
+  }
+
+  /** Swaps in the data written since the previous call, and returns whether there is any. */
+  private boolean swapBuffers() {
+    lock.lock();
+    try {
+      ByteBuffer sent = sending;
+      sending = leaving.flip();
+      leaving = sent.clear();
+      return sending.hasRemaining();
+    } finally {
+      lock.unlock();
+    }
+  }
+
+  @Override
+  public boolean isOpen() {
+    return line.isOpen();
+  }
+
+  @Override
+  public void close() throws IOException {
+    try {
+      flush();
+    } finally {
+      line.close();
+    }
+  }
+}

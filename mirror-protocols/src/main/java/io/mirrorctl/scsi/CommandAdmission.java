@@ -1,0 +1,101 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.NexusSession;
+import io.mirrorctl.scsi.state.ReservationType;
+import io.mirrorctl.scsi.state.Reservations;
+import io.mirrorctl.scsi.state.SanitizeState;
+import java.util.Optional;
+
+/**
+ * The checks that decide whether a command may run, based on the record of its unit and the pending
+ * unit attentions of its nexus.
+ */
+final class CommandAdmission {
+  private static final Sense NO_MEDIUM = new Sense(0x2, 0x3a00);
+  private static final Sense SOFTWARE_WRITE_PROTECTED = new Sense(0x7, 0x2702);
+
+  private CommandAdmission() {}
+
+  /**
+   * Returns normally if the command may run. If there are several reasons to refuse it, the first
+   * in this order is reported: a reset, a reservation conflict, another unit attention, the state
+   * of the unit.
+   *
+   * @param readOnly whether the unit is write-protected regardless of its record
+   */
+  static void check(
+      LunRecord record,
+      Access access,
+      boolean readOnly,
+      NexusSession who,
+      UnitAttentions attentions)
+      throws Refusal {
+    if (access == Access.IDENTITY) {
+      return;
+    }
+    attentions.reportReset();
+    if (conflicts(record, access, who)) {
+      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+    }
+    attentions.reportNext();
+    checkState(record, access, readOnly);
+  }
+
+  /** Returns whether a reservation blocks the command. */
+  static boolean conflicts(LunRecord record, Access access, NexusSession who) {
+    Optional<NexusSession> reserved = record.holds().reserved();
+    if (reserved.isPresent()) {
+      return access != Access.IDENTITY
+          && access != Access.REGISTRATION
+          && !reserved.get().equals(who);
+    }
+    Reservations reservations = record.reservations();
+    if (access.passesReservations() || reservations.held().isEmpty()) {
+      return false;
+    }
+    ReservationType type = reservations.held().get().type();
+    if (access.onlyReads() && !type.exclusiveAccess()) {
+      return false;
+    }
+    return type.forRegistrants()
+        ? !reservations.isRegistered(who.registrant())
+        : !reservations.isHolder(who.registrant());
+  }
+
+  /**
+   * Returns the sense for a condition that makes the medium inaccessible to all initiators, or NO
+   * SENSE if there is none.
+   */
+  static Sense state(LunRecord record) {
+    try {
+      checkState(record, Access.MEDIUM, false);
+      return new Sense(0, 0);
+    } catch (CheckCondition e) {
+      return e.sense();
+    }
+  }
+
+  private static void checkState(LunRecord record, Access access, boolean readOnly)
+      throws CheckCondition {
+    if (record.sanitizing().isPresent()) {
+      SanitizeState wipe = record.sanitizing().get();
+      if (!wipe.failed() || access != Access.SANITIZE) {
+        throw new CheckCondition(wipe.sense());
+      }
+    }
+    if (access.needsMedium() && record.holds().ejected().isPresent()) {
+      throw new CheckCondition(NO_MEDIUM);
+    }
+    if (access.writes() && readOnly) {
+      throw new CheckCondition(Sense.WRITE_PROTECTED);
+    }
+    if (access.writes() && record.modes().writeProtected()) {
+      throw new CheckCondition(SOFTWARE_WRITE_PROTECTED);
+    }
+  }
+}

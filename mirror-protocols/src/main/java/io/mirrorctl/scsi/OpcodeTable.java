@@ -1,0 +1,105 @@
+package io.mirrorctl.scsi;
+
+import static io.mirrorctl.scsi.Access.IDENTITY;
+
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Sense;
+import java.util.Comparator;
+import java.util.List;
+import java.util.stream.Stream;
+import org.jspecify.annotations.Nullable;
+
+/** The table of all supported SCSI commands. Each entry is defined next to its handler. */
+final class OpcodeTable {
+  static final Sense INVALID_OPCODE = new Sense(0x5, 0x2000);
+
+  /** All entries, sorted by operation code and service action. */
+  static final List<Opcode> ALL =
+      Stream.of(
+              AtomicUpdates.COMMANDS,
+              Blocks.COMMANDS,
+              Caching.COMMANDS,
+              ScsiDiagnostics.COMMANDS,
+              ExtendedCopy.COMMANDS,
+              IdentityCommands.COMMANDS,
+              ModeCommands.COMMANDS,
+              ProvisioningCommands.COMMANDS,
+              RemovableMediumCommands.COMMANDS,
+              ReserveInCommands.COMMANDS,
+              ReserveOutCommands.COMMANDS,
+              SanitizeCommands.COMMANDS,
+              SupportedOpcodes.COMMANDS,
+              TargetPortGroupCommands.COMMANDS,
+              Verification.COMMANDS,
+              WriteSame.COMMANDS)
+          .flatMap(List::stream)
+          .sorted(Comparator.comparingInt(Opcode::code).thenComparingInt(Opcode::action))
+          .toList();
+
+  /** The entry for commands that are not in the table. */
+  static final Opcode UNKNOWN =
+      Opcode.of(
+          "unknown command",
+          "ff",
+          Access.NONE,
+          task -> {
+            throw new CheckCondition(INVALID_OPCODE);
+          });
+
+  private static final int ACTIONS = 32;
+  private static final @Nullable Opcode[][] BY_CODE = new Opcode[256][];
+
+  static {
+    for (Opcode row : ALL) {
+      int actions = row.hasAction() ? ACTIONS : 1;
+      if (BY_CODE[row.code()] == null) {
+        BY_CODE[row.code()] = new Opcode[actions];
+      }
+      Opcode[] rows = BY_CODE[row.code()];
+      Invariant.check(
+          rows.length == actions && rows[row.action()] == null, "%s is in the table twice", row);
+      rows[row.action()] = row;
+    }
+  }
+
+  private OpcodeTable() {}
+
+  /**
+   * Returns the table entry for a command.
+   *
+   * @param unit the unit that is to execute the command, or null if there is no unit
+   */
+  static Opcode of(Cdb cdb, @Nullable LogicalUnit unit) throws CheckCondition {
+    Opcode row = row(cdb.opcode(), cdb.serviceAction());
+    if (unit == null && (row == null || row.access() != IDENTITY)) {
+      throw new CheckCondition(Sense.NO_UNIT);
+    }
+    if (row == null || (unit != null && !row.isSupportedBy(unit))) {
+      boolean isAction = unit != null && hasActions(cdb.opcode(), unit);
+      throw new CheckCondition(isAction ? Sense.inCdb(1, 4) : INVALID_OPCODE);
+    }
+    return row;
+  }
+
+  /** Returns the table entry for a command, or null if the unit does not support the command. */
+  static @Nullable Opcode find(int opcode, int action, LogicalUnit unit) {
+    Opcode row = row(opcode, action);
+    return row != null && row.isSupportedBy(unit) ? row : null;
+  }
+
+  /** Returns whether the unit supports an operation code and that code has service actions. */
+  static boolean hasActions(int opcode, LogicalUnit unit) {
+    return ALL.stream()
+        .anyMatch(row -> row.code() == opcode && row.hasAction() && row.isSupportedBy(unit));
+  }
+
+  private static @Nullable Opcode row(int opcode, int action) {
+    Opcode[] actions = BY_CODE[opcode];
+    if (actions == null || actions.length == 1) {
+      return actions == null ? null : actions[0];
+    }
+    return action < ACTIONS ? actions[action] : null;
+  }
+}

@@ -1,0 +1,146 @@
+package io.mirrorctl.scsi;
+
+import static com.google.common.collect.ImmutableMap.toImmutableMap;
+import static java.util.Objects.requireNonNull;
+
+import com.google.common.collect.Sets;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.protocol.TargetPort;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.NexusSession;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.TreeMap;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * Tracks the port group states of a unit that its initiators have been shown. Initiators are
+ * notified of every state change, and commands that a group does not accept in its state are
+ * refused.
+ *
+ * <p>Threading: thread-safe.
+ */
+final class PortGroupStateTracker {
+  /**
+   * How long a transitioning group responds with BUSY, because Linux fails paths that report the
+   * transitioning state.
+   */
+  private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
+
+  private static final Map<AccessState, Sense> REASONS =
+      Map.of(
+          AccessState.TRANSITIONING, new Sense(0x2, 0x040a),
+          AccessState.STANDBY, new Sense(0x2, 0x040b),
+          AccessState.UNAVAILABLE, Sense.PORT_UNAVAILABLE);
+
+  private final PortGroups groups;
+  private final LogicalUnit unit;
+  private final Env env;
+
+  /** The last state of each group other than transitioning. */
+  private final Map<Integer, AccessState> settled = new TreeMap<>();
+
+  private volatile Shown shown;
+
+  private record Shown(List<PortGroup> groups, long since) {}
+
+  PortGroupStateTracker(PortGroups groups, LogicalUnit unit, LunRecord record, Env env) {
+    this.groups = groups;
+    this.unit = unit;
+    this.env = env;
+    this.shown = new Shown(groups.by(record), env.ticker().read());
+    shown.groups.forEach(this::settle);
+  }
+
+  private void settle(PortGroup group) {
+    if (group.state() != AccessState.TRANSITIONING) {
+      settled.put(group.tag(), group.state());
+    }
+  }
+
+  /**
+   * Notifies all nexuses of any state changes.
+   *
+   * @param record the LUN record, which must not change during the call
+   * @param by the session whose command caused the change, and which therefore knows of it
+   */
+  void reportChanges(LunRecord record, Optional<NexusSession> by) {
+    if (groups.by(record).equals(shown.groups)) { // This is usually the same list object.
+      return;
+    }
+    synchronized (settled) {
+      // Read again, because another thread may have been faster.
+      List<PortGroup> now = groups.by(record);
+      Map<Integer, AccessState> before = states(shown.groups);
+      Map<Integer, AccessState> after = states(now);
+      for (int tag : Sets.union(before.keySet(), after.keySet())) {
+        AccessState state = after.get(tag);
+        if (state != before.get(tag)) {
+          boolean isBack = state != null && state == settled.get(tag);
+          unit.notifyAllExcept(
+              by, isBack ? UnitAttentions.TRANSITION_FAILED : UnitAttentions.ACCESS_CHANGED);
+        }
+      }
+      settled.keySet().retainAll(after.keySet());
+      now.forEach(this::settle);
+      shown = new Shown(now, env.ticker().read());
+    }
+  }
+
+  private static Map<Integer, AccessState> states(List<PortGroup> groups) {
+    return groups.stream().collect(toImmutableMap(PortGroup::tag, PortGroup::state));
+  }
+
+  /** Returns the group of a port. While the record is lost, every group is unavailable. */
+  PortGroup of(LunRecord record, TargetPort port) {
+    PortGroup group = find(groups.by(record), port);
+    return unit.state().isLost()
+        ? new PortGroup(group.tag(), AccessState.UNAVAILABLE, false, group.ports())
+        : group;
+  }
+
+  private static PortGroup find(List<PortGroup> groups, TargetPort port) {
+    for (PortGroup group : groups) {
+      if (group.ports().contains(port.group())) {
+        return group;
+      }
+    }
+    // The heads have not agreed on this port.
+    return new PortGroup(port.group(), AccessState.UNAVAILABLE, false, List.of(port.group()));
+  }
+
+  /** Refuses a command that the group of its target port does not accept in its current state. */
+  void check(LunRecord record, Opcode opcode, TargetPort port, UnitAttentions attentions)
+      throws Refusal {
+    AccessState state = of(record, port).state();
+    if (opcode.isAcceptedIn(state)) {
+      return;
+    }
+    if (state == AccessState.TRANSITIONING && isNew(state, port)) {
+      throw new Refusal(ScsiStatus.BUSY);
+    }
+    attentions.reportNext();
+    throw new CheckCondition(requireNonNull(REASONS.get(state)));
+  }
+
+  private boolean isNew(AccessState state, TargetPort port) {
+    Shown last = shown;
+    return find(last.groups, port).state() != state
+        || env.ticker().read() - last.since < INITIAL_BUSY_NANOS;
+  }
+
+  /**
+   * Returns the sense that explains why the medium cannot be accessed through this port, or empty
+   * if it can.
+   */
+  Optional<Sense> obstacle(LunRecord record, TargetPort port) {
+    return Optional.ofNullable(REASONS.get(of(record, port).state()));
+  }
+}

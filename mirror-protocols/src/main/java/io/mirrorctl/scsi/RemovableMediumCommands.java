@@ -1,0 +1,108 @@
+package io.mirrorctl.scsi;
+
+import static io.mirrorctl.scsi.Access.NONE;
+import static io.mirrorctl.scsi.Access.REMOVAL;
+
+import io.mirrorctl.scsi.protocol.Cdb;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.NexusSession;
+import java.io.IOException;
+import java.util.List;
+import java.util.Optional;
+
+/** The commands that eject or load a removable medium, or prevent its removal. */
+final class RemovableMediumCommands {
+  static final List<Opcode> COMMANDS =
+      List.of(
+          Opcode.of(
+                  "START STOP UNIT",
+                  "1b 01 00 0f f7 00",
+                  REMOVAL,
+                  RemovableMediumCommands::startOrStop)
+              .atMaster(),
+          Opcode.of(
+              "PREVENT ALLOW MEDIUM REMOVAL",
+              "1e 00 0000 01 00",
+              NONE,
+              RemovableMediumCommands::preventOrAllow));
+
+  private static final int FLAGS_AT = 4;
+  private static final int POWER_CONDITION = 0xf0;
+  private static final int NO_FLUSH = 0x04;
+  private static final int LOAD_OR_EJECT = 0x02;
+  private static final int START = 0x01;
+
+  private static final Sense REMOVAL_PREVENTED = new Sense(0x5, 0x5302);
+
+  private RemovableMediumCommands() {}
+
+  /**
+   * Executes START STOP UNIT. A mirror has nothing to start or stop; its medium is only either
+   * loaded or ejected.
+   */
+  private static ScsiResult startOrStop(ScsiTask task) throws Refusal, IOException {
+    Cdb cdb = task.cdb();
+    boolean start = cdb.has(FLAGS_AT, START);
+    if (cdb.has(FLAGS_AT, POWER_CONDITION)) {
+      return ScsiResult.GOOD;
+    }
+    if (!start) {
+      checkNoReservationConflict(task.unit().state().record(), task);
+      if (!cdb.has(FLAGS_AT, NO_FLUSH)) {
+        task.unitNexus().flush();
+      }
+    }
+    if (cdb.has(FLAGS_AT, LOAD_OR_EJECT)) {
+      if (!task.unit().shape().removable()) {
+        throw new CheckCondition(Sense.inCdb(FLAGS_AT, 1));
+      }
+      task.change(Cause.MEDIUM, record -> start ? load(record) : eject(record, task));
+    }
+    return ScsiResult.GOOD;
+  }
+
+  private static LunRecord load(LunRecord record) throws CheckCondition {
+    checkNotPrevented(record);
+    return record.with(record.holds().ejectedBy(Optional.empty()));
+  }
+
+  private static LunRecord eject(LunRecord record, ScsiTask task) throws Refusal {
+    checkNoReservationConflict(record, task);
+    checkNotPrevented(record);
+    return record.holds().ejected().isPresent()
+        ? record
+        : record.with(record.holds().ejectedBy(Optional.of(task.nexus().session())));
+  }
+
+  private static void checkNotPrevented(LunRecord record) throws CheckCondition {
+    if (!record.holds().preventing().isEmpty()) {
+      throw new CheckCondition(REMOVAL_PREVENTED);
+    }
+  }
+
+  private static void checkNoReservationConflict(LunRecord record, ScsiTask task) throws Refusal {
+    if (CommandAdmission.conflicts(record, Access.WRITE_SETTINGS, task.nexus().session())) {
+      throw new Refusal(ScsiStatus.RESERVATION_CONFLICT);
+    }
+  }
+
+  private static ScsiResult preventOrAllow(ScsiTask task) throws Refusal {
+    NexusSession session = task.nexus().session();
+    boolean prevent = task.cdb().has(FLAGS_AT, 1);
+    task.change(
+        Cause.HOLD,
+        record -> {
+          if (prevent) {
+            checkNoReservationConflict(record, task);
+          }
+          return record.with(record.holds().preventedBy(session, prevent));
+        });
+    return ScsiResult.GOOD;
+  }
+}

@@ -1,0 +1,125 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import io.mirrorctl.scsi.state.SanitizeState;
+import java.nio.ByteBuffer;
+import java.util.HexFormat;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * The SANITIZE commands. They start a wipe of a unit, which the unit's {@link Sanitizer} performs.
+ */
+final class SanitizeCommands {
+  static final List<Opcode> COMMANDS =
+      List.of(
+          Opcode.of(
+                  "SANITIZE OVERWRITE",
+                  "48/a1 0000000000 ffff 00",
+                  Access.SANITIZE,
+                  SanitizeCommands::overwrite)
+              .taking(SanitizeCommands::listLength),
+          Opcode.of(
+              "SANITIZE BLOCK ERASE",
+              "48/a2 0000000000 0000 00",
+              Access.SANITIZE,
+              SanitizeCommands::erase),
+          Opcode.of(
+              "SANITIZE CRYPTOGRAPHIC ERASE",
+              "48/a3 0000000000 0000 00",
+              Access.SANITIZE,
+              SanitizeCommands::erase),
+          Opcode.of(
+              "SANITIZE EXIT FAILURE MODE",
+              "48/9f 0000000000 0000 00",
+              Access.SANITIZE,
+              SanitizeCommands::exitFailure));
+
+  private static final int IMMEDIATE = 0x80;
+  private static final int UNRESTRICTED_EXIT = 0x20;
+  private static final int LIST_LENGTH_AT = 7;
+  private static final int LIST_HEADER = 4;
+
+  /** The INVERT bit in the parameter list of an overwrite. */
+  private static final int INVERT = 0x80;
+
+  private static final int TEST = 0x60;
+  private static final int COUNT = 0x1f;
+
+  private SanitizeCommands() {}
+
+  private static long listLength(ScsiTask task) throws CheckCondition {
+    int length = task.cdb().u16(LIST_LENGTH_AT);
+    if (length <= LIST_HEADER || length > LIST_HEADER + task.unit().blockSize()) {
+      throw new CheckCondition(Sense.inCdb(LIST_LENGTH_AT));
+    }
+    return length;
+  }
+
+  private static ScsiResult overwrite(ScsiTask task) throws Refusal {
+    ByteBuffer list = task.parameters();
+    int how = list.get(0);
+    if ((how & COUNT) == 0 || (how & TEST) != 0) {
+      throw new CheckCondition(Sense.inParameters(0));
+    }
+    int patternLength = Short.toUnsignedInt(list.getShort(2));
+    if (patternLength == 0 || patternLength > list.limit() - LIST_HEADER) {
+      throw new CheckCondition(Sense.inParameters(2));
+    }
+    byte[] pattern = new byte[patternLength];
+    list.get(LIST_HEADER, pattern);
+    return begin(task, (how & INVERT) != 0, how & COUNT, HexFormat.of().formatHex(pattern));
+  }
+
+  /**
+   * Starts a block erase. A cryptographic erase also erases the blocks, because there is no key to
+   * destroy.
+   */
+  private static ScsiResult erase(ScsiTask task) throws Refusal {
+    return begin(task, false, 1, "");
+  }
+
+  private static ScsiResult begin(ScsiTask task, boolean invert, int passes, String pattern)
+      throws Refusal {
+    LogicalUnit unit = task.unit();
+    var wanted =
+        new SanitizeState(
+            task.cdb().serviceAction(),
+            task.cdb().has(1, UNRESTRICTED_EXIT),
+            invert,
+            passes,
+            pattern,
+            unit.blocks(),
+            0,
+            false);
+    LunRecord _ = task.change(Cause.SANITIZE, record -> record.with(Optional.of(wanted)));
+    unit.sanitizer().resume();
+    if (!task.cdb().has(1, IMMEDIATE)) {
+      unit.sanitizer().await(task);
+      Optional<SanitizeState> left = unit.state().record().sanitizing();
+      if (left.isPresent()) {
+        throw new CheckCondition(left.get().sense());
+      }
+    }
+    return ScsiResult.GOOD;
+  }
+
+  private static ScsiResult exitFailure(ScsiTask task) throws Refusal {
+    LunRecord _ =
+        task.change(
+            Cause.SANITIZE,
+            record -> {
+              if (record.sanitizing().isPresent()
+                  && !record.sanitizing().get().unrestrictedExit()) {
+                throw new CheckCondition(Sense.inCdb(1, 4));
+              }
+              return record.with(Optional.empty());
+            });
+    return ScsiResult.GOOD;
+  }
+}

@@ -1,0 +1,218 @@
+package io.mirrorctl.scsi;
+
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.InitiatorPort;
+import io.mirrorctl.scsi.protocol.PortGroup;
+import io.mirrorctl.scsi.protocol.Refusal;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.protocol.ScsiStatus;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.Comparator;
+import java.util.List;
+import java.util.Optional;
+import java.util.concurrent.TimeUnit;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The commands that report the heads through which a unit is accessed, and let initiators choose
+ * its master.
+ */
+final class TargetPortGroupCommands {
+  static final List<Opcode> COMMANDS =
+      List.of(
+          Opcode.of(
+                  "REPORT TARGET PORT GROUPS",
+                  "a3/ea 00000000 ffffffff 00 00",
+                  Access.NONE,
+                  TargetPortGroupCommands::report)
+              .multiHeadOnly()
+              .acceptedIn(AccessState.TRANSITIONING),
+          Opcode.of(
+                  "SET TARGET PORT GROUPS",
+                  "a4/0a 00000000 ffffffff 00 00",
+                  Access.WRITE_SETTINGS,
+                  TargetPortGroupCommands::set)
+              .multiHeadOnly()
+              .acceptedIn(AccessState.UNAVAILABLE)
+              .taking(TargetPortGroupCommands::listLength));
+
+  private static final int EXTENDED = 1;
+
+  /**
+   * The implicit transition time in seconds. After this time there is a new master, or initiators
+   * need not wait any longer.
+   */
+  private static final int TRANSITION_TIME = 60;
+
+  private static final int PREFERRED = 0x80;
+
+  /** All access states except logical block dependent and offline. */
+  private static final int SUPPORTED_STATES = 0x8f;
+
+  private static final int LENGTH_AT = 6;
+  private static final int DESCRIPTOR = 4;
+  private static final int MAX_DESCRIPTORS = 256;
+
+  /** Hardware error, SET TARGET PORT GROUPS command failed. */
+  private static final Sense FAILED = new Sense(0x4, 0x670a);
+
+  private TargetPortGroupCommands() {}
+
+  private static ScsiResult report(ScsiTask task) throws CheckCondition {
+    int format = task.cdb().u8(1) >> 5;
+    if (format > EXTENDED) {
+      throw new CheckCondition(Sense.inCdb(1, 7));
+    }
+    List<PortGroup> groups = task.unit().groups().by(task.unit().state().record());
+    int bytes = groups.stream().mapToInt(group -> 8 + 4 * group.ports().size()).sum();
+    ByteBuffer data = ByteBuffer.allocate(8 + bytes);
+    if (format == EXTENDED) {
+      data.putInt(4 + bytes).putInt(EXTENDED << 28 | TRANSITION_TIME << 16);
+    } else {
+      data.putInt(bytes);
+    }
+    for (PortGroup group : groups) {
+      data.put((byte) (group.state().code() | (group.preferred() ? PREFERRED : 0)));
+      data.put((byte) SUPPORTED_STATES).putShort((short) group.tag());
+      data.putShort((short) 0).put((byte) 0).put((byte) group.ports().size());
+      group.ports().forEach(data::putInt);
+    }
+    return ScsiResult.of(data.flip(), task.cdb().u32(6));
+  }
+
+  private static long listLength(ScsiTask task) throws CheckCondition {
+    long length = task.cdb().u32(LENGTH_AT);
+    if (length % DESCRIPTOR != 0 || length > DESCRIPTOR + MAX_DESCRIPTORS * DESCRIPTOR) {
+      throw new CheckCondition(Sense.inCdb(LENGTH_AT));
+    }
+    return length;
+  }
+
+  /** The state that an initiator requests for a group. */
+  private record RequestedState(int tag, AccessState state) {
+    boolean isSatisfiedBy(List<PortGroup> groups) {
+      return groups.stream().anyMatch(group -> group.tag() == tag && group.state() == state);
+    }
+  }
+
+  private static ScsiResult set(ScsiTask task) throws Refusal {
+    List<RequestedState> wanted = read(task);
+    if (!wanted.isEmpty()) {
+      task.change(Cause.ROLES, record -> next(record, wanted, task));
+    }
+    return ScsiResult.GOOD;
+  }
+
+  private static List<RequestedState> read(ScsiTask task) throws CheckCondition {
+    ByteBuffer list = task.parameters();
+    List<PortGroup> groups = task.unit().groups().by(task.unit().state().record());
+    List<RequestedState> wanted = new ArrayList<>();
+    for (int at = DESCRIPTOR; at < list.limit(); at += DESCRIPTOR) {
+      AccessState state = state(list, at);
+      int tag = Short.toUnsignedInt(list.getShort(at + 2));
+      if (groups.stream().noneMatch(group -> group.tag() == tag)) {
+        throw new CheckCondition(Sense.inParameters(at + 2));
+      }
+      wanted.add(new RequestedState(tag, state));
+    }
+    return wanted;
+  }
+
+  private static AccessState state(ByteBuffer list, int at) throws CheckCondition {
+    int code = list.get(at) & 0xf;
+    return Arrays.stream(AccessState.values())
+        .filter(state -> state.code() == code && state != AccessState.TRANSITIONING)
+        .findFirst()
+        .orElseThrow(() -> new CheckCondition(Sense.inParameters(at)));
+  }
+
+  /** Returns the record with a master that puts all groups into the requested states. */
+  private static LunRecord next(LunRecord record, List<RequestedState> wanted, ScsiTask task)
+      throws Refusal {
+    PortGroups groups = task.unit().groups();
+    boolean isAway = false;
+    for (PortGroup group : candidates(groups.by(record), wanted)) {
+      Optional<LunRecord> next = groups.master(record, group.tag());
+      List<PortGroup> then = next.map(groups::by).orElse(List.of());
+      if (wanted.stream().allMatch(one -> one.isSatisfiedBy(then))) {
+        boolean waits =
+            !next.get().equals(record) && task.unit().masterWish().blocks(task.nexus().initiator());
+        if (waits && !alreadyActive(groups.by(record), wanted)) {
+          throw new Refusal(ScsiStatus.BUSY);
+        }
+        return waits ? record : next.get();
+      }
+      isAway |= next.isEmpty() && isWantedOptimized(group, wanted);
+    }
+    throw new CheckCondition(isAway ? FAILED : Sense.inParameters(DESCRIPTOR));
+  }
+
+  /**
+   * Returns whether the groups that are requested to be optimized are already active. Hosts hold
+   * all requests for the disk until this command has completed.
+   */
+  private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
+    return now.stream()
+        .filter(group -> isWantedOptimized(group, wanted))
+        .allMatch(group -> group.state().isActive());
+  }
+
+  /**
+   * Returns the groups in order of preference: first the group that is requested to be optimized,
+   * then the groups that are optimized now.
+   */
+  private static List<PortGroup> candidates(List<PortGroup> groups, List<RequestedState> wanted) {
+    return groups.stream()
+        .sorted(
+            Comparator.comparing((PortGroup group) -> !isWantedOptimized(group, wanted))
+                .thenComparing(PortGroup::state))
+        .toList();
+  }
+
+  private static boolean isWantedOptimized(PortGroup group, List<RequestedState> wanted) {
+    return wanted.contains(new RequestedState(group.tag(), AccessState.OPTIMIZED));
+  }
+
+  /**
+   * Records the initiator that last chose the master of a unit. For some time, other initiators
+   * cannot override that choice. Otherwise two hosts that reach different heads would move the unit
+   * back and forth indefinitely.
+   *
+   * <p>Threading: thread-safe.
+   */
+  static final class MasterChoice {
+    private static final long HOLD_NANOS = TimeUnit.SECONDS.toNanos(30);
+
+    private final Env env;
+    private volatile @Nullable Choice last;
+
+    private record Choice(String initiator, long at) {}
+
+    MasterChoice(Env env) {
+      this.env = env;
+    }
+
+    /** Records a change of the LUN record. Every head is notified of every change. */
+    void onChange(LunRecord.Change change) {
+      if (change.cause() == LunRecord.Cause.ROLES && change.by().isPresent()) {
+        String initiator = change.by().get().registrant().initiator().name();
+        last = new Choice(initiator, env.ticker().read());
+      }
+    }
+
+    /** Returns whether an initiator must wait before it chooses another master. */
+    boolean blocks(InitiatorPort initiator) {
+      Choice wish = last;
+      return wish != null
+          && !wish.initiator.equals(initiator.name())
+          && env.ticker().read() - wish.at < HOLD_NANOS;
+    }
+  }
+}

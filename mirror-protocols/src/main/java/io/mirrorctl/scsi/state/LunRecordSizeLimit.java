@@ -1,0 +1,45 @@
+package io.mirrorctl.scsi.state;
+
+import io.mirrorctl.scsi.protocol.CheckCondition;
+import io.mirrorctl.scsi.protocol.Sense;
+import io.mirrorctl.scsi.state.LunRecord.Cause;
+
+/**
+ * Enforces the size limit of a LUN record whose store accepts only short texts. Initiators can add
+ * any number of registrations and holds, so those are refused near the limit. Space remains
+ * reserved for the items that exist only once, so that the unit can always be reserved, released,
+ * wiped and given another master.
+ */
+public final class LunRecordSizeLimit {
+  /**
+   * The space reserved for a SANITIZE with its pattern, a reservation, two holds, the roles, and
+   * the session that made the last change.
+   */
+  private static final int RESERVE = 12 << 10;
+
+  /** Insufficient registration resources. */
+  static final Sense FOR_REGISTRATION = new Sense(0x5, 0x5504);
+
+  /** Insufficient resources. */
+  private static final Sense FOR_HOLD = new Sense(0x5, 0x5503);
+
+  private LunRecordSizeLimit() {}
+
+  /** Checks that the record that a command produces fits within the size limit. */
+  public static void check(LunRecord old, LunRecord now, Cause cause, int mostBytes)
+      throws CheckCondition {
+    boolean addsOneOfMany = cause == Cause.REGISTER || cause == Cause.HOLD;
+    if (addsOneOfMany
+        && mostBytes < Integer.MAX_VALUE
+        && length(now) > Math.max(mostBytes - RESERVE, length(old))) {
+      throw new CheckCondition(cause == Cause.REGISTER ? FOR_REGISTRATION : FOR_HOLD);
+    }
+  }
+
+  /**
+   * Returns the encoded size in bytes, which equals the length because all characters are ASCII.
+   */
+  private static int length(LunRecord record) {
+    return LunRecordCodec.encode(record).length();
+  }
+}

@@ -1,0 +1,98 @@
+package io.mirrorctl.nbd.server;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.base.Ticker;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.AttachLock;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.UUID;
+import java.util.concurrent.ScheduledFuture;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import org.junit.jupiter.api.Test;
+
+class AttachGracePeriodTest {
+  private static final AttachLock.Client H1 = new AttachLock.Client(new UUID(1, 1), "h1");
+
+  private final AttachGracePeriod place = new AttachGracePeriod();
+  private final List<Runnable> later = new ArrayList<>();
+  private long now = Long.MAX_VALUE - 5; // a ticker may overflow
+
+  private final Env env =
+      new Env(
+          new Ticker() {
+            @Override
+            public long read() {
+              return now;
+            }
+          },
+          Env.system().wallClock(),
+          Env.system().random(),
+          Env.system().io(),
+          new ScheduledThreadPoolExecutor(0) {
+            @Override
+            public ScheduledFuture<?> schedule(Runnable task, long delay, TimeUnit unit) {
+              later.add(task);
+              return null;
+            }
+          });
+
+  private void pass(int seconds) {
+    for (int i = 0; i < seconds; i++) {
+      passAtOnce(1);
+    }
+  }
+
+  /** As for a process that stands still meanwhile. */
+  private void passAtOnce(long seconds) {
+    now += TimeUnit.SECONDS.toNanos(seconds);
+    List<Runnable> due = List.copyOf(later);
+    later.clear();
+    due.forEach(Runnable::run);
+  }
+
+  @Test
+  void aHostHasAMinuteToComeBackFromWhenItWasFirstMissed() {
+    AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
+
+    assertThat(place.refusalReason(claim, env))
+        .hasValueSatisfying(why -> assertThat(why).contains("h1").endsWith("in 60 s"));
+    pass(41);
+    assertThat(place.refusalReason(claim, env))
+        .hasValueSatisfying(why -> assertThat(why).endsWith("in 20 s"));
+    pass(18);
+    assertThat(place.refusalReason(claim, env)).isPresent();
+    pass(1);
+    assertThat(place.refusalReason(claim, env)).isEmpty();
+    assertThat(later).isEmpty();
+  }
+
+  @Test
+  void aHostThatWasThereMeanwhileHasAnotherMinute() {
+    AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
+    assertThat(place.refusalReason(claim, env)).isPresent();
+    AttachLock.Claim next = claim.next(H1);
+
+    pass(60);
+    assertThat(place.refusalReason(next, env)).isPresent();
+    pass(59);
+    assertThat(place.refusalReason(next, env)).isPresent();
+    pass(1);
+    assertThat(place.refusalReason(next, env)).isEmpty();
+  }
+
+  /** Else another host that asks first afterwards gets what this one could not come back to. */
+  @Test
+  void whileTheNodeStandsStillTheMinuteDoesToo() {
+    AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);
+    assertThat(place.refusalReason(claim, env)).isPresent();
+
+    passAtOnce(600);
+    assertThat(place.refusalReason(claim, env))
+        .hasValueSatisfying(why -> assertThat(why).endsWith("in 60 s"));
+    pass(58);
+    assertThat(place.refusalReason(claim, env)).isEmpty();
+  }
+}

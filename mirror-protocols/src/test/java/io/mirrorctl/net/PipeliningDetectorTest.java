@@ -1,0 +1,59 @@
+package io.mirrorctl.net;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import org.junit.jupiter.api.Test;
+
+class PipeliningDetectorTest {
+
+  private final PipeliningDetector pace = new PipeliningDetector();
+
+  private boolean lone(boolean layReady) {
+    return pace.expectMore(0, false, layReady);
+  }
+
+  private void settle() {
+    for (int i = 0; i < 100; i++) {
+      lone(false);
+    }
+    assertThat(lone(false)).isFalse();
+  }
+
+  @Test
+  void aNewClientIsExpectedToSendMore() {
+    assertThat(lone(false)).isTrue();
+  }
+
+  @Test
+  void aClientThatAlwaysWaitsForItsAnswerIsNot() {
+    settle();
+  }
+
+  @Test
+  void anotherRequestInFlightOrHereAlreadyChangesThatAtOnce() {
+    settle();
+    assertThat(pace.expectMore(1, false, false)).isTrue();
+    assertThat(lone(false)).isTrue();
+    settle();
+    assertThat(pace.expectMore(0, true, false)).isTrue();
+    assertThat(lone(false)).isTrue();
+  }
+
+  @Test
+  void someThatLieReadyAreChance() {
+    settle();
+    for (int i = 0; i < 100; i++) {
+      assertThat(lone(i % 5 > 0)).isFalse();
+    }
+  }
+
+  @Test
+  void requestsThatAlwaysLieReadyChangeThatToo() {
+    settle();
+    int ready = 0;
+    while (!lone(true)) {
+      assertThat(++ready).isLessThan(100);
+    }
+    assertThat(ready).isGreaterThan(3);
+  }
+}

@@ -1,0 +1,167 @@
+package io.mirrorctl.net;
+
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.Batch;
+import io.mirrorctl.core.env.Env;
+import java.io.IOException;
+import java.net.StandardProtocolFamily;
+import java.net.UnixDomainSocketAddress;
+import java.nio.channels.ServerSocketChannel;
+import java.nio.channels.SocketChannel;
+import java.nio.file.Path;
+import java.time.Duration;
+import org.jspecify.annotations.Nullable;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+@Timeout(GiveUp.SECONDS)
+class RequestDispatcherTest {
+  private static final String NOTICE = "notice";
+
+  @TempDir private Path directory;
+
+  private final Requests requests = new Requests();
+  private SocketChannel peer;
+  private PeerSocket line;
+  private RequestDispatcher<String, String> exchange;
+
+  @BeforeEach
+  void connect() throws IOException {
+    UnixDomainSocketAddress address = UnixDomainSocketAddress.of(directory.resolve("socket"));
+    Env env = Env.system();
+    try (var listener = ServerSocketChannel.open(StandardProtocolFamily.UNIX)) {
+      listener.bind(address);
+      peer = SocketChannel.open(address);
+      line = new PeerSocket(listener.accept(), env.ticker());
+    }
+    exchange =
+        new RequestDispatcher<>(
+            "test",
+            Transport.plain(line),
+            requests,
+            new Unsent(),
+            new ConnectionResources(
+                env, new ConnectionWatchdog(env), new Quota(1), 32, Duration.ofMinutes(1)),
+            () -> {});
+  }
+
+  @AfterEach
+  void close() throws IOException {
+    exchange.abandon();
+    line.abort();
+    peer.close();
+  }
+
+  /** Else a client with many requests would be served by one thread after each ping. */
+  @Test
+  void aMessageThatAnswersNothingEndsNoRequest() {
+    while (!exchange.next().lone()) {
+      exchange.ended("answer");
+    }
+    exchange.send(NOTICE);
+    assertThat(exchange.next().lone()).as("while another is under way").isFalse();
+  }
+
+  @Test
+  void aRequestThatNobodyCanAnswerEndsTheExchange() throws InterruptedException {
+    requests.begin = false;
+    exchange.serve();
+    exchange.awaitOver();
+    assertThat(exchange.isCut()).isTrue();
+  }
+
+  /** Requests that begin at once, one after the other without end. */
+  private static final class Requests implements RequestDispatcher.Protocol<String, String> {
+    private boolean begin = true;
+
+    @Override
+    public String protocolName() {
+      return "test";
+    }
+
+    @Override
+    public String next() {
+      return "request";
+    }
+
+    @Override
+    public @Nullable String tryNext() {
+      return null;
+    }
+
+    @Override
+    public boolean moreArrived() {
+      return false;
+    }
+
+    @Override
+    public boolean isStalled(long now) {
+      return false;
+    }
+
+    @Override
+    public boolean isDisconnect(String request) {
+      return false;
+    }
+
+    @Override
+    public void taken(String request) {}
+
+    @Override
+    public void discard(String request) {}
+
+    @Override
+    public String refused(String request) {
+      return request;
+    }
+
+    @Override
+    public boolean start(String request, Batch batch) {
+      return begin;
+    }
+
+    @Override
+    public String reply(String request) {
+      throw new AssertionError("a fault of the protocol");
+    }
+
+    @Override
+    public RequestDispatcher.Ended gone(String reply) {
+      return reply.equals(NOTICE)
+          ? RequestDispatcher.Ended.NOTHING
+          : RequestDispatcher.Ended.REQUEST;
+    }
+  }
+
+  /** Takes all replies, and sends none. */
+  private static final class Unsent implements Outbox.BatchEncoder<String> {
+    @Override
+    public boolean hasRoom() {
+      return true;
+    }
+
+    @Override
+    public void add(String reply) {}
+
+    @Override
+    public long bytes() {
+      return 0;
+    }
+
+    @Override
+    public boolean writeTo(Transport transport, boolean mayWait) {
+      return true;
+    }
+
+    @Override
+    public void clear() {}
+
+    @Override
+    public void close() {}
+  }
+}

@@ -1,0 +1,382 @@
+package io.mirrorctl.scsi;
+
+import static io.mirrorctl.scsi.Initiator.details;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import com.google.common.base.Ticker;
+import com.google.common.util.concurrent.Uninterruptibles;
+import io.mirrorctl.core.GiveUp;
+import io.mirrorctl.core.block.AlignedBuffers;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.core.simulation.SimOperation;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
+import io.mirrorctl.ha.RealHead;
+import io.mirrorctl.scsi.protocol.AccessState;
+import io.mirrorctl.scsi.protocol.ScsiResult;
+import io.mirrorctl.scsi.state.LunRecord;
+import io.mirrorctl.scsi.state.LunState;
+import io.mirrorctl.scsi.state.LunStateTest;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.file.Path;
+import java.util.ArrayDeque;
+import java.util.Arrays;
+import java.util.Optional;
+import java.util.Random;
+import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Executor;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+class SanitizeCommandsTest {
+  private static final int BLOCKS = 2048;
+  private static final String BLOCK_ERASE = "48 02 0000000000 0000 00";
+  private static final String READ = "28 00 00000000 00 0001 00";
+
+  private final MemoryDisk disk = new MemoryDisk(BLOCKS * 512);
+  private final LunState state = Initiator.newState();
+
+  private Initiator initiator(Env env) {
+    var target = new ScsiTarget("iqn.2026-01.test:disks");
+    target.map(0, new LogicalUnit(disk, Initiator.shape(512), state, env));
+    var initiator = new Initiator(target, 1);
+    byte[] data = new byte[BLOCKS * 512];
+    Arrays.fill(data, (byte) 'a');
+    if (state.record().sanitizing().isEmpty()) {
+      assertThat(details(initiator.run("2a 00 00000000 00 0800 00", data))).isEqualTo("GOOD");
+      disk.takeCalls();
+    }
+    return initiator;
+  }
+
+  private static String overwrite(Initiator initiator, int how, int... pattern) {
+    ByteBuffer list = ByteBuffer.allocate(4 + pattern.length);
+    list.put((byte) how).put((byte) 0).putShort((short) pattern.length);
+    for (int one : pattern) {
+      list.put((byte) one);
+    }
+    return details(initiator.run("48 01 0000000000 %04x 00".formatted(list.limit()), list.array()));
+  }
+
+  private void assertEachBlockIs(int... pattern) {
+    byte[] content = disk.content();
+    for (int at = 0; at < content.length; at++) {
+      if (content[at] != (byte) pattern[at % 512 % pattern.length]) {
+        throw new AssertionError("byte %d is %x".formatted(at, content[at]));
+      }
+    }
+  }
+
+  @Test
+  void everyBlockIsOverwrittenWithThePattern() {
+    Initiator initiator = initiator(LunStateTest.withoutWaiting());
+    assertThat(overwrite(initiator, 1, 1, 2, 3)).isEqualTo("GOOD");
+    assertEachBlockIs(1, 2, 3);
+    assertThat(disk.takeCalls()).last().isEqualTo("flush");
+    assertThat(overwrite(initiator, 0x82, 0x0f))
+        .as("inverted in the second pass")
+        .isEqualTo("GOOD");
+    assertEachBlockIs(0xf0);
+    assertThat(overwrite(initiator, 0x83, 0x0f)).isEqualTo("GOOD");
+    assertEachBlockIs(0x0f);
+    assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
+  }
+
+  @Test
+  void erasedBlocksHaveNoStorage() throws IOException {
+    Initiator initiator = initiator(Env.system());
+    assertThat(details(initiator.run(BLOCK_ERASE))).isEqualTo("GOOD");
+    assertThat(disk.content()).containsOnly(0);
+    assertThat(disk.extents(0, BLOCKS * 512)).hasSize(1).allMatch(extent -> extent.hole());
+    assertThat(disk.takeCalls()).last().isEqualTo("flush");
+  }
+
+  @Test
+  void wrongParametersAreRefused() {
+    Initiator initiator = initiator(Env.system());
+    assertThat(overwrite(initiator, 1)).as("no pattern").isEqualTo("5/2400 in byte 7");
+    assertThat(overwrite(initiator, 0, 1)).as("no pass").isEqualTo("5/2600 in parameter 0");
+    assertThat(overwrite(initiator, 1, new int[513])).as("too long").isEqualTo("5/2400 in byte 7");
+    assertThat(details(initiator.run("48 01 0000000000 0006 00", new byte[] {1, 0, 0, 3, 1, 1})))
+        .as("pattern cut short")
+        .isEqualTo("5/2600 in parameter 2");
+    for (String cdb :
+        new String[] {
+          "48 42 0000000000 0000 00",
+          "48 02 0000010000 0000 00",
+          "48 02 0000000000 0008 00",
+          "48 04 0000000000 0000 00"
+        }) {
+      assertThat(details(initiator.run(cdb))).as(cdb).startsWith("5/2400 in byte ");
+    }
+    assertThat(disk.takeCalls()).isEmpty();
+    assertThat(details(initiator.run("48 1f 0000000000 0000 00"))).isEqualTo("GOOD");
+  }
+
+  /** Runs the work when a test says so. */
+  private static final class Later implements Executor {
+    private final LinkedBlockingQueue<Runnable> work = new LinkedBlockingQueue<>();
+    private final Ticker ticker;
+
+    Later() {
+      this(Env.system().ticker());
+    }
+
+    Later(Ticker ticker) {
+      this.ticker = ticker;
+    }
+
+    @Override
+    public void execute(Runnable task) {
+      work.add(task);
+    }
+
+    Env env() {
+      Env system = Env.system();
+      return new Env(ticker, system.wallClock(), system.random(), this, system.timer());
+    }
+  }
+
+  @Test
+  void aWipeGoesOnWhoeverGivesUp() throws Exception {
+    var later = new Later();
+    Initiator initiator = initiator(later.env());
+    assertThat(details(initiator.run("48 82 0000000000 0000 00"))).as("at once").isEqualTo("GOOD");
+
+    assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
+    assertThat(details(initiator.run("00 00000000 00"))).isEqualTo("2/041b done 0");
+    assertThat(details(initiator.run(BLOCK_ERASE))).isEqualTo("2/041b done 0");
+    assertThat(details(initiator.run("12 00 00 0024 00"))).isEqualTo("GOOD");
+    ByteBuffer sense = ByteBuffer.wrap(Initiator.bytes(initiator.run("03 00 0000 12 00")));
+    assertThat(sense.getShort(12)).isEqualTo((short) 0x041b);
+    assertThat(sense.get(15)).as("progress is told").isEqualTo((byte) 0x80);
+    initiator.nexus().reset(0).orElseThrow().await();
+    initiator.nexus().close();
+    assertThat(disk.takeCalls()).isEmpty();
+
+    later.work.take().run();
+    assertThat(later.work).as("nobody else does it").isEmpty();
+    assertThat(disk.content()).containsOnly(0);
+    assertThat(state.record().sanitizing()).isEmpty();
+  }
+
+  /** What initiators had written may be lost; what is wiped since the last flush is wiped again. */
+  @Test
+  void aLossOfWritesIsNoFailure() {
+    Initiator initiator = initiator(Env.system());
+    disk.failAfterwards(IoFailure.VOLATILE_LOSS);
+    assertThat(details(initiator.run(BLOCK_ERASE))).isEqualTo("GOOD");
+    assertThat(disk.takeCalls())
+        .containsExactly("zero 0+1048576", "flush", "zero 0+1048576", "flush");
+  }
+
+  /** A command that waits ends when it is aborted, and what it began does not. */
+  @Test
+  void whoWaitsCanBeAborted() throws Exception {
+    var later = new Later();
+    Initiator initiator = initiator(later.env());
+    ScsiCommand command = initiator.take(BLOCK_ERASE);
+    var results = new LinkedBlockingQueue<ScsiResult>();
+    Thread _ =
+        Thread.ofPlatform().start(() -> results.add(command.execute(null, Initiator.PATIENT)));
+    Awaitility.await().until(() -> !later.work.isEmpty());
+    assertThat(command.abort()).isTrue();
+    assertThat(results.take()).isEqualTo(ScsiResult.UNANSWERED);
+    assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
+    later.work.take().run();
+    assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
+  }
+
+  @Test
+  void anotherLifeGoesOnWhereTheLastOneWas() throws Exception {
+    Initiator before = initiator(new Later().env());
+    assertThat(details(before.run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
+    LunRecord _ =
+        state.change(
+            new LunRecord.Change(LunRecord.Cause.SANITIZE, Optional.empty()),
+            record -> record.with(record.sanitizing().map(wipe -> wipe.at(2000))));
+    var later = new Later();
+    Initiator _ = initiator(later.env());
+    later.work.take().run();
+    assertThat(disk.takeCalls()).containsExactly("zero 1024000+24576", "flush");
+    assertThat(state.record().sanitizing()).isEmpty();
+  }
+
+  @Test
+  void aFailedWipeKeepsEverybodyOutUntilOneSucceeds() {
+    Initiator initiator = initiator(Env.system());
+    disk.fail(100, IoFailure.MEDIUM);
+    assertThat(details(initiator.run(BLOCK_ERASE))).isEqualTo("3/3103");
+    assertThat(details(initiator.run(READ))).isEqualTo("3/3103");
+    assertThat(details(initiator.run("48 1f 0000000000 0000 00")))
+        .isEqualTo("5/2400 in byte 1 bit 4");
+    assertThat(details(initiator.run("48 22 0000000000 0000 00"))).isEqualTo("3/3103");
+    assertThat(details(initiator.run("48 1f 0000000000 0000 00")))
+        .as("as the last one allowed it")
+        .isEqualTo("GOOD");
+    assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
+  }
+
+  /** The node may have stopped using the array, and soon use it again. */
+  @Test
+  void aDeviceThatIsAwayIsWipedWhenItIsBack() throws Exception {
+    var later = new Later();
+    Initiator initiator = initiator(later.env());
+    assertThat(details(initiator.run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
+    disk.fail(0, IoFailure.GONE);
+    later.work.take().run();
+    assertThat(later.work).isEmpty();
+    disk.heal();
+    assertThat(details(initiator.run(READ))).isEqualTo("2/041b done 0");
+    later.work.take().run();
+    assertThat(disk.content()).containsOnly(0);
+    assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
+  }
+
+  /**
+   * The head that wipes dies, the other one goes on, and then the power fails, both just when the
+   * record has counted what was done.
+   */
+  @Test
+  void whatTheRecordCountsAsWipedIsSoAfterADeathAndAPowerCut() throws Exception {
+    int blocks = 32_768;
+    var random = new Random(1);
+    var time = new AtomicLong();
+    var ticker =
+        new Ticker() {
+          @Override
+          public long read() {
+            return time.get();
+          }
+        };
+    var first = new SimDisk("data", blocks * 512L);
+    first.hook(operation -> {
+      if (operation.kind() == SimOperation.Kind.WRITE) {
+        time.addAndGet(TimeUnit.SECONDS.toNanos(1)); // so it is done in many steps
+      }
+    });
+    var atFirst = new Later(ticker);
+    Initiator initiator = head(1, first, state, atFirst.env());
+    assertThat(details(initiator.run("48 81 0000000000 0005 00", new byte[] {1, 0, 0, 1, 0x5a})))
+        .isEqualTo("GOOD");
+    var ends = new ArrayDeque<Runnable>();
+    state.listen((_, now) -> {
+      boolean isCount = now.change().cause() == LunRecord.Cause.SANITIZE;
+      if (isCount && now.sanitizing().filter(one -> one.done() > 0).isPresent()) {
+        Optional.ofNullable(ends.poll()).ifPresent(Runnable::run);
+      }
+    });
+    ends.add(() -> {}); // goes on after the first step
+    ends.add(() -> first.crashProgram(random));
+    atFirst.work.take().run();
+
+    SimDisk second = first.reopen();
+    var atSecond = new Later(ticker);
+    Initiator _ = head(2, second, state, atSecond.env());
+    var heads = new TwoHeads(AccessState.NON_OPTIMIZED);
+    LunRecord taken =
+        state.change(
+            new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
+            record -> heads.master(record, 2).orElseThrow());
+    long before = taken.sanitizing().orElseThrow().done();
+    ends.add(() -> {});
+    ends.add(() -> second.powerCut(random));
+    atSecond.work.take().run();
+    assertThat(state.record().sanitizing().orElseThrow().done())
+        .as("the other head has gone on, and is not done")
+        .isBetween(before + 1, blocks - 1L);
+
+    SimDisk third = second.reopen();
+    var afterwards = new Later(ticker);
+    Initiator _ = head(2, third, state, afterwards.env());
+    afterwards.work.take().run();
+    assertThat(state.record().sanitizing()).isEmpty();
+    assertThat(third.peek(0, blocks * 512)).containsOnly(0x5a);
+  }
+
+  /** The heads have the array as one disk; here each has its own, which shows who writes. */
+  @Test
+  void ofTwoHeadsTheMasterWipes() throws Exception {
+    var otherDisk = new MemoryDisk(BLOCKS * 512);
+    Initiator atFirst = head(1, disk, state);
+    Initiator atSecond = head(2, otherDisk, state);
+    assertThat(details(atSecond.run(BLOCK_ERASE))).isEqualTo("GOOD");
+    assertThat(disk.takeCalls()).containsExactly("zero 0+1048576", "flush");
+    assertThat(otherDisk.takeCalls()).isEmpty();
+
+    assertThat(
+            details(
+                atFirst.run("a4 0a 00000000 00000008 00 00", new byte[] {0, 0, 0, 0, 0, 0, 0, 2})))
+        .isEqualTo("GOOD");
+    assertThat(details(atFirst.run(BLOCK_ERASE))).isEqualTo("GOOD");
+    assertThat(disk.takeCalls()).isEmpty();
+    assertThat(otherDisk.takeCalls()).containsExactly("zero 0+1048576", "flush");
+  }
+
+  private static Initiator head(int number, BlockDevice itsDisk, LunState itsState) {
+    return head(number, itsDisk, itsState, Env.system());
+  }
+
+  private static Initiator head(int number, BlockDevice itsDisk, LunState itsState, Env env) {
+    var heads = new TwoHeads(AccessState.NON_OPTIMIZED, number);
+    var target = new ScsiTarget("iqn.2026-01.test:disks");
+    target.map(0, new LogicalUnit(itsDisk, Initiator.shape(512), itsState, heads, env));
+    return new Initiator(target, number, number);
+  }
+
+  /** That the wipe is over stands in the record, and the other head has not heard of it. */
+  @Test
+  @Timeout(GiveUp.SECONDS)
+  void whoHearsOfTheEndCanWriteByTheOtherHead(@TempDir Path directory) throws Exception {
+    var sent = new CountDownLatch(1);
+    try (var server = EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory));
+        var master = new RealHead(server, 1);
+        var other = new RealHead(server, 2)) {
+      LunState atMaster = master.open(new UUID(3, 0));
+      Initiator byMaster = head(1, disk, atMaster);
+      Initiator byOther = head(2, disk, other.open(new UUID(3, 0)));
+      atMaster.listen((before, now) -> {
+        if (before.sanitizing().isPresent() && now.sanitizing().isEmpty()) {
+          Uninterruptibles.awaitUninterruptibly(sent);
+        }
+      });
+      assertThat(details(byMaster.run(BLOCK_ERASE))).isEqualTo("GOOD");
+
+      ScsiCommand write = byOther.take("2a 00 00000000 00 0001 00");
+      sent.countDown();
+
+      ByteBuffer data = AlignedBuffers.shared().acquire(512);
+      assertThat(details(write.execute(data, Initiator.PATIENT))).isEqualTo("GOOD");
+      AlignedBuffers.shared().release(data);
+    } finally {
+      sent.countDown();
+    }
+  }
+
+  /** What the last master had begun when it lost the unit does not take effect any more. */
+  @Test
+  void whoIsNoMasterAnyMoreWipesNothing() throws Exception {
+    var later = new Later();
+    var heads = new TwoHeads(AccessState.NON_OPTIMIZED);
+    var target = new ScsiTarget("iqn.2026-01.test:disks");
+    target.map(0, new LogicalUnit(disk, Initiator.shape(512), state, heads, later.env()));
+    assertThat(details(new Initiator(target, 1).run("48 82 0000000000 0000 00"))).isEqualTo("GOOD");
+    LunRecord _ =
+        state.change(
+            new LunRecord.Change(LunRecord.Cause.ROLES, Optional.empty()),
+            record -> heads.master(record, 2).orElseThrow());
+    later.work.take().run();
+    assertThat(disk.takeCalls()).doesNotContain("zero 0+1048576");
+    assertThat(later.work).isEmpty();
+    assertThat(state.record().sanitizing()).isPresent();
+  }
+}

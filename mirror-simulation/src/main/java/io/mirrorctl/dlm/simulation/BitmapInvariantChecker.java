@@ -1,0 +1,381 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.BadBlockLog;
+import io.mirrorctl.core.format.BadBlockLogReadResult;
+import io.mirrorctl.core.format.BitmapArea;
+import io.mirrorctl.core.format.BitmapGeometry;
+import io.mirrorctl.core.format.Feature;
+import io.mirrorctl.core.format.Superblock;
+import io.mirrorctl.core.format.SuperblockCodec;
+import io.mirrorctl.core.format.SuperblockReadResult;
+import io.mirrorctl.core.simulation.SectorOracle;
+import java.nio.ByteBuffer;
+import java.util.Arrays;
+import java.util.BitSet;
+import java.util.HashMap;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Set;
+import java.util.function.Predicate;
+import java.util.stream.IntStream;
+
+/**
+ * Checks invariants I1 and I2 against the contents of the disks, after every write that takes
+ * effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync members differ, a
+ * bitmap bit must be set in some slot on each of them, except on members that have had a failure
+ * since they became in sync. Sectors in a member's bad-block log do not count as held by that
+ * member.
+ */
+final class BitmapInvariantChecker {
+  private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
+
+  /** A listener for changes to the set of members. */
+  interface MembershipListener {
+    /** Reports a change, and throws if a change is not allowed at this time. */
+    void membersChanged(String what, Predicate<SharedDisk> leavesOut);
+  }
+
+  private final List<SharedDisk> disks;
+  private final long chunkBytes;
+  private final int slots;
+  private final SectorOracle oracle;
+  private final MembershipListener onChange;
+  private final Map<SharedDisk, Optional<Superblock>> superblocks = new HashMap<>();
+
+  /** The event count at which each member last became in sync. */
+  private final Map<SharedDisk, Long> inSyncSinceEvents = new HashMap<>();
+
+  /**
+   * The disks that a member with a newer superblock has removed. They retain their last superblock,
+   * and their device numbers may have been reused.
+   */
+  private final Set<SharedDisk> removed = new HashSet<>();
+
+  /** The sectors in which in-sync members currently differ. */
+  private final BitSet differing = new BitSet();
+
+  /**
+   * Creates a checker for the given disks.
+   *
+   * @param onChange called when a superblock records a different set of members
+   */
+  BitmapInvariantChecker(
+      List<SharedDisk> disks,
+      long chunkBytes,
+      int slots,
+      SectorOracle oracle,
+      MembershipListener onChange) {
+    this.disks = disks;
+    this.chunkBytes = chunkBytes;
+    this.slots = slots;
+    this.oracle = oracle;
+    this.onChange = onChange;
+  }
+
+  /** Checks the invariants after the given sectors of a disk may have changed. */
+  void changed(SharedDisk disk, SectorRange range) {
+    if (range.overlaps(SUPERBLOCK)) {
+      Optional<Superblock> before = superblock(disk);
+      superblocks.remove(disk);
+      checkRoles();
+      compare(inSync(), 0, SimulatedCluster.ARRAY_SECTORS);
+      superblock(disk).ifPresent(after -> superblockChanged(disk, before, after));
+    }
+    Optional<Superblock> own = superblock(disk);
+    if (own.isEmpty()) {
+      return;
+    }
+    List<SharedDisk> inSync = inSync();
+    if (inSync.contains(disk)) {
+      long data = own.get().dataOffset();
+      if (range.end() <= data) {
+        checkMarked(inSync);
+      } else if (range.start() < data + SimulatedCluster.ARRAY_SECTORS) {
+        int start = (int) Math.max(0, range.start() - data);
+        int end = (int) Math.min(SimulatedCluster.ARRAY_SECTORS, range.end() - data);
+        compare(inSync, start, end);
+      }
+    }
+  }
+
+  /**
+   * Returns whether a returning disk is only receiving the state that the in-sync members already
+   * record.
+   */
+  private boolean isCatchingUp(SharedDisk disk, Superblock after) {
+    return !isInSync(after)
+        && disks.stream()
+            .filter(other -> other != disk)
+            .flatMap(other -> superblock(other).stream())
+            .anyMatch(own ->
+                isInSync(own)
+                    && own.events() == after.events()
+                    && own.settled().devRoles().equals(after.devRoles()));
+  }
+
+  private void superblockChanged(SharedDisk disk, Optional<Superblock> before, Superblock after) {
+    removed.remove(disk);
+    for (SharedDisk other : disks) {
+      superblock(other)
+          .ifPresent(own -> {
+            if (isRemoved(own, after)) {
+              removed.add(other);
+            } else if (isRemoved(after, own)) {
+              removed.add(disk);
+            }
+          });
+    }
+    if (isInSync(after) && before.filter(BitmapInvariantChecker::isInSync).isEmpty()) {
+      disk.recovered();
+      inSyncSinceEvents.put(disk, after.events());
+    }
+    if (before.filter(own -> isAnyMemberRemoved(own, after)).isPresent()) {
+      oracle.memberLost();
+    }
+    boolean isAnnounced = after.devRoles().isEmpty(); // The disk is marked as about to be added.
+    // Requests sent to the disk earlier may arrive at any time.
+    boolean isOut = removed.contains(disk);
+    if (!isAnnounced
+        && !isOut
+        && !isCatchingUp(disk, after)
+        && before.filter(own -> own.devRoles().equals(after.devRoles())).isEmpty()) {
+      onChange.membersChanged(
+          "a different set of members is written to %s".formatted(disk.name()), excludedBy(after));
+    }
+    List<SharedDisk> inSync = inSync();
+    boolean news = before.filter(own -> own.events() == after.events()).isEmpty();
+    if (news
+        && inSync.stream()
+            .anyMatch(one -> after.events() == inSyncSinceEvents.getOrDefault(one, -1L))) {
+      Invariant.check(
+          differing.isEmpty(),
+          "I11: a member becomes in sync while it differs in sectors %s, or while its"
+              + " I/O is not held",
+          differing);
+    }
+  }
+
+  /**
+   * Returns a predicate for the disks that this superblock excludes. Earlier requests to those
+   * disks may still be in flight.
+   */
+  private Predicate<SharedDisk> excludedBy(Superblock told) {
+    return disk ->
+        superblock(disk)
+            .map(Superblock::devNumber)
+            .filter(number -> told.roleOf(number) >= told.raidDisks() || told.isLeaving(number))
+            .isPresent();
+  }
+
+  private static boolean isAnyMemberRemoved(Superblock before, Superblock after) {
+    return IntStream.range(0, before.devRoles().length())
+        .anyMatch(number ->
+            before.roleOf(number) < before.raidDisks()
+                && after.roleOf(number) >= after.raidDisks());
+  }
+
+  private static boolean isInSync(Superblock superblock) {
+    return superblock.isActive() && !superblock.has(Feature.RECOVERY_OFFSET);
+  }
+
+  /**
+   * Checks that members with the same event count record the same roles (I5). If a change did not
+   * complete and a member that was to leave has stayed, some members may still mark that member as
+   * leaving.
+   */
+  private void checkRoles() {
+    Map<Long, SharedDisk> byEvents = new HashMap<>();
+    for (SharedDisk disk : disks) {
+      superblock(disk)
+          .ifPresent(own -> {
+            SharedDisk other = byEvents.putIfAbsent(own.events(), disk);
+            Invariant.check(
+                other == null
+                    || superblock(other).orElseThrow().devRoles().equals(own.devRoles())
+                    || storedSuperblock(other)
+                        .orElseThrow()
+                        .devRoles()
+                        .equals(storedSuperblock(disk).orElseThrow().devRoles()),
+                "I5: %s and %s both have %d events but record different roles",
+                other == null ? "" : other.name(),
+                disk.name(),
+                own.events());
+          });
+    }
+  }
+
+  /** Determines in which of the given sectors the in-sync members differ. */
+  private void compare(List<SharedDisk> inSync, int start, int end) {
+    differing.clear(start, end);
+    // For each sector, the data of the first member that holds it.
+    byte[][] holder = new byte[end - start][];
+    for (SharedDisk disk : inSync) {
+      byte[] data = data(disk, start, end);
+      for (SectorRange part : held(disk, start, end)) {
+        int known = Math.clamp(oracle.sectors(), (int) part.start(), (int) part.end());
+        // The redo area follows the sectors that the oracle knows.
+        int at = 512 * (int) (part.start() - start);
+        checkHeld(disk, (int) part.start(), Arrays.copyOfRange(data, at, 512 * (known - start)));
+        for (int i = (int) part.start() - start; i < part.end() - start; i++) {
+          holder[i] = holder[i] == null ? data : holder[i];
+          if (!Arrays.equals(holder[i], 512 * i, 512 * i + 512, data, 512 * i, 512 * i + 512)) {
+            differing.set(start + i);
+          }
+        }
+      }
+    }
+    checkMarked(inSync);
+  }
+
+  /** Returns those of the given array sectors that are not in the disk's bad-block log. */
+  List<SectorRange> held(SharedDisk disk, int start, int end) {
+    Superblock own = superblock(disk).orElseThrow();
+    BadBlockLog all = BadBlockLog.of(new SectorRange(start, end));
+    if (!own.has(Feature.BAD_BLOCKS)) {
+      return all.ranges();
+    }
+    long place = (own.superOffset() + own.bblogOffset()) * 512;
+    ByteBuffer bytes = ByteBuffer.wrap(disk.storage().peek(place, own.bblogSize() * 512));
+    BadBlockLogReadResult read =
+        BadBlockLog.decode(bytes, own.bblogShift(), disk.storage().sizeBytes() / 512);
+    if (read instanceof BadBlockLogReadResult.Valid(BadBlockLog log)) {
+      return all.without(log.moved(-own.dataOffset())).ranges();
+    }
+    throw new AssertionError("%s has no valid bad-block log: %s".formatted(disk.name(), read));
+  }
+
+  boolean isInSync(SharedDisk disk) {
+    return inSync().contains(disk);
+  }
+
+  /**
+   * Returns whether the disk's superblock says that it is in sync or being rebuilt, and no newer
+   * superblock contradicts that.
+   */
+  boolean isInUse(SharedDisk disk) {
+    return superblock(disk).filter(Superblock::isActive).isPresent() && !removed.contains(disk);
+  }
+
+  private static boolean isRemoved(Superblock own, Superblock newer) {
+    return newer.events() > own.events()
+        && !newer.devRoles().isEmpty()
+        && (newer.devNumber() == own.devNumber()
+            || newer.roleOf(own.devNumber()) >= newer.raidDisks());
+  }
+
+  /** Returns whether the disk's superblock says that it is or was a member. */
+  boolean isKnown(SharedDisk disk) {
+    return superblock(disk).filter(own -> !own.devRoles().isEmpty()).isPresent();
+  }
+
+  /** Returns whether all bits of all slots are clear on every in-sync member. */
+  boolean areClear() {
+    return inSync().stream()
+        .allMatch(disk ->
+            IntStream.range(0, SimulatedCluster.ARRAY_SECTORS * 512 / (int) chunkBytes)
+                .noneMatch(chunk -> isMarked(disk, chunk)));
+  }
+
+  /** Checks the members after a write to this sector has been acknowledged to the client. */
+  void acknowledged(int sector) {
+    List<SharedDisk> holders =
+        inSync().stream().filter(disk -> !held(disk, sector, sector + 1).isEmpty()).toList();
+    for (SharedDisk disk : holders) {
+      checkHeld(disk, sector, data(disk, sector, sector + 1));
+    }
+    Invariant.check(
+        !holders.isEmpty() || inSync().isEmpty(),
+        "I1: sector %d is in the bad-block logs of all members in sync",
+        sector);
+  }
+
+  private void checkHeld(SharedDisk disk, int first, byte[] data) {
+    try {
+      oracle.checkMember(first, data);
+    } catch (AssertionError e) {
+      throw new AssertionError(
+          "I1: %s is in sync, and %s".formatted(disk.name(), e.getMessage()), e);
+    }
+  }
+
+  private void checkMarked(List<SharedDisk> inSync) {
+    int inChunk = (int) (chunkBytes / 512);
+    for (int at = differing.nextSetBit(0);
+        at >= 0;
+        at = differing.nextSetBit((at / inChunk + 1) * inChunk)) {
+      int chunk = at / inChunk;
+      boolean marked = false;
+      for (SharedDisk disk : inSync) {
+        boolean here = isMarked(disk, chunk);
+        marked |= here;
+        Invariant.check(
+            here || disk.hasFailed(),
+            "I2: members in sync differ in chunk %d, and no bit on %s is set for it",
+            chunk,
+            disk.name());
+      }
+      Invariant.check(
+          marked,
+          "I2: members in sync differ in chunk %d, and no bit anywhere is set for it",
+          chunk);
+    }
+  }
+
+  private byte[] data(SharedDisk disk, int start, int end) {
+    long offset = (superblock(disk).orElseThrow().dataOffset() + start) * 512;
+    return disk.storage().peek(offset, (end - start) * 512);
+  }
+
+  private boolean isMarked(SharedDisk disk, int chunk) {
+    Superblock superblock = superblock(disk).orElseThrow();
+    var geometry = new BitmapGeometry(superblock.size(), chunkBytes);
+    var area =
+        new BitmapArea(superblock.superOffset() + superblock.bitmapOffset(), geometry, slots);
+    for (int slot = 0; slot < slots; slot++) {
+      long at = area.slotOffsetBytes(slot) + BitmapGeometry.HEADER_BYTES + chunk / 8;
+      if ((disk.storage().peek(at, 1)[0] >> (chunk % 8) & 1) != 0) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Returns the members that are in sync according to their own superblock and have the highest
+   * event count.
+   */
+  List<SharedDisk> inSync() {
+    long newest =
+        disks.stream()
+            .flatMap(disk -> superblock(disk).stream())
+            .mapToLong(Superblock::events)
+            .max()
+            .orElse(0);
+    return disks.stream()
+        .filter(disk ->
+            superblock(disk).filter(own -> own.events() == newest && isInSync(own)).isPresent())
+        .toList();
+  }
+
+  private Optional<Superblock> superblock(SharedDisk disk) {
+    return superblocks.computeIfAbsent(disk, BitmapInvariantChecker::read);
+  }
+
+  private static Optional<Superblock> read(SharedDisk disk) {
+    return storedSuperblock(disk).map(Superblock::settled);
+  }
+
+  /** Returns the superblock exactly as it is stored on the disk. */
+  private static Optional<Superblock> storedSuperblock(SharedDisk disk) {
+    ByteBuffer block =
+        ByteBuffer.wrap(disk.storage().peek(SUPERBLOCK.start() * 512, SuperblockCodec.BLOCK_BYTES));
+    return SuperblockCodec.decode(block, SUPERBLOCK.start(), disk.storage().sizeBytes() / 512)
+            instanceof SuperblockReadResult.Valid(var superblock)
+        ? Optional.of(superblock)
+        : Optional.empty();
+  }
+}

@@ -1,0 +1,305 @@
+package io.mirrorctl.dlm.simulation;
+
+import static io.mirrorctl.core.format.ChecksumArea.BLOCK_BYTES;
+
+import io.mirrorctl.core.array.ArrayEvent;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.array.Mismatch;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.ChecksumArea;
+import io.mirrorctl.core.format.ChecksumCodec;
+import io.mirrorctl.core.resync.ScrubReport;
+import io.mirrorctl.core.simulation.ChecksumOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.SplittableRandom;
+import java.util.UUID;
+
+/**
+ * Checks invariants I13 and I14 during a simulation run of an array with checksums. After every
+ * write that takes effect, the valid checksums must match the data, both for all in-sync members
+ * together and for each member alone. No node may report correct data as corrupt.
+ *
+ * <p>Data is corrupted only where it has checksums: in blocks that no client writes, and at the
+ * {@linkplain #end end} of the run. Without a valid checksum, a client or a copy may receive
+ * corrupt data, so there would be nothing to verify.
+ */
+final class ChecksumInvariantChecker {
+  static final ChecksumArea AREA =
+      new ChecksumArea(SimulatedCluster.ARRAY_SECTORS * 512L, SimulatedCluster.SLOTS, 12);
+
+  /** The space after the array's data, for the checksums and for {@link #grow}. */
+  static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
+
+  /**
+   * The number of blocks at the start of the array whose checksum pages no client write affects,
+   * provided that the clients stay in one region.
+   */
+  private static final int UNWRITTEN_BLOCKS = 228;
+
+  private final SimulatedCluster world;
+  private final SplittableRandom random;
+  private final ChecksumOracle oracle = new ChecksumOracle();
+
+  /** The name of the disk with corrupt data, or an empty string while there is none. */
+  private String corruptDisk = "";
+
+  /** The content of a member shortly before the clients stopped. */
+  private byte[] older = new byte[0];
+
+  private int checks;
+
+  ChecksumInvariantChecker(SimulatedCluster world) {
+    this.world = world;
+    this.random = world.simulation().random().split();
+  }
+
+  /** Reduces the checksum page size of a new array, so that the array has several pages. */
+  static void prepare(SimDisk member, UUID array) {
+    ByteBuffer label = ByteBuffer.allocate(BLOCK_BYTES);
+    ChecksumCodec.encodeLabel(label, array, new ChecksumCodec.Label(AREA, false));
+    member.corrupt(SimulatedCluster.DATA + AREA.arrayBytes(), label.array());
+  }
+
+  private List<SharedDisk> inSync() {
+    return world.bitmaps().inSync();
+  }
+
+  private List<SimDisk> members() {
+    return inSync().stream().map(SharedDisk::storage).toList();
+  }
+
+  /** Checks the invariants after the given sectors of a disk may have changed. */
+  void changed(SharedDisk disk, SectorRange range) {
+    oracle.changed(disk.storage(), range);
+    oracle.check(members(), this::isLogged);
+    if (inSync().contains(disk) && !disk.hasFailed()) {
+      oracle.check(List.of(disk.storage()), this::isLogged);
+    }
+  }
+
+  private boolean isLogged(SimDisk storage, int block) {
+    SharedDisk disk = inSync().get(members().indexOf(storage));
+    SectorRange all = SectorRange.ofLength(8L * block, 8);
+    return !world.bitmaps().held(disk, (int) all.start(), (int) all.end()).equals(List.of(all));
+  }
+
+  /** Checks the invariants after a power cut, which may have changed any sector. */
+  void lostPower() {
+    for (SharedDisk disk : world.disks()) {
+      oracle.changed(disk.storage(), SectorRange.coveringBytes(0, disk.storage().sizeBytes()));
+    }
+    inSync().forEach(disk -> changed(disk, new SectorRange(0, 0)));
+  }
+
+  /** Starts to monitor an array that a node has just assembled. */
+  void watch(Host host, ClusterArray array) {
+    if (array.array().checksums().status().isEmpty() && !isSwitched()) {
+      fail("I13: %s does not maintain checksums".formatted(host));
+    }
+    array
+        .array()
+        .listen(event -> {
+          if (isFalseAlarm(event)) {
+            fail("I14: %s reports correct data as corrupt: %s".formatted(host, event));
+          }
+        });
+  }
+
+  private boolean isFalseAlarm(ArrayEvent event) {
+    return switch (event) {
+      case ArrayEvent.WrongDataCorrected corrected -> !corrected.disk().equals(corruptDisk);
+      case ArrayEvent.WrongData _, ArrayEvent.ChecksumMismatch _ -> true;
+      default -> false;
+    };
+  }
+
+  private void fail(String what) {
+    world.simulation().fail(new AssertionError(what));
+  }
+
+  /** Starts a check that repairs corrupt copies. Runs on a thread of the node. */
+  void mend(ClusterArray array) throws IOException {
+    Background.onSuccess(array.sync().scrub(new Scrubbing.Correction.Mend()), this::reported);
+  }
+
+  private void reported(ScrubReport report) {
+    checks += report.complete() ? 1 : 0;
+    for (Mismatch mismatch : report.mismatches()) {
+      if (!mismatch.wrong().stream().allMatch(corruptDisk::equals)) {
+        fail("I14: a check reports correct data as corrupt: " + mismatch);
+      }
+    }
+  }
+
+  private boolean isSwitched() {
+    return world.profile().faults().contains(Fault.SWITCH_CHECKSUMS);
+  }
+
+  /**
+   * Grows the array by less or by more than its checksum area. Clients do not use the new blocks.
+   */
+  void grow(ClusterArray array) throws IOException {
+    long sectors = array.array().status().sizeSectors() + 8 * (random.nextBoolean() ? 3 : 35);
+    array.array().members().growSize(sectors, false, false);
+  }
+
+  /** Turns checksums off, or on if they are off. Runs on a thread of the node. */
+  static void toggle(ClusterArray array) throws IOException {
+    Checksums checksums = array.array().checksums();
+    if (checksums.isEnabled()) {
+      checksums.turnOff();
+    } else {
+      checksums.turnOn(Checksums.Verify.CACHED, AREA.valuesPerPage());
+    }
+  }
+
+  /**
+   * Corrupts unwritten blocks, always on the same disk. Does nothing and returns false if such
+   * corruption could not be repaired.
+   */
+  boolean corrupt() {
+    var _ =
+        world
+            .simulation()
+            .runUntil(() -> oracle.isCovered(members(), UNWRITTEN_BLOCKS), Duration.ofSeconds(2));
+    if (members().size() < 2 || !oracle.isCovered(members(), UNWRITTEN_BLOCKS)) {
+      return false;
+    }
+    if (corruptDisk.isEmpty()) {
+      corruptDisk = members().get(random.nextInt(members().size())).name();
+    }
+    world.trace().log("FAULT: %s has corrupt blocks", corruptDisk);
+    byte[] garbage = new byte[512];
+    random.nextBytes(garbage);
+    members().stream()
+        .filter(disk -> disk.name().equals(corruptDisk))
+        .forEach(disk ->
+            random
+                .longs(3, 0, 8 * UNWRITTEN_BLOCKS)
+                .forEach(sector -> disk.misread(SimulatedCluster.DATA + 512 * sector, garbage)));
+    return true;
+  }
+
+  /** Checks that the unwritten blocks read as zeroes. Runs on a thread of the node. */
+  void readUnwritten(ClusterArray array) throws IOException {
+    ByteBuffer data = ByteBuffer.allocate(UNWRITTEN_BLOCKS * BLOCK_BYTES);
+    array.device().read(0, data.duplicate());
+    int wrong = data.mismatch(ByteBuffer.allocate(data.capacity()));
+    if (wrong >= 0) {
+      fail("I14: a read returns corrupt data in block " + wrong / BLOCK_BYTES);
+    }
+  }
+
+  /** Corrupts a checksum page on this disk, simulating bit rot or a misdirected write. */
+  void corruptPage(SharedDisk disk) {
+    long at = SimulatedCluster.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
+    long from = SimulatedCluster.DATA + AREA.pageAt(random.nextInt(AREA.pages()));
+    world.trace().log("FAULT: %s has a wrong page of checksums at %d", disk.name(), at);
+    byte[] wrong = disk.storage().peek(from, BLOCK_BYTES);
+    wrong[100] ^= (byte) random.nextInt(2);
+    disk.storage().corrupt(at, wrong);
+    changed(disk, SectorRange.coveringBytes(at, BLOCK_BYTES));
+  }
+
+  /**
+   * Saves a member's content while all members are in sync, and lets the clients run briefly so
+   * that the disk has writes to lose.
+   */
+  void beforeClientsEnd() {
+    older = members().getFirst().peek(SimulatedCluster.DATA, (int) AREA.end());
+    world.simulation().run(Duration.ofMillis(300));
+  }
+
+  /**
+   * Runs the final phase, after the clients have stopped and all bits are clear. It waits until all
+   * blocks have checksums, corrupts one disk, and verifies that the disk is repaired.
+   */
+  void end(SimulationFaultInjector faults) {
+    if (isSwitched() || !corruptDisk.isEmpty()) {
+      endWithoutNewCorruption(faults);
+      return;
+    }
+    Host leaver = world.hosts().get(random.nextInt(world.hosts().size()));
+    leaver.want(random.nextBoolean()); // If the node stops, it leaves marks but no bitmap bits.
+    world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
+    leaver.want(true);
+    if (!oracle.isCovered(
+        members())) { // A page was corrupted, or the members differed when it was computed.
+      awaitCheck(faults);
+      Invariant.check(oracle.isCovered(members()), "I13: a check leaves blocks without checksums");
+    }
+    SimDisk disk = members().get(random.nextInt(members().size()));
+    corruptDisk = disk.name();
+    world.trace().log("FAULT: %s has lost writes, misdirected writes and bit rot", corruptDisk);
+    loseWrites(disk);
+    disk.misread(anyBlock(), disk.peek(anyBlock(), BLOCK_BYTES));
+    byte[] rot = new byte[512];
+    random.nextBytes(rot);
+    disk.misread(anyBlock() + 512L * random.nextInt(8), rot);
+    faults.besideWrongData();
+    awaitCheck(faults);
+    checkRepaired();
+  }
+
+  private void endWithoutNewCorruption(SimulationFaultInjector faults) {
+    List<Boolean> enabled =
+        world.hosts().stream()
+            .flatMap(host -> host.array().stream())
+            .map(array -> array.array().checksums().isEnabled())
+            .distinct()
+            .toList();
+    Invariant.check(enabled.size() <= 1, "I13: only some nodes maintain checksums");
+    if (enabled.contains(true)) {
+      awaitCheck(faults);
+      checkRepaired();
+    }
+  }
+
+  private void checkRepaired() {
+    for (SimDisk member : members()) {
+      Invariant.check(!member.misreads(), "I14: %s still has wrong data after a check", member);
+    }
+  }
+
+  private long anyBlock() {
+    return SimulatedCluster.DATA + random.nextLong(AREA.blocks()) * BLOCK_BYTES;
+  }
+
+  /**
+   * Simulates lost writes by reverting the disk's data and its checksum pages, which remain
+   * consistent with each other.
+   */
+  private void loseWrites(SimDisk disk) {
+    for (int at = 0; at < older.length; at += BLOCK_BYTES) {
+      if (at < AREA.arrayBytes() || at >= AREA.pageAt(0)) {
+        disk.misread(SimulatedCluster.DATA + at, Arrays.copyOfRange(older, at, at + BLOCK_BYTES));
+      }
+    }
+  }
+
+  /** Waits until a node has checked the whole array and stored its checksum pages. */
+  private void awaitCheck(SimulationFaultInjector faults) {
+    world.await("all members are in sync again", world::isInSyncOnAllNodes);
+    int before = checks;
+    world.await(
+        "a check has ended",
+        () -> {
+          if (checks == before && world.isInSyncOnAllNodes()) {
+            faults.mend();
+          }
+          return checks > before;
+        });
+    world.await(
+        "the check's pages are stored",
+        () -> world.isInSyncOnAllNodes() && oracle.isUnmarked(members()));
+  }
+}

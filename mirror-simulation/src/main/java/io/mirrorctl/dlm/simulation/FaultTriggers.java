@@ -1,0 +1,115 @@
+package io.mirrorctl.dlm.simulation;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Optional;
+import java.util.function.Consumer;
+
+/**
+ * Holds pending faults and triggers each when a node reaches a certain moment, such as a particular
+ * kind of disk request.
+ */
+final class FaultTriggers {
+  /** An action of a node that can trigger a fault. */
+  enum Moment {
+    /** Any request to a disk. */
+    REQUEST,
+    /** The node writes client data that no disk has yet. */
+    WRITE,
+    /** The node copies between members. */
+    COPYING,
+    /** The node copies to a member that is being rebuilt. */
+    FILLING,
+    /** The node writes superblocks. */
+    CHANGE,
+    /** The node writes the bitmap slot of another node, as in a takeover of that slot. */
+    TAKEOVER,
+    /** The node's lease has been renewed, and the node has not been notified yet. */
+    RENEWAL;
+
+    /** Returns whether every node reaches this moment all the time. */
+    boolean isFrequent() {
+      return this == REQUEST || this == WRITE || this == RENEWAL;
+    }
+
+    /** Returns whether this moment matches the awaited moment. */
+    private boolean isOf(Moment awaited) {
+      return this == awaited
+          || (awaited == REQUEST && this != RENEWAL)
+          || (awaited == COPYING && this == FILLING);
+    }
+  }
+
+  private static final class Awaited {
+    private final Optional<Host> host;
+    private final Moment moment;
+    private final Consumer<Host> fate;
+    private int left;
+
+    private Awaited(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {
+      this.host = host;
+      this.moment = moment;
+      this.left = count;
+      this.fate = fate;
+    }
+  }
+
+  /** The approximate round-trip time of a request, in nanoseconds. */
+  private static final long SOON = 3_000_000;
+
+  /** A delay that is too short for any request to reach its disk. */
+  private static final long IMMEDIATE_NANOS = 50_000;
+
+  private final Simulation simulation;
+  private final List<Awaited> awaited = new ArrayList<>();
+  private boolean over;
+
+  FaultTriggers(Simulation simulation) {
+    this.simulation = simulation;
+  }
+
+  /**
+   * Schedules a fault that hits a node soon after it has reached a moment the given number of
+   * times.
+   *
+   * @param host the node; any node if empty
+   */
+  void await(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {
+    if (!over) {
+      awaited.add(new Awaited(host, moment, count, fate));
+    }
+  }
+
+  /** Called when a node submits a request. */
+  void happens(Host host, Moment moment) {
+    for (Awaited one : List.copyOf(awaited)) {
+      if (moment.isOf(one.moment)
+          && one.host.filter(wanted -> wanted != host).isEmpty()
+          && --one.left == 0) {
+        awaited.remove(one);
+        SimulatedNode process = host.process();
+        simulation.afterNanos(
+            delay(one.moment),
+            () -> {
+              if (!over && process.equals(host.process())) {
+                one.fate.accept(host);
+              }
+            });
+      }
+    }
+  }
+
+  private long delay(Moment moment) {
+    return switch (moment) {
+      case RENEWAL -> 0;
+      case WRITE -> simulation.between(0, IMMEDIATE_NANOS);
+      default -> simulation.between(0, SOON);
+    };
+  }
+
+  /** Cancels all pending faults and ignores future ones. */
+  void end() {
+    over = true;
+    awaited.clear();
+  }
+}

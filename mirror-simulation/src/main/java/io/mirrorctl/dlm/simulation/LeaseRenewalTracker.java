@@ -1,0 +1,50 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.dlm.store.StoreOp;
+import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.function.LongConsumer;
+
+/** Records when sessions renewed their leases, in true time and as the servers saw it. */
+final class LeaseRenewalTracker {
+  private static final String RENEWED = "/leases/";
+
+  /** The clocks of a simulation drift by less than one part in this number. */
+  private static final int DRIFT = 200;
+
+  private final Simulation simulation;
+  private final Map<Long, Long> renewals = new HashMap<>();
+
+  /**
+   * Creates the record.
+   *
+   * @param renewed called with the session of each renewal, before its node knows of the renewal
+   */
+  LeaseRenewalTracker(Simulation simulation, MemoryServers servers, LongConsumer renewed) {
+    this.simulation = simulation;
+    servers.onCommit(done -> {
+      if (done.ops().stream().anyMatch(LeaseRenewalTracker::isRenewal)) {
+        renewals.put(done.session(), simulation.nanos());
+        renewed.accept(done.session());
+      }
+    });
+  }
+
+  private static boolean isRenewal(StoreOp op) {
+    return !(op instanceof StoreOp.Delete) && op.path().contains(RENEWED);
+  }
+
+  /**
+   * Returns whether a lease of this length has expired on every correctly running clock, even if it
+   * appears valid.
+   */
+  boolean isOver(long session, Duration length) {
+    return isOlder(session, length.plus(length.dividedBy(DRIFT)));
+  }
+
+  /** Returns whether the last renewal is older than the given duration, in true time. */
+  boolean isOlder(long session, Duration time) {
+    return simulation.nanos() - renewals.getOrDefault(session, 0L) > time.toNanos();
+  }
+}

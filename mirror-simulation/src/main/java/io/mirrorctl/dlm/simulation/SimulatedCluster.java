@@ -1,0 +1,492 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayStatus;
+import io.mirrorctl.core.array.Checksums;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Invariant;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SectorOracle;
+import io.mirrorctl.core.simulation.SimDisk;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
+import java.util.BitSet;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.OptionalInt;
+import java.util.SplittableRandom;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Future;
+import java.util.function.BooleanSupplier;
+
+/**
+ * A complete simulated cluster: its hosts, disks, servers and clients, and the invariants that they
+ * must satisfy.
+ */
+final class SimulatedCluster {
+  static final int CLIENTS = 6;
+
+  /**
+   * The size, in sectors, of the region that the clients access. The region moves from time to
+   * time.
+   */
+  static final int REGION_SECTORS = 96;
+
+  /** The first sector of the initial region, which spans a boundary between read units. */
+  private static final int INITIAL_REGION_START = 2048 / CLIENTS * CLIENTS - REGION_SECTORS / 2;
+
+  private static final long DISK_BYTES = (2 << 20) + (64 << 10);
+  static final int ARRAY_SECTORS = (int) ((DISK_BYTES - (1 << 20)) / 512);
+
+  /** The initial size of an array that will grow. Some client writes lie beyond its end. */
+  private static final int SMALL_SECTORS = 2048;
+
+  /**
+   * The number of shared sectors at the end of the array. No client uses them as private sectors.
+   */
+  private static final int DISPUTED_SECTORS = 2;
+
+  static final int SLOTS = 4;
+  static final int CHUNK = 4096;
+
+  /** The byte offset of the superblock on a disk. The bitmap slots and the data follow it. */
+  static final long SUPERBLOCK = 4096;
+
+  static final long SLOT_0 = 8192;
+  static final long SLOT_BYTES = 4096;
+  static final long DATA = 1 << 20;
+
+  /**
+   * The offset at which other metadata versions store their superblock. This array has data there.
+   */
+  static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
+
+  /** The latency in the final phase, when the members only have to be synchronized. */
+  private static final int CALM_MICROS = 500;
+
+  private static final Duration START_TIMEOUT = Duration.ofSeconds(10);
+  private static final long RECENT_COPY_NANOS = 300_000_000;
+  private static final Duration AWAIT_TIMEOUT = Duration.ofMinutes(10);
+
+  /** The offset of the bitmap header field that holds the seconds between two sweeps. */
+  private static final int DAEMON_SLEEP = 56;
+
+  private final Profile profile;
+  private final Simulation simulation;
+  private final RunTrace trace;
+  private final MemoryServers servers;
+  private final LeaseRenewalTracker leases;
+
+  /** The size of the array as clients see it. */
+  private final int sectors;
+
+  private final SectorOracle oracle;
+  private final List<SharedDisk> disks = new ArrayList<>();
+  private final BitmapInvariantChecker bitmaps;
+  private final List<Host> hosts = new ArrayList<>();
+  private final List<SimulatedClient> clients = new ArrayList<>();
+
+  /** The histories of the sectors that all clients write, if the array is coherent. */
+  private final List<SectorHistory> disputed = new ArrayList<>();
+
+  /** The block that all clients write atomically, if the profile has one. */
+  private Optional<AtomicBlock> atomic = Optional.empty();
+
+  private Optional<ChecksumInvariantChecker> checksums = Optional.empty();
+
+  private final FaultTriggers moments;
+  private final SimulationFaultInjector faults;
+  private boolean calm;
+  private volatile boolean commandDied;
+  private boolean ending;
+  private int copied;
+  private long copiedAt = Long.MIN_VALUE;
+  private int powerCuts;
+
+  /** An operation that a client requests from a node. */
+  interface Request<T> {
+    T run() throws IOException;
+  }
+
+  SimulatedCluster(Profile profile, Simulation simulation, RunTrace trace) {
+    this.profile = profile;
+    this.simulation = simulation;
+    this.trace = trace;
+    boolean isAtomic = profile.load().where() == Profile.AccessPattern.ATOMIC;
+    this.sectors = ARRAY_SECTORS - (isAtomic ? AtomicBlock.redoSectors() : 0);
+    this.oracle = new SectorOracle(sectors);
+    this.bitmaps =
+        new BitmapInvariantChecker(
+            disks,
+            CHUNK,
+            SLOTS,
+            oracle,
+            (change, leavesOut) -> hosts().forEach(host -> host.checkHeld(change, leavesOut)));
+    this.servers = new MemoryServers(simulation);
+    this.leases = new LeaseRenewalTracker(simulation, servers, this::renewed);
+    this.moments = new FaultTriggers(simulation);
+    this.faults = new SimulationFaultInjector(this);
+  }
+
+  Simulation simulation() {
+    return simulation;
+  }
+
+  RunTrace trace() {
+    return trace;
+  }
+
+  MemoryServers servers() {
+    return servers;
+  }
+
+  SectorOracle oracle() {
+    return oracle;
+  }
+
+  List<SharedDisk> disks() {
+    return disks;
+  }
+
+  List<Host> hosts() {
+    return hosts;
+  }
+
+  Profile profile() {
+    return profile;
+  }
+
+  /** Returns whether fault injection has ended and the clients are stopping. */
+  boolean isEnding() {
+    return ending;
+  }
+
+  /** Records that a node died while it was executing an operator's command. */
+  void commandDied() {
+    commandDied = true;
+  }
+
+  /** Returns whether an operator may be needed to start the array (docs/evidence.md). */
+  boolean needsOperator() {
+    return calm && commandDied;
+  }
+
+  /**
+   * Returns whether the run is in its final phase, which needs neither many clients nor slow
+   * copying.
+   */
+  boolean isCalm() {
+    return calm;
+  }
+
+  LeaseRenewalTracker leases() {
+    return leases;
+  }
+
+  FaultTriggers moments() {
+    return moments;
+  }
+
+  /** Returns the first sector of the region that clients currently use on the given host. */
+  int regionStart(Host host) {
+    Profile.Load load = profile.load();
+    long stay = simulation.nanos() / 1_000_000 / load.stayMillis();
+    if (load.where() == Profile.AccessPattern.APART) {
+      stay = stay * hosts.size() + hosts.indexOf(host);
+    }
+    int places = (sectors - REGION_SECTORS) / CLIENTS;
+    return stay == 0
+        ? INITIAL_REGION_START
+        : new SplittableRandom(simulation.seed() ^ stay).nextInt(places) * CLIENTS;
+  }
+
+  private void renewed(long session) {
+    hosts.stream()
+        .filter(host -> host.life().filter(life -> life.session() == session).isPresent())
+        .forEach(host -> moments.happens(host, Moment.RENEWAL));
+  }
+
+  /** Records that a node is copying, starting at the given sector. */
+  void recordCopy(int sector) {
+    copied = sector;
+    copiedAt = simulation.nanos();
+  }
+
+  /**
+   * Returns a sector at or just before which a node is copying between members, or empty if no node
+   * is copying.
+   */
+  OptionalInt copied() {
+    return copiedAt + RECENT_COPY_NANOS < simulation.nanos()
+        ? OptionalInt.empty()
+        : OptionalInt.of(Math.min(copied, sectors - REGION_SECTORS) / CLIENTS * CLIENTS);
+  }
+
+  /** Returns the histories of the sectors that any client may write. */
+  List<SectorHistory> disputed() {
+    return disputed;
+  }
+
+  Optional<AtomicBlock> atomic() {
+    return atomic;
+  }
+
+  /** Returns the checker for checksums, or empty if the array has no checksums. */
+  Optional<ChecksumInvariantChecker> checksums() {
+    return checksums;
+  }
+
+  BitmapInvariantChecker bitmaps() {
+    return bitmaps;
+  }
+
+  /** Cuts the power to all hosts and disks. */
+  void powerCut() {
+    trace.log("FAULT: all hosts and disks lose power");
+    powerCuts++;
+    hosts.forEach(Host::kill);
+    Map<SharedDisk, List<Long>> doubtful = new LinkedHashMap<>();
+    for (SharedDisk disk : disks) {
+      if (bitmaps.isInSync(disk)) {
+        doubtful.put(disk, disk.storage().doubtfulSectors());
+      }
+    }
+    disks.forEach(SharedDisk::powerCut);
+    oracle.lostPower();
+    disputed.forEach(SectorHistory::powerCut);
+    doubtful.forEach(this::recordLossDespiteFlush);
+    var everything = new SectorRange(0, DISK_BYTES / 512);
+    disks.forEach(disk -> bitmaps.changed(disk, everything));
+    checksums.ifPresent(ChecksumInvariantChecker::lostPower);
+  }
+
+  /**
+   * Accounts for sectors whose flush failed on one node but succeeded on others. That node could
+   * not notify the others before the power failed, so the effect is the same as if the disk had
+   * acknowledged a flush without performing it.
+   */
+  private void recordLossDespiteFlush(SharedDisk disk, List<Long> sectors) {
+    for (long sector : sectors) {
+      int number = (int) (sector - DATA / 512);
+      if (number >= 0 && number < this.sectors) {
+        oracle.lostDespiteFlush(number, disk.storage().peek(sector * 512, 512));
+      }
+    }
+  }
+
+  int powerCuts() {
+    return powerCuts;
+  }
+
+  /** Creates the array and starts all hosts and clients. */
+  void begin() throws IOException {
+    int members = 2 + simulation.random().nextInt(2);
+    int all = profile.faults().contains(Fault.ADD) ? members + 1 : members;
+    Duration timeout = Duration.ofMillis(profile.pace().diskTimeoutMillis());
+    if (profile.faults().contains(Fault.MEND)) {
+      checksums = Optional.of(new ChecksumInvariantChecker(this));
+    }
+    long bytes = DISK_BYTES + (checksums.isPresent() ? ChecksumInvariantChecker.ROOM : 0);
+    for (int i = 0; i < all; i++) {
+      disks.add(new SharedDisk("disk" + i, bytes, timeout, simulation, oracle::memberLost));
+    }
+    latencies(profile.pace().diskMicros(), profile.pace().serverMicros());
+    disks.forEach(disk -> disk.onChange(range -> changed(disk, range)));
+    List<SimDisk> storage = disks.stream().limit(members).map(SharedDisk::storage).toList();
+    int size = checksums.isPresent() ? ARRAY_SECTORS : 0;
+    var request =
+        new ArrayCreation.Request(
+            "any:vol",
+            storage,
+            List.of(),
+            List.of(),
+            BitmapKind.CLUSTERED,
+            SLOTS,
+            "c",
+            CHUNK,
+            profile.faults().contains(Fault.GROW) ? SMALL_SECTORS : size,
+            !profile.isNew(),
+            false,
+            false);
+    ArrayCreation creation =
+        ArrayCreation.plan(
+            checksums.isPresent() ? request.withChecksums(Checksums.Verify.CACHED) : request,
+            simulation.node("operator").threadedEnv());
+    creation.write();
+    if (checksums.isPresent()) {
+      storage.forEach(member -> ChecksumInvariantChecker.prepare(member, creation.setUuid()));
+    }
+    disks.forEach(SimulatedCluster::clearBitsOften);
+    int nodes = 2 + simulation.random().nextInt(3);
+    for (int i = 1; i <= nodes; i++) {
+      hosts.add(new Host(i, this));
+    }
+    if (profile.load().where() == Profile.AccessPattern.ATOMIC) {
+      storage.forEach(AtomicBlock::prepare);
+      atomic = Optional.of(new AtomicBlock(new SectorHistory(sectors - AtomicBlock.SECTORS)));
+    }
+    for (int i = DISPUTED_SECTORS;
+        profile.load().where() == Profile.AccessPattern.DISPUTED && i > 0;
+        i--) {
+      disputed.add(new SectorHistory(sectors - i));
+    }
+    for (int i = 0; i < CLIENTS; i++) {
+      clients.add(new SimulatedClient(i, this));
+    }
+  }
+
+  private void changed(SharedDisk disk, SectorRange range) {
+    bitmaps.changed(disk, range);
+    checksums.ifPresent(check -> check.changed(disk, range));
+  }
+
+  private void latencies(int diskMicros, int serverMicros) {
+    disks.forEach(disk -> disk.latency(diskMicros));
+    servers.latency(Duration.ofNanos(25L * serverMicros), Duration.ofNanos(1000L * serverMicros));
+  }
+
+  private static void clearBitsOften(SharedDisk disk) {
+    SimDisk storage = disk.storage();
+    for (int at = 4096; at < storage.sizeBytes(); at += 4096) {
+      byte[] block = storage.peek(at, 512);
+      if (new String(block, 0, 4, StandardCharsets.ISO_8859_1).equals("bitm")) {
+        block[DAEMON_SLEEP] = 1;
+        storage.corrupt(at, block);
+      }
+    }
+  }
+
+  /** Injects faults one after another. */
+  void injectFaults() {
+    boolean _ =
+        simulation.runUntil(
+            () -> hosts.stream().allMatch(host -> host.array().isPresent()), START_TIMEOUT);
+    simulation.run(Duration.ofMillis(simulation.random().nextInt(300)));
+    int wanted = 3 + simulation.random().nextInt(1 + simulation.random().nextInt(6));
+    boolean deadStay = simulation.random().nextBoolean();
+    for (int i = 0; i < wanted; i++) {
+      if (deadStay && i == wanted - 1) {
+        faults.deadStay();
+      }
+      faults.next();
+      simulation.run(Duration.ofMillis(1L << simulation.random().nextInt(12)));
+    }
+    simulation.run(Duration.ofMillis(profile.pace().lastMillis()));
+  }
+
+  int faults() {
+    return faults.count();
+  }
+
+  /** Ends all faults, waits for the cluster to recover, and checks that no data was lost. */
+  void end() {
+    trace.log("fault injection has ended");
+    faults.heal();
+    calm = true;
+    if (hosts.stream().anyMatch(host -> !host.process().isKilled())) {
+      await(
+          "the surviving nodes serve requests without the dead nodes",
+          () -> hosts.stream().allMatch(host -> host.process().isKilled() || host.hasServed()));
+    }
+    hosts.forEach(Host::restart);
+    latencies(CALM_MICROS, CALM_MICROS);
+    await("all members are in sync again while clients write", this::isInSyncOnAllNodes);
+    checksums.ifPresent(ChecksumInvariantChecker::beforeClientsEnd);
+    ending = true;
+    await(
+        "all client requests have completed",
+        () -> clients.stream().allMatch(SimulatedClient::isIdle));
+    await("all members are in sync again", this::isInSyncOnAllNodes);
+    checkMembers();
+    if (disks.stream().noneMatch(SharedDisk::hasEverFailed)) {
+      await("all bits are clear", bitmaps::areClear);
+      if (checksums.isPresent()) {
+        checksums.get().end(faults);
+        checkMembers();
+      }
+    }
+    trace.log("all held");
+  }
+
+  void await(String what, BooleanSupplier condition) {
+    long limit = simulation.nanos() + AWAIT_TIMEOUT.toNanos();
+    while (!condition.getAsBoolean()) {
+      Invariant.check(simulation.nanos() < limit, "I9: timed out waiting until %s", what);
+      simulation.run(Duration.ofMillis(200));
+      faults.repair();
+    }
+  }
+
+  /**
+   * Returns whether the array is fully in sync on all nodes. The check runs on the nodes' own
+   * threads, because a lock held by one of those threads would block the calling thread forever.
+   */
+  boolean isInSyncOnAllNodes() {
+    List<CompletableFuture<Boolean>> answers =
+        hosts.stream()
+            .flatMap(host ->
+                host.array().stream()
+                    .map(array -> host.life().orElseThrow().ask(() -> isFullyInSync(array))))
+            .toList();
+    simulation.run(Duration.ofMillis(20));
+    return answers.size() == hosts.size()
+        && answers.stream()
+            .allMatch(answer -> answer.state() == Future.State.SUCCESS && answer.resultNow());
+  }
+
+  private static boolean isFullyInSync(ClusterArray array) {
+    ArrayStatus status = array.array().status();
+    return array.sync().isIdle() && !status.degraded() && status.neededChunks() == 0;
+  }
+
+  private void checkMembers() {
+    byte[] first = new byte[ARRAY_SECTORS * 512];
+    var held = new BitSet();
+    for (SharedDisk disk : disks.stream().filter(bitmaps::isInSync).toList()) {
+      byte[] data = data(disk);
+      for (SectorRange part : bitmaps.held(disk, 0, ARRAY_SECTORS)) {
+        for (int sector = (int) part.start(); sector < part.end(); sector++) {
+          int at = 512 * sector;
+          Invariant.check(
+              !held.get(sector) || Arrays.equals(first, at, at + 512, data, at, at + 512),
+              "I2: %s differs from another member in sector %d",
+              disk.name(),
+              sector);
+          System.arraycopy(data, at, first, at, 512);
+          held.set(sector);
+        }
+      }
+    }
+    for (SectorHistory history : disputed) {
+      int sector = history.sector();
+      history.read(history.begin(), oracle.version(sector, first, sector * 512));
+      history.check();
+    }
+    atomic.ifPresent(block -> {
+      SectorHistory history = block.history();
+      history.read(history.begin(), block.version(oracle, first, 512 * block.first()));
+      history.check();
+    });
+    int[] least = oracle.beforeRead(0, sectors);
+    // Reads fail for sectors that no member holds.
+    Arrays.setAll(least, sector -> held.get(sector) ? least[sector] : 0);
+    oracle.check(first, least);
+  }
+
+  private static byte[] data(SharedDisk disk) {
+    SimDisk storage = disk.storage();
+    long dataOffset =
+        java.nio.ByteBuffer.wrap(storage.peek(4096, 256))
+                .order(java.nio.ByteOrder.LITTLE_ENDIAN)
+                .getLong(128)
+            * 512;
+    return storage.peek(dataOffset, ARRAY_SECTORS * 512);
+  }
+}

@@ -1,0 +1,641 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
+import io.mirrorctl.core.array.MemberState;
+import io.mirrorctl.core.array.Scrubbing;
+import io.mirrorctl.core.array.SearchTime;
+import io.mirrorctl.core.block.BlockDevice;
+import io.mirrorctl.core.block.IoFailure;
+import io.mirrorctl.core.block.SectorRange;
+import io.mirrorctl.core.env.Background;
+import io.mirrorctl.core.readd.FailureCause;
+import io.mirrorctl.core.readd.ReAddStatus;
+import io.mirrorctl.core.simulation.SimFault;
+import io.mirrorctl.dlm.cluster.ClusterArray;
+import io.mirrorctl.dlm.simulation.FaultTriggers.Moment;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.SplittableRandom;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+
+/** Injects the faults and operator actions of a simulation run. Each fault ends after some time. */
+final class SimulationFaultInjector {
+  private static final long MILLI = 1_000_000;
+
+  /**
+   * The maximum time, in milliseconds, for which a connection on a lost path may appear healthy.
+   */
+  private static final int MAX_UNNOTICED_MILLIS = 1500;
+
+  private final SimulatedCluster world;
+  private final Simulation simulation;
+  private final SplittableRandom random;
+  private final BlackoutScenario blackouts;
+  private int count;
+  private boolean deadStay;
+
+  SimulationFaultInjector(SimulatedCluster world) {
+    this.world = world;
+    this.simulation = world.simulation();
+    this.random = simulation.random().split();
+    this.blackouts = new BlackoutScenario(world, host -> operate(host, "fail", this::failAny));
+  }
+
+  int count() {
+    return count;
+  }
+
+  /** Keeps dead nodes from restarting until {@link #heal}. */
+  void deadStay() {
+    deadStay = true;
+  }
+
+  private void restart(Host host) {
+    if (!deadStay) {
+      host.restart();
+    }
+  }
+
+  /** Injects one more randomly chosen fault. */
+  void next() {
+    count++;
+    Host host = any(world.hosts());
+    switch (any(world.profile().faults())) {
+      case KILL -> kill(host);
+      case PAUSE -> pause(host);
+      case CUT -> cut(host);
+      case EXPIRE -> expire(host);
+      case NO_SERVERS -> stopServers();
+      case STOP_ARRAY -> stopArray(host);
+      case LEAVE -> {
+        world.trace().log("operator at %s: leave", host.toString());
+        host.leave();
+      }
+      case SLOW_DISK -> slow(any(world.disks()));
+      case POWER_CUT -> {
+        world.powerCut();
+        later(() -> world.hosts().forEach(this::restart));
+      }
+      case HANGING_DISK -> hang(any(world.disks()), randomDuration());
+      case SILENT_DISK -> hang(any(world.disks()), Duration.ofSeconds(20 + random.nextInt(100)));
+      case LOST_DISK -> breakDisk(any(world.disks()));
+      case BAD_SECTORS -> badSectors(any(world.disks()));
+      case WEAK_DISK -> weaken(any(world.disks()), 0);
+      case SLOW_DATA -> weaken(any(world.disks()), SimulatedCluster.DATA / 512);
+      case NO_STORAGE -> loseStorage();
+      case NO_SPACE -> fill();
+      case BAD_EVERYWHERE -> spoilAll();
+      case LOST_SECTORS -> loseSectors(host);
+      case LOST_PATH -> losePath(host, any(world.disks()));
+      case CLOGGED_PATH -> clogPath(host, any(world.disks()));
+      case LOST_WAY -> loseWay(host, any(world.disks()));
+      case CUT_WAY -> cutWays(host, any(world.disks()));
+      case OTHER_DISK -> new SwappedDiskFault(world, any(world.disks())).begin();
+      case FAIL_MEMBER -> failMember(host);
+      case CHECK ->
+          operate(
+              host,
+              "check",
+              array -> {
+                var _ = array.sync().scrub(new Scrubbing.Correction.Off());
+              });
+      case MEND -> mend();
+      case CORRUPTION -> {
+        ChecksumInvariantChecker check = world.checksums().orElseThrow();
+        if (check.corrupt()) {
+          later(() -> operate(host, "read corrupt blocks", check::readUnwritten));
+        }
+      }
+      case SWITCH_CHECKSUMS -> operate(host, "grow --checksums", ChecksumInvariantChecker::toggle);
+      case MOVE_CHECKSUMS -> operate(host, "grow", world.checksums().orElseThrow()::grow);
+      case WRONG_PAGE -> world.checksums().orElseThrow().corruptPage(any(world.disks()));
+      case RE_ADD -> operate(host, "re-add", this::reAddAll);
+      case ADD -> add(host);
+      case REMOVE -> operate(host, "remove", this::removeFaulty);
+      case GROW ->
+          operate(
+              host,
+              "grow",
+              array ->
+                  array
+                      .array()
+                      .members()
+                      .growSize(SimulatedCluster.ARRAY_SECTORS, false, random.nextBoolean()));
+      case REPLACE -> replace(host);
+      case BLACKOUT -> blackouts.run();
+      case OUTAGE -> outage(any(world.disks()));
+    }
+  }
+
+  private <T> T any(List<T> all) {
+    return all.get(random.nextInt(all.size()));
+  }
+
+  /** Returns a random duration that is usually short and occasionally very long. */
+  private Duration randomDuration() {
+    return Duration.ofNanos(MILLI << random.nextInt(14)).plusNanos(random.nextLong(MILLI));
+  }
+
+  private void later(Runnable end) {
+    simulation.after(randomDuration(), end);
+  }
+
+  private void kill(Host host) {
+    atBadMoment(host, "dies", this::die);
+  }
+
+  private void die(Host host) {
+    if (random.nextInt(4) == 0) {
+      host.kill();
+    } else {
+      host.crash();
+    }
+    scheduleRecovery(() -> restart(host));
+  }
+
+  /**
+   * Runs a recovery action after a random delay, or earlier when another node reaches a critical
+   * moment.
+   */
+  private void scheduleRecovery(Runnable back) {
+    later(back);
+    Moment moment = any(world.profile().moments());
+    if (!moment.isFrequent()) {
+      world.moments().await(Optional.empty(), moment, 1, _ -> back.run());
+    }
+  }
+
+  /**
+   * Applies a fault between two of the node's next disk requests, or at another moment that the
+   * profile specifies.
+   */
+  private void atBadMoment(Host host, String what, Consumer<Host> fate) {
+    Moment moment = any(world.profile().moments());
+    int times = 1 + random.nextInt(moment == Moment.REQUEST ? 40 : 10);
+    if (moment.isFrequent()) {
+      world.trace().log("FAULT: %s %s at %s number %d", host.toString(), what, moment, times);
+      world.moments().await(Optional.of(host), moment, times, fate);
+    } else {
+      boolean another = random.nextBoolean();
+      world
+          .trace()
+          .log(
+              "FAULT: %s comes to %s number %d %s",
+              another ? "who writes when another" : "who", moment, times, what);
+      world
+          .moments()
+          .await(
+              Optional.empty(),
+              moment,
+              times,
+              another ? who -> atNextWrite(anyBut(who), fate) : fate);
+      provoke(moment);
+    }
+  }
+
+  private void atNextWrite(Host host, Consumer<Host> fate) {
+    world.moments().await(Optional.of(host), Moment.WRITE, 1 + random.nextInt(4), fate);
+  }
+
+  private Host anyBut(Host host) {
+    return any(world.hosts().stream().filter(other -> other != host).toList());
+  }
+
+  /** Makes it likely that some node reaches the given moment. */
+  private void provoke(Moment moment) {
+    Host host = any(world.hosts());
+    if (moment == Moment.CHANGE || moment == Moment.FILLING) {
+      failMember(host);
+    } else {
+      world.moments().await(Optional.of(host), Moment.REQUEST, 1 + random.nextInt(40), this::die);
+    }
+  }
+
+  private void pause(Host host) {
+    atBadMoment(
+        host,
+        "is paused",
+        victim -> {
+          SimulatedNode process = victim.process();
+          process.pause();
+          later(() -> {
+            world.trace().log("%s resumes", victim.toString());
+            process.resume();
+          });
+        });
+  }
+
+  private void cut(Host host) {
+    atBadMoment(
+        host,
+        "cannot reach the ZooKeeper servers",
+        victim -> {
+          SimulatedNode process = victim.process();
+          process.cut();
+          later(process::restore);
+        });
+  }
+
+  /**
+   * Expires a node's session. The node is either notified, or continues unaware until its lease
+   * expires.
+   */
+  private void expire(Host host) {
+    atBadMoment(
+        host,
+        "loses its session",
+        victim -> {
+          if (random.nextBoolean()) {
+            SimulatedNode process = victim.process();
+            process.cut();
+            later(process::restore);
+          }
+          victim.life().ifPresent(life -> world.servers().expire(life.session()));
+        });
+  }
+
+  private void stopServers() {
+    world.trace().log("FAULT: the servers are down");
+    world.servers().stop();
+    later(world.servers()::start);
+  }
+
+  private void stopArray(Host host) {
+    world.trace().log("%s is asked to stop the array", host.toString());
+    host.want(false);
+    scheduleRecovery(() -> host.want(true));
+  }
+
+  private void slow(SharedDisk disk) {
+    int times = 2 + random.nextInt(100);
+    world.trace().log("FAULT: %s is %d times slower", disk.name(), times);
+    disk.slow(times);
+    later(disk::heal);
+  }
+
+  private void hang(SharedDisk disk, Duration time) {
+    world.trace().log("FAULT: %s hangs", disk.name());
+    disk.hang();
+    simulation.after(time, disk::heal);
+  }
+
+  private void breakDisk(SharedDisk disk) {
+    world.trace().log("FAULT: %s is gone", disk.name());
+    disk.fail(SimFault.everything(IoFailure.GONE));
+    later(disk::heal);
+  }
+
+  private void outage(SharedDisk disk) {
+    if (random.nextInt(4) == 0) {
+      world.trace().log("FAULT: %s is full", disk.name());
+      disk.fail(
+          SimFault.writes(
+              SectorRange.ofLength(SimulatedCluster.DATA / 512, SimulatedCluster.ARRAY_SECTORS),
+              IoFailure.NO_SPACE));
+      later(disk::heal);
+    } else {
+      breakDisk(disk);
+    }
+    world
+        .moments()
+        .await(Optional.empty(), Moment.FILLING, 1 + random.nextInt(8), this::interruptRebuild);
+  }
+
+  private void interruptRebuild(Host rebuilding) {
+    world.trace().log("FAULT: a second failure while %s rebuilds a disk", rebuilding.toString());
+    switch (random.nextInt(3)) {
+      case 0 -> die(rebuilding);
+      case 1 -> die(anyBut(rebuilding));
+      default -> breakDisk(any(world.disks()));
+    }
+  }
+
+  private void badSectors(SharedDisk disk) {
+    Moment moment = any(world.profile().moments());
+    world.trace().log("FAULT: %s has bad sectors at the next %s", disk.name(), moment);
+    world.moments().await(Optional.empty(), moment, 1 + random.nextInt(4), _ -> spoil(disk));
+  }
+
+  private void weaken(SharedDisk disk, long sector) {
+    world
+        .trace()
+        .log("FAULT: %s is very slow for some writes from sector %d onward", disk.name(), sector);
+    disk.weaken(sector);
+    simulation.after(Duration.ofSeconds(5), disk::heal);
+  }
+
+  private void spoil(SharedDisk disk) {
+    long first =
+        SimulatedCluster.DATA / 512 + busyPlace() + random.nextInt(3 * SimulatedCluster.CLIENTS);
+    var range = new SectorRange(first, first + 1 + random.nextInt(16));
+    boolean reads = random.nextInt(4) == 0;
+    world
+        .trace()
+        .log(
+            "%s cannot %s sectors %d to %d",
+            disk.name(), reads ? "read" : "write", range.start(), range.end());
+    disk.fail(
+        reads
+            ? SimFault.reads(range, IoFailure.MEDIUM).healedByRewrite()
+            : SimFault.writes(range, IoFailure.MEDIUM));
+    later(disk::heal);
+  }
+
+  /** Makes all disks unavailable, usually for no longer than requests are in flight. */
+  private void loseStorage() {
+    Duration time =
+        random.nextInt(4) == 0 ? randomDuration() : Duration.ofMillis(1 + random.nextInt(30));
+    onAllDisks("are gone", time, () -> List.of(SimFault.everything(IoFailure.GONE)));
+  }
+
+  private void fill() {
+    onAllDisks(
+        "have no space",
+        Duration.ofMillis(1 + random.nextInt(300)),
+        () -> List.of(SimFault.writes(someSectors(), IoFailure.NO_SPACE)));
+  }
+
+  private void spoilAll() {
+    onAllDisks(
+        "have bad sectors",
+        Duration.ofMillis(100 + random.nextInt(900)),
+        () -> {
+          SectorRange range = someSectors();
+          return List.of(
+              SimFault.reads(range, IoFailure.MEDIUM), SimFault.writes(range, IoFailure.MEDIUM));
+        });
+  }
+
+  /**
+   * Makes sectors unreadable on all disks. They are in a rarely accessed region, because each
+   * client read error delays copying.
+   */
+  private void loseSectors(Host host) {
+    long first =
+        SimulatedCluster.DATA / 512
+            + world.regionStart(host)
+            + SimulatedCluster.REGION_SECTORS / 2
+            + random.nextInt(SimulatedCluster.REGION_SECTORS / 2);
+    var range = SectorRange.ofLength(first, 1 + random.nextInt(2));
+    world.trace().log("FAULT: no disk can read sectors %s", range);
+    world.disks().forEach(disk -> disk.fail(SimFault.reads(range, IoFailure.MEDIUM)));
+    failMember(host);
+  }
+
+  /**
+   * Returns the sector at which members are being copied, or otherwise where clients are currently
+   * writing.
+   */
+  private int busyPlace() {
+    return world.copied().orElse(world.regionStart(any(world.hosts())));
+  }
+
+  private SectorRange someSectors() {
+    long first = SimulatedCluster.DATA / 512 + busyPlace();
+    return SectorRange.ofLength(
+        first + random.nextInt(SimulatedCluster.REGION_SECTORS / 2),
+        SimulatedCluster.REGION_SECTORS / 4);
+  }
+
+  private void onAllDisks(String what, Duration time, Supplier<List<SimFault>> faults) {
+    Moment moment = any(world.profile().moments());
+    world.trace().log("FAULT: all disks %s at the next %s", what, moment);
+    world
+        .moments()
+        .await(
+            Optional.empty(),
+            moment,
+            1 + random.nextInt(4),
+            _ -> {
+              world.trace().log("all disks %s", what);
+              List<SimFault> same = faults.get();
+              world.disks().forEach(disk -> same.forEach(disk::fail));
+              simulation.after(time, () -> world.disks().forEach(SharedDisk::heal));
+            });
+  }
+
+  private void losePath(Host host, SharedDisk disk) {
+    world.trace().log("FAULT: %s cannot reach %s", host.toString(), disk.name());
+    host.ways().cut(disk);
+    later(() -> host.ways().restore(disk));
+  }
+
+  private void clogPath(Host host, SharedDisk disk) {
+    world.trace().log("FAULT: %s waits for %s", host.toString(), disk.name());
+    host.ways().clog(disk);
+    simulation.after(
+        Duration.ofMillis(200 + random.nextInt(10_000)), () -> host.ways().restore(disk));
+  }
+
+  /** Interrupts the path from a host to a disk, usually for longer than the disk timeout. */
+  private void loseWay(Host host, SharedDisk disk) {
+    world.trace().log("FAULT: %s loses its path to %s", host.toString(), disk.name());
+    host.ways().clog(disk);
+    simulation.after(
+        Duration.ofMillis(random.nextInt(MAX_UNNOTICED_MILLIS)),
+        () -> host.ways().detectDisconnection(disk));
+    simulation.after(Duration.ofMillis(random.nextInt(3000)), () -> host.ways().restore(disk));
+  }
+
+  /** Cuts paths: usually one path, and otherwise all paths of the host or all paths to the disk. */
+  private void cutWays(Host host, SharedDisk disk) {
+    int millis = 2000 + random.nextInt(random.nextInt(8) == 0 ? 30_000 : 6000);
+    switch (random.nextInt(6)) {
+      case 0 -> world.disks().forEach(each -> cutWay(host, each, millis));
+      case 1 -> world.hosts().forEach(each -> cutWay(each, disk, millis));
+      default -> cutWay(host, disk, millis);
+    }
+  }
+
+  private void cutWay(Host host, SharedDisk disk, int leastMillis) {
+    world.trace().log("FAULT: the path from %s to %s is cut", host.toString(), disk.name());
+    HostConnectivity ways = host.ways();
+    ways.clog(disk);
+    simulation.after(
+        Duration.ofMillis(random.nextInt(MAX_UNNOTICED_MILLIS)),
+        () -> ways.detectDisconnection(disk));
+    if (random.nextInt(3) == 0) {
+      ways.inDisk(disk, true);
+      simulation.after(Duration.ofMillis(random.nextInt(8000)), () -> ways.inDisk(disk, false));
+    }
+    simulation.after(
+        Duration.ofMillis(leastMillis + random.nextInt(1000)), () -> ways.restore(disk));
+  }
+
+  // ---- operators
+
+  private interface Command {
+    void run(ClusterArray array) throws IOException;
+  }
+
+  private void operate(Host host, String what, Command command) {
+    operate(host, what, command, () -> {});
+  }
+
+  /**
+   * Runs an operator command on a host.
+   *
+   * @param next runs when the command has ended, whatever its outcome
+   */
+  private void operate(Host host, String what, Command command, Runnable next) {
+    Optional<ClusterArray> array = host.array();
+    if (array.isPresent()) {
+      world.trace().log("operator at %s: %s", host.toString(), what);
+      CompletableFuture<Void> done =
+          host.life()
+              .orElseThrow()
+              .ask(() -> {
+                command.run(array.get());
+                return null;
+              });
+      Background.onCompletion(
+          done,
+          (_, failure) -> {
+            world
+                .trace()
+                .log(
+                    "operator at %s: %s %s",
+                    host.toString(),
+                    what,
+                    failure == null ? "done" : "failed: " + failure.getMessage());
+            if (failure != null && host.process().isKilled()) {
+              world.commandDied();
+            }
+            next.run();
+          });
+    }
+  }
+
+  /** Fails a member and re-adds it later. */
+  private void failMember(Host host) {
+    operate(host, "fail", this::failAny, () -> later(this::repair));
+  }
+
+  private void failAny(ClusterArray array) throws IOException {
+    array.array().members().fail(any(array.array().status().members()).disk());
+  }
+
+  private interface OnDisk {
+    void run(ClusterArray array, BlockDevice disk) throws IOException;
+  }
+
+  private void add(Host host) {
+    withUnusedDisk(
+        host, "add", (array, disk) -> array.add(disk, true, SearchTime.limited(host.env())));
+  }
+
+  private void replace(Host host) {
+    withUnusedDisk(
+        host,
+        "replace",
+        (array, disk) ->
+            array.replace(
+                any(array.array().status().members()).disk(),
+                disk,
+                true,
+                SearchTime.limited(host.env())));
+  }
+
+  /** Runs a check that repairs checksum errors, on a random node. */
+  void mend() {
+    operate(any(world.hosts()), "check --mend", world.checksums().orElseThrow()::mend);
+  }
+
+  /**
+   * Performs an action that may occur while a disk has incorrect data, and that must not damage the
+   * correct copies.
+   */
+  void besideWrongData() {
+    Host host = any(world.hosts());
+    if (random.nextBoolean()) {
+      mend();
+      simulation.run(Duration.ofMillis(random.nextInt(300)));
+      host.crash();
+      host.restart();
+    } else {
+      operate(host, "remove", this::removeFaulty, () -> replace(host));
+      simulation.run(Duration.ofSeconds(1));
+    }
+  }
+
+  /** Runs a command with a disk that is not in the array, if there is one. */
+  private void withUnusedDisk(Host host, String what, OnDisk command) {
+    operate(
+        host,
+        what,
+        array -> {
+          List<String> known =
+              array.array().status().members().stream().map(MemberStatus::disk).toList();
+          Optional<SharedDisk> free =
+              world.disks().stream().filter(disk -> !known.contains(disk.name())).findFirst();
+          if (free.isPresent()) {
+            command.run(array, host.life().orElseThrow().open(free.get()));
+          }
+        });
+  }
+
+  private void removeFaulty(ClusterArray array) throws IOException {
+    for (MemberStatus member : array.array().status().members()) {
+      if (!member.state().receives()) {
+        array.array().members().remove(member.disk());
+      }
+    }
+  }
+
+  /** Re-adds all faulty members. */
+  private void reAddAll(ClusterArray array) throws IOException {
+    for (MemberStatus member : array.array().status().members()) {
+      if (member.state() instanceof MemberState.Faulty) {
+        array.array().members().reAdd(member.disk());
+      }
+    }
+  }
+
+  /**
+   * Re-adds the disks that were locked out for flapping, which are the only disks that may need an
+   * operator.
+   */
+  private void reAddFlapping(ClusterArray array) throws IOException {
+    for (ReAddStatus disk : array.array().reAdd().status()) {
+      if (disk.cause() == FailureCause.FLAPPING) {
+        array.array().members().reAdd(disk.disk());
+      }
+    }
+  }
+
+  /** Ends all faults, except that dead nodes stay dead. */
+  void heal() {
+    world.moments().end();
+    world.servers().start();
+    world.disks().forEach(SharedDisk::heal);
+    for (Host host : world.hosts()) {
+      host.want(true);
+      host.process().restore();
+      host.process().resume();
+      host.beginToServe();
+      world.disks().forEach(disk -> host.ways().restore(disk));
+    }
+  }
+
+  /**
+   * Performs the operator actions that bring all members back. A node may have joined without some
+   * member.
+   */
+  void repair() {
+    world.hosts().stream()
+        .filter(host -> host.array().isPresent())
+        .forEach(host -> {
+          operate(
+              host,
+              "re-add",
+              world.profile().isUnattended() ? this::reAddFlapping : this::reAddAll);
+          if (world.profile().faults().contains(Fault.ADD)) {
+            add(host);
+          }
+        });
+  }
+}

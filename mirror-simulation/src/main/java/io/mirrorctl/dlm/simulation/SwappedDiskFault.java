@@ -1,0 +1,174 @@
+package io.mirrorctl.dlm.simulation;
+
+import io.mirrorctl.core.array.ArrayCreation;
+import io.mirrorctl.core.array.ArrayStatus.MemberStatus;
+import io.mirrorctl.core.format.BitmapKind;
+import io.mirrorctl.core.simulation.SimDisk;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.time.Duration;
+import java.util.Arrays;
+import java.util.List;
+import java.util.Optional;
+
+/**
+ * A fault in which a disk's server goes down, a different disk then responds at its address, and
+ * finally the correct disk returns. Requests of the nodes wait until the nodes have admitted a
+ * disk.
+ *
+ * <p>No node may mistake the other disk for the member, or the member for another disk.
+ */
+final class SwappedDiskFault {
+  private static final Duration OUTAGE = Duration.ofMillis(300);
+
+  /** The time after which all earlier writes have advanced the traces. */
+  private static final Duration OLD = Duration.ofSeconds(4);
+
+  /** The time after which a member that is about to be failed has been excluded. */
+  private static final Duration SETTLED = Duration.ofSeconds(2);
+
+  private final SimulatedCluster world;
+  private final Simulation simulation;
+  private final SharedDisk member;
+  private final SharedDisk other;
+  private final byte[] before;
+  private final boolean isOlderState;
+  private Optional<SharedDisk> half = Optional.empty();
+
+  SwappedDiskFault(SimulatedCluster world, SharedDisk member) {
+    this.world = world;
+    this.simulation = world.simulation();
+    this.member = member;
+    this.before = content(member);
+    int bytes = before.length;
+    this.other = new SharedDisk("another", bytes, Duration.ofSeconds(20), simulation, () -> {});
+    int kind = simulation.random().nextInt(4);
+    this.isOlderState = kind == 3;
+    switch (kind) {
+      case 0 -> {} // The other disk is blank.
+      case 1 -> makeArray(other.storage(), new SimDisk("its other half", bytes));
+      case 2 -> {
+        List<SharedDisk> others =
+            world.disks().stream().filter(disk -> !disk.equals(member)).toList();
+        half = Optional.of(others.get(simulation.random().nextInt(others.size())));
+      }
+      default -> other.storage().corrupt(0, before);
+    }
+    other.latency(500);
+  }
+
+  private static byte[] content(SharedDisk disk) {
+    return disk.storage().peek(0, (int) disk.storage().sizeBytes());
+  }
+
+  private void makeArray(SimDisk... disks) {
+    try {
+      ArrayCreation.plan(
+              new ArrayCreation.Request(
+                  "any:web",
+                  List.of(disks),
+                  List.of(),
+                  List.of(),
+                  BitmapKind.CLUSTERED,
+                  SimulatedCluster.SLOTS,
+                  "c",
+                  SimulatedCluster.CHUNK,
+                  0,
+                  true,
+                  false,
+                  false),
+              simulation.node("operator of web").threadedEnv())
+          .write();
+    } catch (IOException e) {
+      throw new UncheckedIOException(e);
+    }
+  }
+
+  void begin() {
+    simulation.after(OLD, this::startOutage);
+  }
+
+  /**
+   * Starts the outage. Only one disk is down at a time, because the other disks prove what it
+   * lacks.
+   */
+  private void startOutage() {
+    if (world.isCalm()) {
+      return;
+    }
+    boolean isOneAway =
+        world.disks().stream()
+            .anyMatch(disk -> world.hosts().stream().anyMatch(host -> host.ways().isClogged(disk)));
+    if (isOneAway) {
+      simulation.after(OUTAGE, this::startOutage);
+      return;
+    }
+    world.trace().log("FAULT: the server of %s is down", member.name());
+    world.hosts().forEach(host -> host.ways().clog(member));
+    simulation.after(
+        OUTAGE,
+        () -> {
+          if (!isOlderState || !Arrays.equals(data(before), data(content(member)))) {
+            world.trace().log("the server of %s exports a different disk", member.name());
+            half.ifPresent(disk -> other.storage().corrupt(0, content(disk)));
+            world.hosts().forEach(host -> host.life().ifPresent(this::meetsOther));
+          }
+          simulation.after(OUTAGE, this::endOutage);
+        });
+  }
+
+  private static byte[] data(byte[] disk) {
+    return Arrays.copyOfRange(disk, (int) SimulatedCluster.DATA, disk.length);
+  }
+
+  private void meetsOther(Host.Life life) {
+    for (DiskPath path : member.pathsOf(life)) {
+      var _ =
+          life.ask(() -> {
+            if (path.admits(other)) {
+              simulation.after(SETTLED, () -> checkOut(life));
+            }
+            return null;
+          });
+    }
+  }
+
+  /**
+   * Checks that a wrong disk was admitted only for an excluded member. Such a disk may return in
+   * any state, because it is then rebuilt.
+   */
+  private void checkOut(Host.Life life) {
+    boolean isUsed =
+        life.array().stream()
+            .flatMap(array -> array.array().status().members().stream())
+            .filter(status -> status.disk().equals(member.name()))
+            .map(MemberStatus::state)
+            .anyMatch(state -> state.receives());
+    if (isUsed || !isOlderState) {
+      simulation.fail(
+          new AssertionError("%s mistakes another disk for %s".formatted(life, member.name())));
+    }
+  }
+
+  private void endOutage() {
+    world.trace().log("the server of %s exports the original disk again", member.name());
+    for (Host host : world.hosts()) {
+      host.life().ifPresent(this::meetsAgain);
+      host.ways().restore(member);
+    }
+  }
+
+  private void meetsAgain(Host.Life life) {
+    for (DiskPath path : member.pathsOf(life)) {
+      var _ =
+          life.ask(() -> {
+            if (!path.admits(member)) {
+              simulation.fail(
+                  new AssertionError(
+                      "%s mistakes %s for another disk".formatted(life, member.name())));
+            }
+            return null;
+          });
+    }
+  }
+}
