@@ -1,6 +1,6 @@
 import com.google.common.base.Ticker;
-import io.mirrorctl.net.Input;
-import io.mirrorctl.net.Line;
+import io.mirrorctl.net.ConnectionInput;
+import io.mirrorctl.net.PeerSocket;
 import io.mirrorctl.net.TlsContexts;
 import io.mirrorctl.net.TlsStream;
 import java.io.IOException;
@@ -46,8 +46,8 @@ final class BareLink {
         TlsContexts.server(certificate, Path.of(args[1]), Optional.of(certificate));
     try (var door = ServerSocketChannel.open()) {
       door.bind(new InetSocketAddress(InetAddress.getLoopbackAddress(), 0));
-      Line near = line(SocketChannel.open(door.getLocalAddress()));
-      Line far = line(door.accept());
+      PeerSocket near = line(SocketChannel.open(door.getLocalAddress()));
+      PeerSocket far = line(door.accept());
       var master =
           new FutureTask<>(
               () -> exchange(TlsStream.accept(far, context, engine(context, false)), false));
@@ -62,9 +62,9 @@ final class BareLink {
     }
   }
 
-  private static Line line(SocketChannel socket) throws IOException {
+  private static PeerSocket line(SocketChannel socket) throws IOException {
     socket.setOption(StandardSocketOptions.TCP_NODELAY, true);
-    var line = new Line(socket, Ticker.systemTicker());
+    var line = new PeerSocket(socket, Ticker.systemTicker());
     line.readPatiently(true);
     return line;
   }
@@ -78,7 +78,7 @@ final class BareLink {
   /** Returns the nanoseconds that this thread has taken for each size of batch. */
   private static long[] exchange(TlsStream link, boolean asks) throws IOException {
     link.widen(BYTES);
-    var input = new Input(link, ByteBuffer.allocate(BYTES));
+    var input = new ConnectionInput(link, ByteBuffer.allocate(BYTES));
     ByteBuffer out = ByteBuffer.allocate(BYTES);
     long[] spent = new long[BATCHES.length];
     for (int i = 0; i < BATCHES.length; i++) {
