@@ -42,7 +42,7 @@ record RootZnode(String path) {
         if (isUnused(data, stat)) {
           curator.setData().withVersion(stat.getVersion()).forPath(path, mark);
         } else {
-          verifyMark(new String(data, StandardCharsets.UTF_8));
+          verifyMark(data == null ? "" : new String(data, StandardCharsets.UTF_8));
         }
         return;
       } catch (KeeperException.NoNodeException _) {

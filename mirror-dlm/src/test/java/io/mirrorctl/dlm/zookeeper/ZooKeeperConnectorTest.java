@@ -179,6 +179,15 @@ class ZooKeeperConnectorTest {
   }
 
   @Test
+  void aRootWithNullDataAndChildrenIsLeftAlone() throws Exception {
+    ZooKeeper foreign = foreign();
+    foreign.create(root, null, ZooDefs.Ids.OPEN_ACL_UNSAFE, CreateMode.PERSISTENT);
+    create(foreign, root + "/child", "");
+
+    assertThat(refusal(Kind.FOREIGN_ROOT, options())).contains("not a mirrorctl store");
+  }
+
+  @Test
   void aRootOfAnotherFormatIsLeftAlone() throws Exception {
     create(foreign(), root, "mirrorctl store 2\n");
     assertThat(refusal(Kind.OTHER_FORMAT, options()))
