@@ -43,7 +43,7 @@ final class ArrayRules {
       Pattern.compile(
           "(ArrayControl|ArrayEvent|ArrayException|ArrayOptions|ArrayStatus|ArrayWait"
               + "|ChecksumControl|ClusterPort|LateEffects|LateRange|MemberState|Mismatch|NextBitmap"
-              + "|ReadPolicy|RefusedElsewhere|SearchTime|SingleNode|WritesOutException"
+              + "|ReadPolicy|RefusedByPeerException|SearchTime|SingleNodePort|WritesInFlightException"
               + "|Checksums[$](Status|Verify)|SyncWork[$]Action)([$].*)?");
 
   private final String array;

@@ -235,7 +235,7 @@ class LoginTest {
     dialog.answer(
         new LoginRequest(OPERATIONAL, 0, LoginDialog.ISID + 1, 0, LoginDialog.CID, NO_TEXT));
 
-    assertRefused("020B", "another session");
+    assertRefused("020B", "the session or connection ID changed");
   }
 
   private static final ByteBuffer NO_TEXT = ByteBuffer.allocate(0);

@@ -99,7 +99,7 @@ class NbdUriTest {
         "nbd+unix:///x?socket=%00abstract|abstract namespace",
         "nbd+unix:///x?socket=/a%00b|is not a path",
         "nbd://h/x?tls-hostname=h|needs the scheme nbds",
-        "nbds://h/x?tls-type=psk|the only tls-type",
+        "nbds://h/x?tls-type=psk|the only supported tls-type",
         "nbds://h/x?tls-verify-peer=0|always verified",
         "nbds://h/x?tls-hostname=|tls-hostname is empty"
       })

@@ -24,7 +24,7 @@ public final class MdadmExclusion {
   public static Optional<String> apply(HostSystem host, UUID array, boolean startsAtBoot) {
     String line = "ARRAY <ignore> UUID=" + MdUuid.format(array);
     String advice =
-        "Linux starts this array by itself at boot; to prevent that, run update-initramfs -u after adding this line to %s: %s"
+        "Linux starts this array automatically at boot; to prevent that, run update-initramfs -u after adding this line to %s: %s"
             .formatted(CONFIGURATION, line);
     if (!startsAtBoot || !Files.exists(host.path(HostSystem.SETUP_STATE))) {
       return Optional.of(advice);

@@ -108,7 +108,7 @@ class LogicalBlocksTest {
     List<SimDisk> large = List.of(new SimDisk("large", DISK_BYTES, 4096));
     assertThatThrownBy(() -> ArrayCreation.plan(creation(large, 512), Env.system()))
         .isInstanceOf(ArrayException.class)
-        .hasMessageContaining("take 4096");
+        .hasMessageContaining("use 4096");
   }
 
   private static ArrayCreation.Request creation(List<SimDisk> disks, int logicalBlockSize) {

@@ -264,7 +264,7 @@ final class ArrayMessageHandler implements MessageListener {
           : new Answer.Accepted();
     } catch (IOException e) {
       LOG.log(Level.WARNING, "the array cannot be resized: {0}", e.getMessage());
-      return Answer.refused("it cannot apply the new size, see its log");
+      return Answer.refused("it cannot resize, see its log");
     }
   }
 

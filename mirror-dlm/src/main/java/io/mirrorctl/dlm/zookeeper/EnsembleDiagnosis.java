@@ -48,7 +48,7 @@ final class EnsembleDiagnosis {
   /** The oldest supported ZooKeeper version, which introduced persistent watches. */
   private static final String MIN_VERSION = "3.6";
 
-  private static final String NO_QUORUM = "up, but serves nobody for want of a quorum";
+  private static final String NO_QUORUM = "up, but not serving clients for lack of a quorum";
   private static final byte[] STATUS_COMMAND = "srvr".getBytes(StandardCharsets.US_ASCII);
 
   private final ZooKeeperOptions options;

@@ -60,7 +60,7 @@ class MembershipDocumentsTest {
       value = {
         "mirrorctl-view 1 | mirrorctl-view 2 | version 2 of mirrorctl-view",
         "mirrorctl-view 1 | mirrorctl-cluster 1 | line 1 should be \"mirrorctl-view\"",
-        "epoch 12 | epoch 012 | plainly written",
+        "epoch 12 | epoch 012 | in plain decimal notation",
         "epoch 12 | epoch -1 | it must be 0 to",
         "epoch 12 | epoch twelve | \"twelve\" is not a number",
         "stage CLEAN_UP_1 | stage CLEANING | \"CLEANING\" is not known",

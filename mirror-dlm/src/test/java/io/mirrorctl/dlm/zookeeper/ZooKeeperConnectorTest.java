@@ -192,7 +192,7 @@ class ZooKeeperConnectorTest {
     create(foreign(), root, "mirrorctl store 2\n");
     assertThat(refusal(Kind.OTHER_FORMAT, options()))
         .contains("\"mirrorctl store 2\"")
-        .contains("knows \"mirrorctl store 1\" only");
+        .contains("supports only \"mirrorctl store 1\"");
   }
 
   @Test

@@ -190,12 +190,12 @@ class ZooKeeperEnsembleTest {
           await() // The remaining server needs some time to notice and to respond.
               .until(
                   () -> failure(ZooKeeperStore.connect(options, sessions.loop("no quorum"))),
-                  found -> found.getMessage().contains("serves nobody"));
+                  found -> found.getMessage().contains("not serving clients"));
       assertThat(((StoreException) failure).kind()).isEqualTo(Kind.NO_QUORUM);
       assertThat(failure)
           .hasMessageContaining("has no quorum")
           .hasMessageContaining("1 of 3 servers are up")
-          .hasMessageContaining(ensemble.connectString(alone) + ": up, but serves nobody")
+          .hasMessageContaining(ensemble.connectString(alone) + ": up, but not serving clients")
           .hasMessageContaining(ensemble.connectString(first) + ": Connection refused");
     } finally {
       ensemble.start(first);

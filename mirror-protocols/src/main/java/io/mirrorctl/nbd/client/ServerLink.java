@@ -43,7 +43,7 @@ final class ServerLink {
   private static final Failure CLOSED = new Failure(IoFailure.CLOSED, "the device is closed");
 
   private static final Failure ABANDONED =
-      new Failure(IoFailure.GONE, "this node cannot reach the server, but another node does");
+      new Failure(IoFailure.GONE, "this node cannot reach the server, but another node can");
 
   private static final Failure LOSS =
       new Failure(

@@ -117,7 +117,7 @@ final class ArrayCheck {
                   "%d sectors of %s match their checksum on no disk"
                       .formatted(damage.damagedSectors(), name))
               .advice(
-                  "Re-add any missing disk, and run mirrorctl check %s --mend. Restore the files that remain damaged from a backup. To accept their current contents for good instead, run:"
+                  "Re-add any missing disk, and run mirrorctl check %s --mend. Restore the files that remain damaged from a backup. To accept their current contents permanently instead, run:"
                       .formatted(name))
               .command("mirrorctl repair %s", name));
     }

@@ -121,7 +121,7 @@ public final class SystemdNotifier {
   private void tell(String text) {
     socket.ifPresent(name -> {
       if (!Datagram.send(name, text.getBytes(UTF_8))) {
-        LOG.log(Level.WARNING, "cannot notify the service manager at {0}: {1}", name, text);
+        LOG.log(Level.WARNING, "cannot send {1} to the service manager at {0}", name, text);
       }
     });
   }

@@ -182,7 +182,7 @@ class AbsentMembersTest {
     List<SimDisk> disks = replaced(2);
     assertThatThrownBy(() -> assemble(disks.subList(0, 2)))
         .hasMessageContaining(
-            "disk0: it was replaced: its role 0 belongs to the disk with number 2")
+            "disk0: it was replaced: its role 0 now belongs to the disk with number 2")
         .message()
         .doesNotContain("--run")
         .doesNotContain("re-add");

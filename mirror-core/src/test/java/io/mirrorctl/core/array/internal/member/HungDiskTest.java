@@ -112,7 +112,7 @@ class HungDiskTest {
                   .isSilent());
       assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
           .isInstanceOf(ArrayException.class)
-          .hasMessageContaining("disk1 does not answer")
+          .hasMessageContaining("disk1 does not respond")
           .hasMessageEndingWith("fail %s disk1", mirror.array().name());
       mirror.array().members().fail("disk1");
       write.get();
@@ -130,7 +130,7 @@ class HungDiskTest {
         StuckDisk _ = StuckDisk.all(disks.get(1))) {
       assertThatThrownBy(() -> mirror.array().members().fail("disk0"))
           .isInstanceOf(ArrayException.class)
-          .hasMessageContaining("disk1 does not answer");
+          .hasMessageContaining("disk1 does not respond");
       write(mirror, 0, 1, 4096);
       assertThat(state(mirror, disks.get(0))).isEqualTo(new MemberState.InSync());
     }
