@@ -40,6 +40,7 @@ public interface AttachLock {
    *     admitted
    */
   record Claim(Client holder, long number) {
+    // Claims are stored as JSON, in which a public method named isX or getX would become a key.
     private static final UUID NO_CLIENT_ID = new UUID(0, 0);
 
     /** The claim of an array that no client is known to have held. */
@@ -56,12 +57,12 @@ public interface AttachLock {
     }
 
     /** Returns whether the holder has released the array and will not reconnect. */
-    public boolean isReleased() {
+    public boolean wasReleased() {
       return number < 0;
     }
 
     /** Returns whether the holder still has the array attached. */
-    public boolean isHeld() {
+    public boolean hasActiveHolder() {
       return number > 0;
     }
 
@@ -96,7 +97,9 @@ public interface AttachLock {
                 : "%s has had it attached since, so unwritten data is stale and will be lost. Save open files elsewhere; then %s"
                     .formatted(holder.name(), PERMANENT_REFUSAL));
       }
-      return isHeld() && !holder.isOnSameHostAs(client) ? standing.apply(this) : Optional.empty();
+      return hasActiveHolder() && !holder.isOnSameHostAs(client)
+          ? standing.apply(this)
+          : Optional.empty();
     }
   }
 

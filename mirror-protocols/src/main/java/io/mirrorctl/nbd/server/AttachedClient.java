@@ -125,7 +125,7 @@ final class AttachedClient {
       }
     }
     AttachLock.Claim last = shared.last();
-    return last.isHeld() ? Optional.of(last.holder().name()) : Optional.empty();
+    return last.hasActiveHolder() ? Optional.of(last.holder().name()) : Optional.empty();
   }
 
   /**

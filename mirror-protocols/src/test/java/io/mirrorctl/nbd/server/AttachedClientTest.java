@@ -209,7 +209,7 @@ class AttachedClientTest {
         server.exports.add("vol", disk, "", false, lock, WriterLock.OPEN);
         attach(server, false).detach();
         assertThat(server.exports.remove("vol")).isTrue();
-        assertThat(lock.last().isHeld()).isFalse();
+        assertThat(lock.last().hasActiveHolder()).isFalse();
       }
     }
   }

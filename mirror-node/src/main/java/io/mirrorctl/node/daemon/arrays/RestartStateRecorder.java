@@ -112,7 +112,7 @@ public final class RestartStateRecorder {
     return AttachLock.ofThisProcess(
         last.claim(array.uuid()),
         claim -> {
-          if (claim.isReleased()) {
+          if (claim.wasReleased()) {
             last.replace(array.uuid(), claim);
             later(last::save);
             return true;
