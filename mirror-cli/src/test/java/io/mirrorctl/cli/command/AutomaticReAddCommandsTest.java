@@ -10,6 +10,7 @@ import io.mirrorctl.core.block.FileDevice;
 import io.mirrorctl.core.env.Env;
 import io.mirrorctl.core.format.BitmapKind;
 import io.mirrorctl.core.format.MdUuid;
+import io.mirrorctl.dlm.zookeeper.EmbeddedZooKeeper;
 import io.mirrorctl.node.answer.ExitCode;
 import io.mirrorctl.node.daemon.NodeConfig;
 import io.mirrorctl.node.daemon.ScanConfig;
@@ -19,12 +20,14 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
@@ -142,7 +145,7 @@ class AutomaticReAddCommandsTest {
   }
 
   @Test
-  void aDiskThatAnAutomaticStartDidNotFindReturns() throws Exception {
+  void aDiskThatWasRemovedFromTheScannedDisksStaysOut() throws Exception {
     done("assemble", "m", a, b);
     UUID uuid = MdUuid.parse(run("detail", "m", "--json").json().get("uuid").asString());
     Awaitility.await()
@@ -151,15 +154,55 @@ class AutomaticReAddCommandsTest {
             Files.exists(directory.resolve("state/n.json.failures").resolve(uuid.toString())));
     done("stop", "m");
     stop();
-    // The search now misses b, like a disk that appears while the array is starting.
+    // A start by UUID would also use the disks that the array had last.
     Files.delete(directory.resolve("state/n.json"));
     var wanted = new WantedArray("m", List.of(), Optional.of(uuid), true, false, false);
     start(true, new ScanConfig(List.of(a.toString()), List.of(wanted)));
 
     done("assemble", "--scan");
 
-    Awaitility.await().atMost(GiveUp.AFTER).until(() -> run("status").out().contains("[2/2]"));
-    done("re-add", "m", b); // This succeeds only for a member that was missing and has returned.
+    awaitDetail("deliberately started without it");
+  }
+
+  @Test
+  @Tag("slow")
+  void aDegradedStartKeepsADiskThatWasRemovedFromTheConfiguredList() throws Exception {
+    List<Path> disks = CommandRig.disks(directory, BitmapKind.CLUSTERED, "c", "d");
+    Path fallback = disks.getLast();
+    try (var zookeeper =
+        EmbeddedZooKeeper.start(EmbeddedZooKeeper.Options.in(directory.resolve("zk")))) {
+      try {
+        restartInCluster(zookeeper, disks, disks);
+        assertThat(run("status").out()).contains("[2/2]");
+        stop();
+        byte[] before = Files.readAllBytes(fallback);
+
+        restartInCluster(zookeeper, disks, List.of(disks.getFirst()));
+
+        Awaitility.await()
+            .pollInterval(Duration.ofSeconds(1))
+            .atMost(Duration.ofMinutes(3))
+            .untilAsserted(() ->
+                assertThat(run("detail", "m").out()).contains("deliberately started without it"));
+        assertThat(fallback).hasBinaryContent(before);
+      } finally {
+        stop();
+      }
+    }
+  }
+
+  private void restartInCluster(EmbeddedZooKeeper zookeeper, List<Path> scanned, List<Path> listed)
+      throws Exception {
+    stop();
+    List<String> names = listed.stream().map(Path::toString).toList();
+    var wanted = new WantedArray("m", names, Optional.empty(), false, false, false);
+    var scan = new ScanConfig(scanned.stream().map(Path::toString).toList(), List.of(wanted));
+    node =
+        Node.start(
+            NodeConfig.of(CommandRig.cluster(zookeeper, "n"))
+                .withSocket(directory.resolve("node.sock"))
+                .withScan(scan.withLast(directory.resolve("state/n.json"))),
+            Env.system());
   }
 
   @Test

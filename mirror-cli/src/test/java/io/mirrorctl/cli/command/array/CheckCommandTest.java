@@ -4,7 +4,13 @@ import static org.assertj.core.api.Assertions.assertThat;
 
 import io.mirrorctl.cli.command.Cli;
 import io.mirrorctl.cli.command.NodeRig;
+import io.mirrorctl.core.block.WriteOption;
+import io.mirrorctl.core.env.Env;
+import io.mirrorctl.nbd.NbdUri;
+import io.mirrorctl.nbd.client.NbdClientConfig;
+import io.mirrorctl.nbd.client.NbdDevice;
 import java.io.IOException;
+import java.nio.ByteBuffer;
 import java.nio.file.Path;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -59,6 +65,29 @@ class CheckCommandTest {
         .isEqualTo(4096);
     run(0, "repair", "m");
     assertThat(run(0, "check", "m", "--list").out()).contains("no damage is recorded");
+  }
+
+  @Test
+  void aBlockThatIsRestoredWhileChecksumsAreOffIsNoLongerDamaged() throws IOException {
+    for (long sector : new long[] {8, 64}) {
+      corrupt(a, sector);
+      corrupt(b, sector);
+    }
+    run(1, "check", "m", "--mend");
+    run(0, "grow", "m", "--checksums", "off");
+    run(0, "stop", "m");
+    run(0, "assemble", "m", a, b);
+    try (var client =
+        NbdDevice.connect(NbdUri.parse(rig.uri("m")), NbdClientConfig.DEFAULT, Env.system())) {
+      client.write(8 * 512, ByteBuffer.allocate(4096), WriteOption.NONE);
+    }
+    run(0, "stop", "m");
+    run(0, "assemble", "m", a, b);
+    run(0, "grow", "m", "--checksums", "on");
+
+    assertThat(run(1, "check", "m", "--list").out())
+        .contains("sectors 64..71 are damaged")
+        .doesNotContain("8..15 are damaged");
   }
 
   @Test

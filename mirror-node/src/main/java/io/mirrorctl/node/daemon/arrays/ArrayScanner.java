@@ -71,8 +71,8 @@ public final class ArrayScanner {
   private final Map<String, WantedArray> adopted = new ConcurrentSkipListMap<>();
 
   /**
-   * The arrays whose last assembly failed for a reason that only an operator can resolve. Guarded
-   * by {@link #scanning} for writing.
+   * The arrays whose last assembly failed for a reason that a degraded start cannot resolve.
+   * Guarded by {@link #scanning} for writing.
    */
   private final Set<String> needOperator = ConcurrentHashMap.newKeySet();
 
@@ -294,8 +294,10 @@ public final class ArrayScanner {
     return switch (choice.verdict()) {
       case ScanDecision.Verdict.Running _ ->
           entry(choice.name(), choice.uuid(), ScanResult.Outcome.RUNNING, null);
-      case ScanDecision.Verdict.Missing(String reason) ->
-          entry(choice.name(), choice.uuid(), ScanResult.Outcome.FAILED, reason);
+      case ScanDecision.Verdict.Missing(String reason) -> {
+        needOperator.add(choice.name());
+        yield entry(choice.name(), choice.uuid(), ScanResult.Outcome.FAILED, reason);
+      }
       case ScanDecision.Verdict.Foreign(String reason) ->
           entry(choice.name(), choice.uuid(), ScanResult.Outcome.FOREIGN, reason);
       case ScanDecision.Verdict.Start(NodeRequest.Assemble request) -> {
@@ -327,7 +329,8 @@ public final class ArrayScanner {
       return waited != null
               && uuid.isPresent()
               && !request.run()
-              && arrays.startDegraded(request, uuid.get(), sinceMillis, () -> waited.unwanted)
+              && arrays.startDegraded(
+                  request, uuid.get(), choice.uuid(), sinceMillis, () -> waited.unwanted)
           ? entry(name, uuid, ScanResult.Outcome.ASSEMBLED, null)
           : entry(name, choice.uuid(), ScanResult.Outcome.FAILED, reason);
     } catch (IOException e) {

@@ -16,6 +16,8 @@ import io.mirrorctl.core.env.Background;
 import io.mirrorctl.core.resync.SyncThread;
 import io.mirrorctl.dlm.cluster.ClusterArray;
 import io.mirrorctl.node.daemon.NodeRequest;
+import io.mirrorctl.node.daemon.disks.DiskPatterns;
+import io.mirrorctl.node.daemon.disks.DiskSearch;
 import io.mirrorctl.node.daemon.disks.DiskSelection;
 import io.mirrorctl.node.daemon.disks.Reassembly;
 import io.mirrorctl.node.daemon.meter.MeteredDevice;
@@ -63,7 +65,8 @@ public final class NodeArray {
    * Wraps an array that has just been started.
    *
    * @param request the request with which the array was assembled
-   * @param foundByUuid see {@link #wasFoundByUuid}
+   * @param foundByUuid whether the node searched for the members, instead of using an operator's
+   *     list
    * @param notices information for operators about the disks from which the array was assembled
    */
   NodeArray(
@@ -114,9 +117,9 @@ public final class NodeArray {
     return uuid;
   }
 
-  /** Returns whether the node searched for all members, instead of using an operator's list. */
-  boolean wasFoundByUuid() {
-    return foundByUuid;
+  /** Returns whether the start of the array was meant to include a member on this disk. */
+  boolean wasMeantToInclude(String disk, DiskSearch search) {
+    return DiskPatterns.isAmong(disk, request.disks()) || (foundByUuid && search.covers(disk));
   }
 
   /**

@@ -218,11 +218,17 @@ public final class NodeArrays implements ClusterMembership.Tenant {
    * Starts a clustered array without its missing members, if {@link DegradedStarts} allows that
    * now.
    *
+   * @param wanted the UUID by which further members are searched for; empty if the request is an
+   *     operator's list of disks
    * @param unwanted checked when no other start or stop can intervene
    * @return whether the array has started
    */
   boolean startDegraded(
-      NodeRequest.Assemble asked, UUID uuid, long sinceMillis, BooleanSupplier unwanted)
+      NodeRequest.Assemble asked,
+      UUID uuid,
+      Optional<UUID> wanted,
+      long sinceMillis,
+      BooleanSupplier unwanted)
       throws IOException {
     if (asked.readOnly() || !starter.degradedStarts().isDue(asked.array(), uuid, sinceMillis)) {
       return false;
@@ -236,7 +242,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       if (ended || runs(asked.array()) || unwanted.getAsBoolean()) {
         return false;
       }
-      NodeArray _ = start(asked, degraded, Optional.of(uuid), StartMode.PROVEN_DEGRADED);
+      NodeArray _ = start(asked, degraded, wanted, StartMode.PROVEN_DEGRADED);
       return true;
     } finally {
       lock.unlock();
@@ -311,6 +317,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     try {
       NodeArray array = new NodeArray(asked, foundByUuid, mirror, notices, env.ticker());
       follow(array);
+      loadDamage(array);
       before.forEach(one -> one.accept(array));
       frontEnds.forEach(frontEnd -> frontEnd.offer(array));
       // Publish the array after its export, because a client that sees the array connects to it.
@@ -321,6 +328,21 @@ public final class NodeArrays implements ClusterMembership.Tenant {
       removeExport(asked.array());
       OpenDisks.closeAfter(mirror, e);
       throw e;
+    }
+  }
+
+  /**
+   * Loads the damage record of an array without checksums, so that writes clear its findings. They
+   * would otherwise reappear when checksums are turned on again.
+   */
+  private static void loadDamage(NodeArray array) {
+    if (array.mirror().checksums().status().isEmpty()) {
+      try {
+        array.mirror().damage().refresh();
+      } catch (IOException e) {
+        LOG.log(
+            Level.WARNING, "{0}: cannot read the damage record: {1}", array.name(), e.getMessage());
+      }
     }
   }
 
@@ -413,7 +435,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     Reassembly back = gone.reassembly();
     BooleanSupplier obsolete = () -> unwanted.getAsBoolean() || !gone.equals(away.get(gone.name()));
     try {
-      if (startDegraded(back.request(), back.array(), gone.sinceMillis(), obsolete)) {
+      if (startDegraded(
+          back.request(), back.array(), Optional.of(back.array()), gone.sinceMillis(), obsolete)) {
         return;
       }
     } catch (IOException e) {

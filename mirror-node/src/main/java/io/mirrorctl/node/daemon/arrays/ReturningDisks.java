@@ -83,9 +83,7 @@ public final class ReturningDisks {
     /** A disk that the start looked for has merely returned a moment too late. */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
-      return array.wasFoundByUuid()
-          ? Optional.empty()
-          : probe(disk).filter(found -> !array.request().disks().contains(found.name()));
+      return probe(disk).filter(found -> !array.wasMeantToInclude(found.name(), search));
     }
 
     /** Devices can be renamed, but a file under a name that nobody configured is a copy. */

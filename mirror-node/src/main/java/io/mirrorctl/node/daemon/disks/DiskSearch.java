@@ -245,6 +245,11 @@ public final class DiskSearch {
             .collect(toImmutableList()));
   }
 
+  /** Returns whether this disk is among the configured or remembered ones. */
+  public boolean covers(String disk) {
+    return DiskPatterns.isAmong(disk, disks());
+  }
+
   /** Returns the names of all existing disks that match the patterns. */
   List<String> disks() {
     return DiskPatterns.expand(

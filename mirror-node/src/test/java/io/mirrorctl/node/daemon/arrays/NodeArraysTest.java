@@ -21,6 +21,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.UUID;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -76,6 +77,33 @@ class NodeArraysTest {
         new RestartStateRecorder(startup, last, events, env),
         events,
         env);
+  }
+
+  @Test
+  void aStartIncludesSearchedDisksOnlyIfTheArrayWasFoundByUuid() throws Exception {
+    List<Path> disks = List.of(directory.resolve("a"), directory.resolve("b"));
+    new NewFiles(disks, 8 << 20, 0).make("vol", BitmapKind.INTERNAL, "", 0, Env.system());
+    String a = disks.get(0).toString();
+    String b = disks.get(1).toString();
+    var request = NodeRequest.Assemble.of("vol", List.of(a)).withRun(true);
+    var nowhere = new DiskSearch(List.of(), Disks.DEFAULT, Env.system());
+    var everywhere = new DiskSearch(List.of(directory + "/*"), Disks.DEFAULT, Env.system());
+    NodeArrays arrays = arrays();
+    try {
+      NodeArray listed = arrays.assemble(request, Optional.empty());
+      UUID uuid = listed.uuid();
+      assertThat(listed.wasMeantToInclude(a, nowhere)).isTrue();
+      assertThat(listed.wasMeantToInclude(b, everywhere)).isFalse();
+      arrays.stop("vol");
+
+      NodeArray found = arrays.assemble(request, Optional.of(uuid));
+      assertThat(found.wasMeantToInclude(b, everywhere)).isTrue();
+      assertThat(found.wasMeantToInclude(b, nowhere)).isFalse();
+      nowhere.setRememberedDisks(List.of(b));
+      assertThat(found.wasMeantToInclude(b, nowhere)).isTrue();
+    } finally {
+      arrays.end();
+    }
   }
 
   /** Otherwise, the array's disks would remain in use, and no command could stop it. */
