@@ -33,6 +33,7 @@ class DocumentReferencesTest {
           "FileChannel",
           "HashMap",
           "Set",
+          "System",
           "MirTrace",
           "MirrorDamageLog",
           "MirrorRedoLabel",

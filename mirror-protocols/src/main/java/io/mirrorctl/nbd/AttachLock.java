@@ -36,6 +36,8 @@ public interface AttachLock {
   /**
    * A record of the client that last held an array, and of whether that client may reconnect.
    *
+   * <p>This record is stored as JSON, so a method named like a getter would add a key.
+   *
    * @param number positive until the host has detached the array; changes each time a client is
    *     admitted
    */

@@ -81,7 +81,7 @@ class ForeignClaimTest {
       stranger.hookMembers((_, _) -> {
         throw new IOException("it wrote");
       });
-      assertRefused(stranger, ArrayOptions.DEFAULT, "of cluster c, through another ZooKeeper");
+      assertRefused(stranger, ArrayOptions.DEFAULT, "of cluster c, through a different ZooKeeper");
       assertRefused(stranger, FORCE, "--force does not override");
       assertThat(claims(rig, 0)).filteredOn(ClaimBlock::isHeld).hasSize(2);
       first.write(0, 2, 4096);
