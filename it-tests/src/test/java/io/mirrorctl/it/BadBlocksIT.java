@@ -81,12 +81,12 @@ class BadBlocksIT {
   private List<Path> writeWithBadPlaces() throws Exception {
     List<Path> disks = create();
     long data = MemberFiles.superblock(disks.getFirst()).dataOffset();
-    DiskFault[]
-        bad = // Each unit has a bad sector, because half of the units are read from the other disk.
+    // Each unit has a bad sector, because half of the units are read from the other disk.
+    DiskFault[] bad =
         LongStream.range(0, UNITS)
-                .mapToObj(
-                    unit -> DiskFault.onWrite(data + unit * UNIT / SectorRange.SECTOR_BYTES + 100))
-                .toArray(DiskFault[]::new);
+            .mapToObj(
+                unit -> DiskFault.onWrite(data + unit * UNIT / SectorRange.SECTOR_BYTES + 100))
+            .toArray(DiskFault[]::new);
     try (var faulty = FuseFaultyFile.inFrontOf(disks.getFirst(), directory.resolve("faulty"), bad);
         var nodes = new ClusterNodes(directory, Duration.ofSeconds(10))) {
       String assemble = "m=%s,%s".formatted(faulty.path(), disks.get(1));

@@ -99,10 +99,10 @@ class EarlySigtermIT {
         }
         int status = node.terminate();
         if (!node.log().contains(JAVA_WAS_STARTING)) {
+          // The second status occurs while the program is still being loaded.
           assertThat(status)
               .as("round %d, seed %d: %s", round, seed, node.log())
-              .isIn(0, SIGTERM_STATUS); // The second status occurs while the program is still being
-          // loaded.
+              .isIn(0, SIGTERM_STATUS);
         }
         if (status != 0) {
           assertThat(node.log()).as("round %d, seed %d", round, seed).doesNotContain("ready");

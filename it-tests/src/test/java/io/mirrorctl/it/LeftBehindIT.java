@@ -197,8 +197,8 @@ class LeftBehindIT {
           nodes.node(node).resume();
         }
         for (int node = 0; node < 2; node++) {
-          try (RawNbd client =
-              nodes.connect(node)) { // Both writers may be connected to the same node.
+          // Both writers may be connected to the same node.
+          try (RawNbd client = nodes.connect(node)) {
             assertThat(client.write((16L + node) << 20, new byte[4096], false)).isZero();
           }
         }

@@ -84,8 +84,9 @@ class NodeIT {
     assertThat(node.ready().nbd().get(0)).isEqualTo("unix:" + directory.resolve("nbd.sock"));
     assertThat(node.ready().nbd().get(1)).matches("127\\.0\\.0\\.1:[1-9][0-9]*");
     try (NbdDevice client = connect(node)) {
+      // The bits of a write are cleared a few seconds after the write.
       Awaitility.await()
-          .until(() -> { // The bits of a write are cleared a few seconds after the write.
+          .until(() -> {
             client.write(0, random(1 << 20, 1), WriteOption.NONE);
             return MemberFiles.dirtyChunks(disks.get(0)) > 0;
           });
@@ -120,9 +121,8 @@ class NodeIT {
         } while (MemberFiles.dirtyChunks(disks.get(0)) == 0);
         node.kill();
       }
-      MemberFiles.corrupt(
-          disks.get(1),
-          (4 << 20) + (3 << 16)); // Simulates an unacknowledged write that reached only one member.
+      // Simulates an unacknowledged write that reached only one member.
+      MemberFiles.corrupt(disks.get(1), (4 << 20) + (3 << 16));
 
       node.restart();
       ArrayDetail array =

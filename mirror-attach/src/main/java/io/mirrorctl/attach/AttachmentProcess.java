@@ -54,8 +54,9 @@ public final class AttachmentProcess {
           HostProgram.builder(command(request))
               .directory(
                   new File(
-                      "/")) // Otherwise, the process would prevent the current directory from being
-              // unmounted.
+                      // Otherwise, the process would prevent the current directory from being
+                      // unmounted.
+                      "/"))
               .redirectErrorStream(false)
               .redirectError(log.toFile())
               .start();
@@ -64,9 +65,8 @@ public final class AttachmentProcess {
       Runtime.getRuntime().addShutdownHook(end);
       try (BufferedReader said = process.inputReader()) {
         reportWaitReasons(process, said, log, notes);
-        if (said.readLine()
-            == null) { // The ready line is the only thing that the process prints on standard
-          // output.
+        // The ready line is the only thing that the process prints on standard output.
+        if (said.readLine() == null) {
           throw failure(name, process.waitFor(), log);
         }
       }

@@ -183,8 +183,8 @@ public enum BlockDeviceBackend {
       try {
         HostProgram.run("losetup", "--detach", loop.toString());
       } catch (IOException e) {
-        if (!file(loop)
-            .isEmpty()) { // If there is no backing file, the kernel has just removed the device.
+        // If there is no backing file, the kernel has just removed the device.
+        if (!file(loop).isEmpty()) {
           throw e;
         }
       }

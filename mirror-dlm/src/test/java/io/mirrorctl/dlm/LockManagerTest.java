@@ -87,15 +87,15 @@ class LockManagerTest {
                 }
               }));
       Lock lead = shop.lockspace().lock("lead");
-      if (lead.convert(LockMode.EX).join()
-          instanceof Granted(Grant grant)) { // No other node is the leader.
+      // No other node is the leader.
+      if (lead.convert(LockMode.EX).join() instanceof Granted(Grant grant)) {
         // This is the last order that was shipped.
         int order = grant.value().content().buffer().getInt();
         int last = order + 3;
+        // This node remains the leader until the step is complete.
         while (order < last
             && lead.granted().isPresent()
-            && lease.remaining().compareTo(step)
-                > 0) { // This node remains the leader until the step is complete.
+            && lease.remaining().compareTo(step) > 0) {
           order++;
           out.println(node + " ships order " + order);
         }

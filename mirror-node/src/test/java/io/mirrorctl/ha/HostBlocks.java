@@ -227,10 +227,8 @@ final class HostBlocks {
         return visit;
       }
       visits++;
-      if (!calm
-          && random.nextInt(10)
-              == 0) { // Pause the node just before the request starts, more often than would occur
-        // at random.
+      // Pause the node just before the request starts, more often than would occur at random.
+      if (!calm && random.nextInt(10) == 0) {
         simulation.after(Duration.ofMillis(1), head.node::pause);
         simulation.after(Duration.ofMillis(2600).plus(below(1000)), head.node::resume);
         isLate = true;

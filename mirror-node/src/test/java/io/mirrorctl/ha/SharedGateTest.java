@@ -321,8 +321,8 @@ class SharedGateTest {
     dieInChange(a);
     c.call(() -> c.state = SharedGate.open(c.gates, SimulatedHead.ARRAY, 1));
 
-    for (SimulatedHead head :
-        List.of(b, c)) { // One head has served the LUN, and the other has not yet.
+    // One head has served the LUN, and the other has not yet.
+    for (SimulatedHead head : List.of(b, c)) {
       head.call(() -> {
         head.state.close();
         return null;

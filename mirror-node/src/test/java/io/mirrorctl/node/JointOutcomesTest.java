@@ -312,9 +312,8 @@ class JointOutcomesTest {
         a.link.cut();
         b.link.cut();
         assertThat(awaitEnd(byA)).hasMessageNotContaining("status");
-        if (mode
-            != TargetMode
-                .ACTIVE_UNAVAILABLE) { // In that mode, b responds to none of these commands.
+        // In that mode, b responds to none of these commands.
+        if (mode != TargetMode.ACTIVE_UNAVAILABLE) {
           assertThat(awaitEnd(byB)).hasMessageNotContaining("status");
         }
       }

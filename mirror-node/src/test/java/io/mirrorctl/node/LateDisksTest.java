@@ -51,8 +51,8 @@ class LateDisksTest {
         PlainInitiator initiator = PlainInitiator.login(node.iscsiAddresses().getFirst())) {
       assertThatThrownBy(() -> initiator.write(0, 1)).hasMessage("status 8");
       var _ = node.ask(array);
-      assertThatThrownBy(() -> initiator.write(0, 1))
-          .hasMessage("status 2, sense 6/2a09"); // The unit attention reports the new size.
+      // The unit attention reports the new size.
+      assertThatThrownBy(() -> initiator.write(0, 1)).hasMessage("status 2, sense 6/2a09");
       initiator.write(0, 1);
     }
   }

@@ -298,9 +298,8 @@ final class ReceivedCommands {
     void start(Batch batch) {
       run(() -> {
         if (guest == null) {
-          end(
-              ForwardedResult.of(
-                  ScsiStatus.BUSY)); // This head does not currently serve the target.
+          // This head does not currently serve the target.
+          end(ForwardedResult.of(ScsiStatus.BUSY));
           return;
         }
         ScsiCommand taken = guest.take(unit, cdb, version);
@@ -413,8 +412,8 @@ final class ReceivedCommands {
       LinkResult sent =
           link.send(id, message -> said.write(ProxyMessageType.RESULT.begin(message)));
       if (sent == LinkResult.BUSY) {
-        link.end(
-            "there is no room to send a response"); // Otherwise the other head would wait forever.
+        // Otherwise the other head would wait forever.
+        link.end("there is no room to send a response");
       }
     }
 

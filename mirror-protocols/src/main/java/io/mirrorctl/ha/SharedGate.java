@@ -160,9 +160,8 @@ public final class SharedGate implements LunGate {
 
   private void downgradeLocks() {
     try {
-      lock
-          .downgradeAll(); // Otherwise, heads that find no record would each assume that the other
-                           // has it.
+      // Otherwise, heads that find no record would each assume that the other has it.
+      lock.downgradeAll();
     } catch (IOException e) {
       // This node is out of the cluster.
       LOG.log(Level.DEBUG, "array {0}: {1}", array, e.getMessage());
@@ -175,8 +174,8 @@ public final class SharedGate implements LunGate {
    */
   private void attempt() throws IOException {
     if (kept.load().isEmpty()) {
-      if (!copy.isLost()
-          && !lock.isShared()) { // Otherwise a head that has a copy of the record rewrites it.
+      // Otherwise a head that has a copy of the record rewrites it.
+      if (!copy.isLost() && !lock.isShared()) {
         copy.markLost();
       }
       kept.pause();
@@ -311,8 +310,8 @@ public final class SharedGate implements LunGate {
     use.take();
     try {
       wanted.set(false);
-      if (copy.isKnown()
-          && !copy.isStopped()) { // Otherwise this head does not participate in the gate.
+      // Otherwise this head does not participate in the gate.
+      if (copy.isKnown() && !copy.isStopped()) {
         copy.drain();
         // A head that has not read the record yet may need it to be restored.
         gates.restore(array, restorer);

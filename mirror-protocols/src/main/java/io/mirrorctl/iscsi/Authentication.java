@@ -133,9 +133,8 @@ final class Authentication {
     byte[] answer =
         Optional.ofNullable(response).flatMap(TextValues::bytes).orElseGet(() -> new byte[0]);
     Chap proved = null;
-    for (Chap one :
-        known) { // Compare all entries and both fields, so that timing does not reveal which one
-      // was wrong.
+    // Compare all entries and both fields, so that timing does not reveal which one was wrong.
+    for (Chap one : known) {
       Credentials expected = one.initiator();
       boolean sameUser = MessageDigest.isEqual(expected.user().getBytes(UTF_8), user);
       boolean sameSecret =

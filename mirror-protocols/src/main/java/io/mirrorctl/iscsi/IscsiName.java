@@ -39,8 +39,8 @@ public final class IscsiName {
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);
-    if (!name.startsWith(QEMU)
-        || name.contains("\ufffd")) { // U+FFFD can stand for any invalid bytes.
+    // U+FFFD can stand for any invalid bytes.
+    if (!name.startsWith(QEMU) || name.contains("\ufffd")) {
       return of(text);
     }
     var plain = new StringBuilder();

@@ -90,8 +90,8 @@ public final class IscsiServer implements Closeable {
     int most = server.config().logins();
     List<IscsiConnection> same =
         connections.stream().filter(one -> one.isLoggingInFrom(from)).sorted(OLDEST).toList();
-    if (same.size()
-        >= most - most / 4) { // A quarter of the login quota is reserved for other addresses.
+    // A quarter of the login quota is reserved for other addresses.
+    if (same.size() >= most - most / 4) {
       same.getFirst().evictLogin();
     }
     if (!server.logins().tryTake()) {

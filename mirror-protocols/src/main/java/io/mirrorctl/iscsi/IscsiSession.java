@@ -398,8 +398,8 @@ final class IscsiSession
       memory.takeLater(task, gives, () -> exchange.executeOnThread(task));
       return true;
     }
-    if (task
-        .isLong()) { // Its thread will wait for the initiator, and this thread must keep reading.
+    // Its thread will wait for the initiator, and this thread must keep reading.
+    if (task.isLong()) {
       exchange.executeOnThread(task);
       return true;
     }

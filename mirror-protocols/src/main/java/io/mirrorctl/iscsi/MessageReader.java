@@ -227,8 +227,8 @@ final class MessageReader {
       return proceed(task);
     }
     int most = (int) Math.min(agreed.firstBurst(), task.expected());
-    task.expect(
-        DataOut.unsolicited(length, Math.max(length, most))); // No ping is sent from here on.
+    // No ping is sent from here on.
+    task.expect(DataOut.unsolicited(length, Math.max(length, most)));
     takeData(task);
     task.setDataTimeout(session.startDataTimeout(most));
     return null;
@@ -334,8 +334,8 @@ final class MessageReader {
   /** Requests data for which a buffer has been allocated. */
   void ask(IscsiTask task) {
     if (task.asked() == 0 || task.received() == 0) {
-      task.setDataTimeout(
-          session.startDataTimeout(task.wanted())); // One timeout covers all the bursts.
+      // One timeout covers all the bursts.
+      task.setDataTimeout(session.startDataTimeout(task.wanted()));
     }
     task.askedAt(lease.now());
     session.sendNotice(task.ask(agreed.maxBurst()));

@@ -115,8 +115,8 @@ final class SessionMemoryBudget {
   private synchronized void taken(int bytes) {
     inTurn = false;
     Waiting first = waiting.peekFirst();
-    if (first == null
-        || first.bytes() != bytes) { // The memory was granted for a task that is no longer waiting.
+    // The memory was granted for a task that is no longer waiting.
+    if (first == null || first.bytes() != bytes) {
       asked.give(bytes);
     } else {
       waiting.removeFirst();

@@ -346,9 +346,8 @@ public final class RequestDispatcher<Q, R>
       if (protocol.awaitsRest() && !isEnding() && !transport.line().hasEnded()) {
         return true;
       }
-      if (protocol
-          .moreArrived()) { // This request needs a thread that can block, and the next request may
-        // too.
+      // This request needs a thread that can block, and the next request may too.
+      if (protocol.moreArrived()) {
         stay = REQUESTS_BEFORE_LENDING;
         return false;
       }
@@ -394,8 +393,9 @@ public final class RequestDispatcher<Q, R>
     try {
       return !isCut() && protocol.start(request, batch);
     } catch (RuntimeException
-        | Error e) { // For example, memory is exhausted. The thread that executes the request will
-      // report the error.
+        // For example, memory is exhausted. The thread that executes the request will report the
+        // error.
+        | Error e) {
       LOG.log(Level.DEBUG, name, e);
       return false;
     }

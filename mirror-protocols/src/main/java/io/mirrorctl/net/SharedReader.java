@@ -241,8 +241,8 @@ public final class SharedReader
       } catch (ClosedChannelException | CancelledKeyException | ClosedSelectorException e) {
         recall();
       }
-      if (closed.get()
-          || !line.isOpen()) { // The closing thread may have checked before this registration.
+      // The closing thread may have checked before this registration.
+      if (closed.get() || !line.isOpen()) {
         recall();
       }
     }

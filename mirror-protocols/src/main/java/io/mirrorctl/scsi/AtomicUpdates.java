@@ -89,8 +89,8 @@ final class AtomicUpdates {
     } catch (ClientLease.ExpiredException e) {
       throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
-      if (difference[0]
-          < 0) { // The data may have been written, and a retry would then miscompare against it.
+      // The data may have been written, and a retry would then miscompare against it.
+      if (difference[0] < 0) {
         throw new CheckCondition(DeviceErrors.FINAL);
       }
       throw e;
@@ -145,8 +145,8 @@ final class AtomicUpdates {
       try {
         task.unit().device().writeAtomically(task.offset(), task.data());
       } catch (DeviceException e) {
-        if (e.failure()
-            == IoFailure.NOT_SUPPORTED) { // Atomic writes have been disabled on the array.
+        // Atomic writes have been disabled on the array.
+        if (e.failure() == IoFailure.NOT_SUPPORTED) {
           throw new CheckCondition(OpcodeTable.INVALID_OPCODE);
         }
         throw e;

@@ -198,9 +198,8 @@ public final class LogicalUnit {
 
   /** Returns the refusal that initiators receive when this head cannot reach the medium. */
   Refusal notReady() {
-    if (groups.proxy()
-        != null) { // Another head is about to become the master, and the retry will be forwarded to
-      // it.
+    // Another head is about to become the master, and the retry will be forwarded to it.
+    if (groups.proxy() != null) {
       return new Refusal(ScsiStatus.BUSY);
     }
     return new CheckCondition(hasHeads() ? Sense.PORT_UNAVAILABLE : Sense.NOT_READY);

@@ -93,9 +93,8 @@ final class LongCommand implements ScsiCommand {
   @Override
   public @Nullable ScsiResult execute(@Nullable ByteBuffer data, Caller caller) {
     ScsiTask probe = left == whole.blocks() && piece() > 0 ? whole.rangeProbe() : null;
-    if (probe
-        != null) { // Check the whole range first. Otherwise one part would be executed and the rest
-      // refused.
+    // Check the whole range first. Otherwise one part would be executed and the rest refused.
+    if (probe != null) {
       ScsiResult range = new TaskRunner(probe).execute(null, caller);
       if (range == null || range.status() != ScsiStatus.GOOD) {
         return range;

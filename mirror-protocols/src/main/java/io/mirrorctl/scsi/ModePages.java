@@ -33,10 +33,12 @@ final class ModePages {
           .put(
               0x08,
               page(
-                  0x08, 18,
-                  0x04)) // Writes are cached. The control page that follows specifies: one task set
-                         // per nexus, no saved logs, unrestricted reordering, TASK ABORTED status,
-                         // and a busy timeout of 25 s.
+                  0x08,
+                  18,
+                  // Writes are cached. The control page that follows specifies: one task set per
+                  // nexus, no saved logs, unrestricted reordering, TASK ABORTED status, and a busy
+                  // timeout of 25 s.
+                  0x04))
           .put(CONTROL, page(CONTROL, 10, 0x22, 0x10, 0x00, 0x40, 0, 0, 0, 250))
           .put(0x1c, page(0x1c, 10, 0x08)) // No exceptions are reported.
           .build();

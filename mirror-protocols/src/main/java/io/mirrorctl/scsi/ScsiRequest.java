@@ -143,9 +143,8 @@ sealed class ScsiRequest permits ScsiTask {
   void checkRange() throws CheckCondition {
     unitBlocks = unit().blocks();
     boolean inside = first >= 0 && first <= unitBlocks && blocks <= unitBlocks - first;
-    if (unitBlocks > 0
-        && opcode.span() != CdbLayout.NONE
-        && !inside) { // A unit without blocks is not ready.
+    // A unit without blocks is not ready.
+    if (unitBlocks > 0 && opcode.span() != CdbLayout.NONE && !inside) {
       throw new CheckCondition(Sense.LBA_OUT_OF_RANGE);
     }
   }

@@ -213,9 +213,8 @@ public final class AttachCommand extends DiskSubcommand {
   private static void end(Attachment attachment, Console console) {
     attachment.announceDetach();
     var _ = ServerLifecycle.extendStopTimeout(attachment.watchProgress());
-    if (!attachment
-        .isClosed()) { // Otherwise the attachment failed, and the process exits with the status of
-      // that failure.
+    // Otherwise the attachment failed, and the process exits with the status of that failure.
+    if (!attachment.isClosed()) {
       ServerLifecycle.end(attachment, console);
     }
   }

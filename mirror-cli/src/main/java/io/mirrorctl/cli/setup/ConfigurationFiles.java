@@ -123,8 +123,8 @@ final class ConfigurationFiles {
     List<String> options = new ArrayList<>();
     Collections.addAll(
         options, "--name=" + disk.name(), "--nbd=" + settings.self().endpoint(disk.port()));
-    options.add(
-        "--allow-anonymous"); // Lets create and zero-superblock reuse a disk that no node has open.
+    // Lets create and zero-superblock reuse a disk that no node has open.
+    options.add("--allow-anonymous");
     cluster.hosts().forEach(host -> options.add("--allow=" + host.address()));
     if (cluster.tls()) {
       Collections.addAll(

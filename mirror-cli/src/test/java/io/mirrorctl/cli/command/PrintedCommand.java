@@ -68,10 +68,8 @@ final class PrintedCommand {
       Pattern.compile("(?<![\\w-])--[a-z][a-z-]*[a-z](?![a-z*-])");
   private static final Pattern FILLED_IN =
       Pattern.compile("%(?:\\d+\\$)?[sdi]|[A-Z][A-Z0-9:_-]*|\\$\\{?\\w+}?");
-  private static final Map<String, String> KNOWN =
-      Map.of(
-          "$OPTIONS",
-          "--nbd=10.0.0.7:10810"); // This variable is used in the unit of a disk server.
+  // This variable is used in the unit of a disk server.
+  private static final Map<String, String> KNOWN = Map.of("$OPTIONS", "--nbd=10.0.0.7:10810");
 
   /** Sample values, keyed by their labels in the help. */
   private static final Map<String, String> OF_TARGETS =

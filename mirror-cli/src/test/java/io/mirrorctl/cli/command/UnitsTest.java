@@ -232,9 +232,8 @@ class UnitsTest {
     assertThat(settings("mirrorctl-monitor.service").get("ExecStart").getFirst())
         .isEqualTo(
             "/usr/bin/mirrorctl monitor --reconnect --min-severity warning --exec /etc/mirrorctl/on-event");
-    for (String program :
-        List.of(
-            "mail", "mirrorctl")) { // One stub shows its input, and the other prints nothing new.
+    // One stub shows its input, and the other prints nothing new.
+    for (String program : List.of("mail", "mirrorctl")) {
       Path file = directory.resolve(program);
       Files.writeString(
           file, "#!/bin/sh\n[ ${0##*/} = mirrorctl ] || { echo \"$1 $2 $3\"; cat; }\n");

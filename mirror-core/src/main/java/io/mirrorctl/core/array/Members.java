@@ -283,8 +283,8 @@ public final class Members {
     commands.run(() -> {
       access.checkWritable();
       DiskId id = identify(disk);
-      boolean _ =
-          cancelReAdd(id, FailureCause.REMOVED); // A member that is in use is refused below.
+      // A member that is in use is refused below.
+      boolean _ = cancelReAdd(id, FailureCause.REMOVED);
       Optional<Leg> leg = members.current().find(id.uuid());
       if (leg.isPresent()) {
         detach(leg.get());
@@ -432,9 +432,9 @@ public final class Members {
             change(
                 device,
                 set -> {
-                  if (!fits
-                      .get()) { // This first runs before I/O is held; after that, no other node can
-                    // change the set.
+                  // This first runs before I/O is held; after that, no other node can change the
+                  // set.
+                  if (!fits.get()) {
                     var _ = preparation.fit(announced, set);
                     fits.set(true);
                   }

@@ -127,8 +127,8 @@ public final class SyncWork {
       storage.writeVacantSlots(bitmap.header());
     } else {
       for (int slot = 0; slot < bitmap.header().slots(); slot++) {
-        if (slot
-            != cluster.slot()) { // This includes the slots of nodes that are joining or leaving.
+        // This includes the slots of nodes that are joining or leaving.
+        if (slot != cluster.slot()) {
           storage.load(slot, bitmap, true);
         }
       }

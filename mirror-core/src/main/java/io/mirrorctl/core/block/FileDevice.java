@@ -218,8 +218,8 @@ public final class FileDevice implements KernelDisk {
     boolean possible =
         batch instanceof AioBatch aio
             && file.direct()
-            && file.durableWrites() // Only on known file systems, because others may wait for a
-            // server.
+            // Only on known file systems, because others may wait for a server.
+            && file.durableWrites()
             && file.canUseDirectly(buffer)
             && isValidRequest(offset, bytes, MAX_REQUEST_BYTES)
             && (!mayHold || aio.acceptsBlockingRequests())

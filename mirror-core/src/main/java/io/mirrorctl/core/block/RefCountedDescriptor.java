@@ -92,8 +92,8 @@ class RefCountedDescriptor {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       left = true;
-      if (unused.getCount()
-          != 0) { // Check this after setting the flag, or neither thread might close the file.
+      // Check this after setting the flag, or neither thread might close the file.
+      if (unused.getCount() != 0) {
         throw new InterruptedIOException(
             "interrupted while requests of " + name + " are in flight; the last one will close it");
       }

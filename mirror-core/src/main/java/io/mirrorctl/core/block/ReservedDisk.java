@@ -293,8 +293,8 @@ public final class ReservedDisk implements FencingDevice {
     if (!own.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
       changeOwnKey(own.guarding());
     }
-    if (reserved) { // Ensure that the disk is still reserved, whatever has happened to the
-      // reservation.
+    // Ensure that the disk is still reserved, whatever has happened to the reservation.
+    if (reserved) {
       checkRegistered(reservations.reserve(own.number()));
     }
     return true;

@@ -337,9 +337,8 @@ final class SharedRun {
     for (int disk = 0; disk < disks.size(); disk++) {
       for (TestNode each : cluster.nodes()) {
         if (each.disk(disk).heals()) {
-          ArrayInternals.of(each.array())
-              .syncGate()
-              .wake(); // Otherwise it sleeps after a failed pass.
+          // Otherwise it sleeps after a failed pass.
+          ArrayInternals.of(each.array()).syncGate().wake();
         }
       }
     }

@@ -90,8 +90,8 @@ class ClaimCodecTest {
         bytes.put(at, (byte) (bytes.get(at) ^ 1 << random.nextInt(8)));
       }
       ClaimReadResult read = ClaimCodec.decode(bytes, 3);
-      if (!bytes.equals(
-          encoded(block("cluster", "node")))) { // Two changes may cancel each other out.
+      // Two changes may cancel each other out.
+      if (!bytes.equals(encoded(block("cluster", "node")))) {
         assertThat(read)
             .as("seed %d round %d", seed, round)
             .isNotInstanceOf(ClaimReadResult.Valid.class);

@@ -423,9 +423,9 @@ final class ArrayJoin {
     if (!metadata || first.isEmpty()) {
       return;
     }
-    if (held
-        .interrupted()) { // No node may write until the interrupted change is recovered, which the
-      // other nodes are doing now.
+    // No node may write until the interrupted change is recovered, which the other nodes are doing
+    // now.
+    if (held.interrupted()) {
       throw new IOException(
           name
               + ": a change of the members is being recovered after the death of a node; try again");

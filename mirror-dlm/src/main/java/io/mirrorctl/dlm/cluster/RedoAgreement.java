@@ -28,8 +28,8 @@ record RedoAgreement(Lockspace lockspace, TakeoverCount deaths, Runnable takeove
       // This also takes over from a node that has just stopped the array with bits set.
       takeover.run();
     }
-    if (use == RedoUse.CHANGING
-        && deaths.answer() < 0) { // Check this last, because no other node can die now.
+    // Check this last, because no other node can die now.
+    if (use == RedoUse.CHANGING && deaths.answer() < 0) {
       throw ArrayException.failed(
           "recovery of the writes that a dead node left incomplete is still in"
               + " progress; try again");

@@ -64,8 +64,8 @@ final class ViewChange {
 
   private void commit(int version) {
     if (!zeroed.isEmpty() && follower.tracked().version() != version) {
-      zeroed.forEach(
-          CachedEntry::invalidate); // The records that were read may have been recreated since.
+      // The records that were read may have been recreated since.
+      zeroed.forEach(CachedEntry::invalidate);
       start();
       return;
     }

@@ -234,8 +234,8 @@ class ForeignClaimTest {
 
   private static LocalMirror alone(ClusterRig rig) throws IOException {
     List<BlockDevice> devices = new ArrayList<>();
-    for (Path file :
-        rig.files()) { // Open it as another host would, without using this host's kernel locks.
+    // Open it as another host would, without using this host's kernel locks.
+    for (Path file : rig.files()) {
       devices.add(FileDevice.open(file, new DeviceAccess.SharedBy("c/shared")));
     }
     return LocalMirror.assemble("local", devices, FORCE.claimedBy("h"), Env.system());

@@ -66,8 +66,8 @@ class LeaseGateTest {
         });
     assertThatThrownBy(() -> submitted.get(200, TimeUnit.MILLISECONDS))
         .isInstanceOf(TimeoutException.class);
-    assertThat(gate.drained().get(GiveUp.SECONDS, TimeUnit.SECONDS))
-        .isNull(); // A waiting request is not counted.
+    // A waiting request is not counted.
+    assertThat(gate.drained().get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
     valid.set(true);
     assertThat(submitted.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isTrue();
     gate.returned();
@@ -93,8 +93,8 @@ class LeaseGateTest {
         });
     gate.returned();
     assertThat(held.get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
-    assertThat(gate.hold().get(GiveUp.SECONDS, TimeUnit.SECONDS))
-        .isNull(); // A waiting request is not counted.
+    // A waiting request is not counted.
+    assertThat(gate.hold().get(GiveUp.SECONDS, TimeUnit.SECONDS)).isNull();
     assertThat(waits).isNotDone();
 
     gate.resume();

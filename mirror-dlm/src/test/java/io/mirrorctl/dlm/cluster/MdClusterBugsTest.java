@@ -99,9 +99,8 @@ class MdClusterBugsTest {
           sleep();
         }
       });
-      CompletableFuture<Void> change =
-          inParallel(
-              () -> add(one, slow)); // The node writes to that disk while it holds the token.
+      // The node writes to that disk while it holds the token.
+      CompletableFuture<Void> change = inParallel(() -> add(one, slow));
       holds.await();
 
       List<CompletableFuture<Void>> joins =

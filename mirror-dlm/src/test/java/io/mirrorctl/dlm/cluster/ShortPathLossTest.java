@@ -31,8 +31,8 @@ class ShortPathLossTest {
         first
             .member(member)
             .readHook((offset, _) -> {
-              if (offset
-                  == SUPERBLOCK) { // The node reads the superblock when it is asked to probe.
+              // The node reads the superblock when it is asked to probe.
+              if (offset == SUPERBLOCK) {
                 second.member(0).heal();
                 second.member(1).heal();
               }

@@ -135,9 +135,8 @@ final class SoakFaults {
     if (status.isEmpty()) {
       throw new Violation("process %d did not exit after SIGTERM", process.pid());
     }
-    if (status.get()
-        == 0) { // A node that has lost ZooKeeper cannot leave cleanly, and reports that in its exit
-      // status.
+    // A node that has lost ZooKeeper cannot leave cleanly, and reports that in its exit status.
+    if (status.get() == 0) {
       incarnations.remove(node);
     }
     cluster.restart(process);

@@ -143,8 +143,9 @@ final class HeadsStatusBuilder {
         waiting.isPresent() && !states.isEmpty()
             ? Set.of(
                 AccessState
-                    .UNAVAILABLE) // This overrides what the other heads have to report until the
-            // death is confirmed.
+                    // This overrides what the other heads have to report until the death is
+                    // confirmed.
+                    .UNAVAILABLE)
             : states.getOrDefault(group, Set.of());
     return new HeadsStatus.Head(
         head.entry().node(),

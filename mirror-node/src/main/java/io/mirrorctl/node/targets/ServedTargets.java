@@ -89,8 +89,8 @@ final class ServedTargets {
    */
   void load() throws IOException {
     if (!loaded) {
-      for (TargetRecord record :
-          store().read()) { // No target is removed here, because that would release its LUNs.
+      // No target is removed here, because that would release its LUNs.
+      for (TargetRecord record : store().read()) {
         if (record.hasMode() == source.isJoint() && !all.containsKey(record.name())) {
           add(record);
         }

@@ -230,8 +230,8 @@ final class TargetChangeLock implements Closeable {
       return false;
     } catch (
         RuntimeException
-            e) { // This is a bug. Without a retry, the heads that wait for this head would wait
-      // forever.
+            // This is a bug. Without a retry, the heads that wait for this head would wait forever.
+            e) {
       LOG.log(Level.ERROR, "a change of targets has not taken effect on this node yet", e);
       return false;
     }

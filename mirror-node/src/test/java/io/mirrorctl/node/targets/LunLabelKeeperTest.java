@@ -103,8 +103,8 @@ class LunLabelKeeperTest extends SingleNodeFixture {
     }
     directory = first;
     arrays.cards = new FakeLunLabels("node n1", arrays.cards.notes());
-    try (NodeTargets targets =
-        open()) { // This node has the LUN in its files, and does not know about the other node.
+    // This node has the LUN in its files, and does not know about the other node.
+    try (NodeTargets targets = open()) {
       Nexus host = connect(targets, HOST, () -> {});
       assertThat(outcome(host, 0, WRITE, "00".repeat(512))).isNotEqualTo("GOOD");
       host.close();

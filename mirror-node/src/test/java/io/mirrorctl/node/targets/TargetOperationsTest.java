@@ -63,9 +63,8 @@ class TargetOperationsTest extends SingleNodeFixture {
       assertThat(arrays.atomic).isEmpty();
 
       targets.operations().change(map());
-      assertThat(Files.readString(file))
-          .doesNotContain(
-              "atomic"); // The record has the same form as before atomic writes existed.
+      // The record has the same form as before atomic writes existed.
+      assertThat(Files.readString(file)).doesNotContain("atomic");
     }
     try (NodeTargets targets = open()) {
       assertThat(targets.known().list().getFirst().luns().getFirst().atomic()).isFalse();
@@ -164,9 +163,8 @@ class TargetOperationsTest extends SingleNodeFixture {
       assertThat(targets.operations().change(map("other").at(0))).contains("other is LUN 0");
     }
     try (NodeTargets targets = open()) {
-      assertThat(targets.operations().change(map()))
-          .contains(
-              "vol is LUN 2"); // LUN 0 is in use, and LUN 1 belonged to the array named other.
+      // LUN 0 is in use, and LUN 1 belonged to the array named other.
+      assertThat(targets.operations().change(map())).contains("vol is LUN 2");
     }
   }
 }

@@ -300,8 +300,8 @@ public final class Interlink implements Closeable {
       boolean takesLoaded =
           new LinkHandshake(transport, input)
               .agree(dialled, Hello.of(view.self(), terms), Hello.of(other, terms));
-      line.setWaitBeforeRead(
-          true); // The reader consumes all available data, so a second read would find nothing.
+      // The reader consumes all available data, so a second read would find nothing.
+      line.setWaitBeforeRead(true);
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
     } catch (
         SSLException

@@ -318,8 +318,8 @@ final class Export {
       return;
     }
     try {
-      awaitLeaving(
-          all, DISCONNECT_TIMEOUT); // The clients may have reported that they will not reconnect.
+      // The clients may have reported that they will not reconnect.
+      awaitLeaving(all, DISCONNECT_TIMEOUT);
       all.forEach(Session::drain);
       Ticker ticker = all.getFirst().ticker();
       long until = ticker.read() + drain.toNanos();

@@ -194,8 +194,8 @@ public final class NodeFences {
       }
     }
     fenceUpTo(victims, "fenced by " + asker);
-    if (victims.size()
-        == 1) { // Otherwise a node has just connected and is reporting all dead nodes.
+    // Otherwise a node has just connected and is reporting all dead nodes.
+    if (victims.size() == 1) {
       LOG.log(Level.INFO, "{0} is fenced, by {1}", victims.getFirst(), asker);
     }
   }

@@ -202,8 +202,8 @@ public class LunState implements Closeable {
       if (seen.changed(why, to).equals(seen)) {
         return seen; // A command that changes nothing must not block other commands.
       }
-      if (isLost()) { // Check while admitted: once the record is found again, the snapshot is no
-        // longer the record.
+      // Check while admitted: once the record is found again, the snapshot is no longer the record.
+      if (isLost()) {
         throw busy(LOST);
       }
     } finally {
@@ -292,8 +292,8 @@ public class LunState implements Closeable {
   public CompletableFuture<Void> ended(NexusSession session) {
     var why = new Change(Cause.HOLD, Optional.of(session));
     LunRecord seen = record();
-    if (isAlone) { // This only releases holds, so commands may stay admitted, and a restart
-      // releases them too.
+    // This only releases holds, so commands may stay admitted, and a restart releases them too.
+    if (isAlone) {
       copy.free(why, session);
     } else if (!seen.without(session).equals(seen)) {
       return CompletableFuture.runAsync(

@@ -251,9 +251,8 @@ final class BusyProxies implements Closeable {
       }
     }
     ScsiResult result = command.execute(data == null ? null : data.position(0), caller);
-    while (result
-        == null) { // The initiator relies on the command again once the heads have heard from each
-      // other.
+    // The initiator relies on the command again once the heads have heard from each other.
+    while (result == null) {
       LockSupport.parkNanos(PAUSE);
       result = command.execute(data == null ? null : data.position(0), caller);
     }

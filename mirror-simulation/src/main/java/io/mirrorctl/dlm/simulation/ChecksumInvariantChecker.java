@@ -232,8 +232,8 @@ final class ChecksumInvariantChecker {
     leaver.want(random.nextBoolean()); // If the node stops, it leaves marks but no bitmap bits.
     world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
     leaver.want(true);
-    if (!oracle.isCovered(
-        members())) { // A page was corrupted, or the members differed when it was computed.
+    // A page was corrupted, or the members differed when it was computed.
+    if (!oracle.isCovered(members())) {
       awaitCheck(faults);
       Invariant.check(oracle.isCovered(members()), "I13: a check leaves blocks without checksums");
     }

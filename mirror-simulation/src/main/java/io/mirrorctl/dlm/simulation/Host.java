@@ -511,11 +511,8 @@ final class Host {
     @Override
     public void submits(String what, SharedDisk disk, long offset, long length) {
       Lease lease = node.membership().lease();
-      if (!lease.isValid()
-          || world
-              .leases()
-              .isOver(
-                  session, lease.length())) { // A thrown exception would look like a disk error.
+      // A thrown exception would look like a disk error.
+      if (!lease.isValid() || world.leases().isOver(session, lease.length())) {
         world
             .simulation()
             .fail(

@@ -94,9 +94,8 @@ final class MemberDataReader {
       knownZero = extent.zero();
       knownEnd += extent.length();
     }
-    if (knownEnd
-        <= from
-            + dataOffset) { // The extent ends within one device block, so the block must be read.
+    // The extent ends within one device block, so the block must be read.
+    if (knownEnd <= from + dataOffset) {
       knownZero = false;
       knownEnd = from + dataOffset + 1;
     }

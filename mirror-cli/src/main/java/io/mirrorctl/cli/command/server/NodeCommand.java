@@ -211,8 +211,8 @@ public final class NodeCommand extends DiskSubcommand {
     try {
       var _ = spec().root().commandLine().parseArgs(all.toArray(String[]::new));
       NodeConfig config = config(file.scan(), file.targets());
-      if (coherent
-          && assemble.isEmpty()) { // Otherwise the option applies to the arrays of --assemble.
+      // Otherwise the option applies to the arrays of --assemble.
+      if (coherent && assemble.isEmpty()) {
         file.silentOnOrder(config.scan().arrays()).forEach(text -> console.note("%s", text));
       }
       return config;

@@ -128,8 +128,8 @@ class DiskReuseDetectorTest {
   @Test
   void anMbrCountsIfItHasAPartitionThatIsNotThereForAGpt() throws IOException {
     assertThat(find(partition(member(), 0x83))).contains("an MBR partition table");
-    assertThat(find(partition(member(), 0x83).fill(PARTITION, 512, 0)))
-        .isEmpty(); // See MbrAgeCheck.
+    // See MbrAgeCheck.
+    assertThat(find(partition(member(), 0x83).fill(PARTITION, 512, 0))).isEmpty();
     assertThat(find(partition(member(), 0xEE))).isEmpty();
     assertThat(find(partition(member(), 0))).isEmpty();
     assertThat(find(partition(member(), 0x83).fill(446, 1, 'x'))).isEmpty();

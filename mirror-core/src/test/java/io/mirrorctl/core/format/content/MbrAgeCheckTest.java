@@ -123,8 +123,8 @@ class MbrAgeCheckTest {
    */
   @ParameterizedTest
   @CsvSource({
-    "-1, -1, true, true", // The file system was created before the array, which was never written
-    // to.
+    // The file system was created before the array, which was never written to.
+    "-1, -1, true, true",
     "-1, 500, true, true", // It was also used in the array.
     "-1, 1001, true, false",
     "-1, 1001, false, false",

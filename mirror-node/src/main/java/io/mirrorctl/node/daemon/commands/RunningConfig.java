@@ -80,8 +80,8 @@ record RunningConfig(
   private List<WantedArray> wanted(Set<String> places) {
     List<WantedArray> all = new ArrayList<>();
     for (NodeArray array : arrays.all()) {
-      if (arrays.find(array.uuid()).count()
-          > 1) { // In a configuration file, a UUID identifies only one array.
+      // In a configuration file, a UUID identifies only one array.
+      if (arrays.find(array.uuid()).count() > 1) {
         List<String> disks = array.usedDisks().stream().map(DeviceNames.HOST::best).toList();
         all.add(wanted(array.request(), disks, Optional.empty()));
       } else {

@@ -328,8 +328,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
         if (over.isDone()) {
           return;
         }
-        if (node.ended()
-            .isEmpty()) { // The conversion may take as long as ZooKeeper is unreachable.
+        // The conversion may take as long as ZooKeeper is unreachable.
+        if (node.ended().isEmpty()) {
           CompletableFuture.anyOf(lock.convert(LockMode.NL), over).join();
         }
         isOurs = false;

@@ -31,9 +31,8 @@ final class LunMedium extends MeteredDevice {
   public void close() throws IOException {
     array.close();
     long until = env.ticker().read() + DRAIN_TIMEOUT.toNanos();
-    while (inFlight()
-        .oldest()
-        .isPresent()) { // Each request was counted before it accessed the array.
+    // Each request was counted before it accessed the array.
+    while (inFlight().oldest().isPresent()) {
       if (env.ticker().read() - until >= 0) {
         throw ArrayException.failed(
             "a disk of %s still has a request of an initiator in flight, which may take effect; see mirrorctl why %s"

@@ -86,9 +86,8 @@ final class NodeStarter {
             : Optional.empty();
     Optional<HttpEndpoint> http = Optional.empty();
     try {
-      if (config
-          .http()
-          .isPresent()) { // Start HTTP first, because joining the cluster may take a long time.
+      // Start HTTP first, because joining the cluster may take a long time.
+      if (config.http().isPresent()) {
         var joining = new NodeStatus.Joining(config.name(), events.now());
         http = Optional.of(HttpEndpoint.start(config.http().get(), joining, env));
       }

@@ -63,9 +63,8 @@ public record MissingMembers(
     }
     List<String> replaced = replaced();
     Optional<Placed> doubtful = replacing();
-    if (doubtful.isPresent()
-        && !(options.run()
-            && (options.force() || options.readOnly()))) { // Read-only access does no harm.
+    // Read-only access does no harm.
+    if (doubtful.isPresent() && !(options.run() && (options.force() || options.readOnly()))) {
       throw ArrayException.refused(
           "%s was being replaced by another disk (%s), which is unavailable and may now hold newer data; start the array with that disk%s"
               .formatted(

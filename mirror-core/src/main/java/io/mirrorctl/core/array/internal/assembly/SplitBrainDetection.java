@@ -50,8 +50,8 @@ public final class SplitBrainDetection {
               && own.events() == freshest.events()
               && !sameRoles(
                   own,
-                  freshest) // One superblock may still mark a member as leaving although it has
-              // stayed.
+                  // One superblock may still mark a member as leaving although it has stayed.
+                  freshest)
               && !sameRoles(own.settled(), freshest.settled());
       if (sameEventsOtherRoles) {
         throw ArrayException.refused(

@@ -101,8 +101,8 @@ public final class AtomicWrites implements AtomicWriter {
     RedoSlot place = redo.place(area, own);
     try (var _ = ranges.acquire(data.verifier().toHold(start, span), place.range())) {
       data.checkNotStopping();
-      if (!redo.area()
-          .equals(Optional.of(area))) { // The area was released and may now be elsewhere.
+      // The area was released and may now be elsewhere.
+      if (!redo.area().equals(Optional.of(area))) {
         throw missing();
       }
       if (!data.isAligned(start, span)) {

@@ -258,9 +258,8 @@ public final class ChecksumRequests implements DataVerifier {
       throws IOException {
     SectorRange blocks = toHold(offset, data.remaining());
     try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {
-      if (checksums
-          .kept()
-          .equals(Optional.of(kept))) { // Otherwise checksums were turned off in the meantime.
+      // Otherwise checksums were turned off in the meantime.
+      if (checksums.kept().equals(Optional.of(kept))) {
         kept.verifier().correct(blocks, offset, data);
       }
     }

@@ -88,8 +88,8 @@ public final class ReadMemberSelector {
     long bytes = BadBlocks.PIECE_BYTES;
     long start = offset / bytes * bytes;
     long end = Math.ceilDiv(offset + length, bytes) * bytes;
-    Predicate<Leg> best = // Prefer the member from which a resync would copy these pieces.
-        settled ? better : leg -> leg.member().isGood(start, end - start);
+    // Prefer the member from which a resync would copy these pieces.
+    Predicate<Leg> best = settled ? better : leg -> leg.member().isGood(start, end - start);
     Optional<Leg> reader = policy.choose(set, unitNumber, settled, usable.and(best));
     return reader
         .or(() -> policy.choose(set, unitNumber, settled, usable.and(better)))

@@ -69,8 +69,8 @@ public final class ArrayStart {
     if (assembly.isAnyOlder()) {
       recordRebuildingMembers();
     }
-    if (options
-        .force()) { // Erase other content only now, because it shows which disks must be rebuilt.
+    // Erase other content only now, because it shows which disks must be rebuilt.
+    if (options.force()) {
       for (AssemblyPlan.Placed place : assembly.plan().placed()) {
         place.candidate().eraseLaterOwner();
       }

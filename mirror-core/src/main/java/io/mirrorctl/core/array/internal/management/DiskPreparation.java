@@ -146,8 +146,9 @@ public final class DiskPreparation {
     checkFree(device, force);
     Superblock like = set.superblock();
     long room = checkRoom(device, like.dataOffset());
-    if (force) { // Linux would use an older superblock at the end of the disk, which the array's
-      // data might never overwrite.
+    // Linux would use an older superblock at the end of the disk, which the array's data might
+    // never overwrite.
+    if (force) {
       DiskReuseDetector.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
     boolean logged =
@@ -170,8 +171,8 @@ public final class DiskPreparation {
             .build();
     Member member = new Member(watch.guard(device), own, BadBlockLog.EMPTY);
     expected.add(device, member.uuid());
-    if (cluster
-        .isShared()) { // Each node writes its own slot when the disk starts to receive writes.
+    // Each node writes its own slot when the disk starts to receive writes.
+    if (cluster.isShared()) {
       return IncomingDisk.show(member, isAnnouncement(device));
     }
     writeSlots(member);
@@ -297,9 +298,8 @@ public final class DiskPreparation {
     if (byBitmap) {
       adoptBits(candidate);
     }
-    if (!cluster
-        .isShared()) { // In a shared array, each node writes its own slot when the change is
-      // applied.
+    // In a shared array, each node writes its own slot when the change is applied.
+    if (!cluster.isShared()) {
       if (!byBitmap) {
         markForFullRebuild(candidate);
       }

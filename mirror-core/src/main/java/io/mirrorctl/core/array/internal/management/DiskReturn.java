@@ -167,9 +167,8 @@ public final class DiskReturn {
    */
   public CandidateDisk checkFormerMember(BlockDevice device) throws IOException {
     Optional<CandidateDisk> former = formerMember(device);
-    if (former
-        .isEmpty()) { // The superblock may be missing, or may describe more space than the disk
-      // has.
+    // The superblock may be missing, or may describe more space than the disk has.
+    if (former.isEmpty()) {
       throw ArrayException.failed(
           "%s has no usable superblock of a former member of this array, and cannot be re-added (it has %s); use add"
               .formatted(device.name(), ForeignData.find(device).orElse("no data")));

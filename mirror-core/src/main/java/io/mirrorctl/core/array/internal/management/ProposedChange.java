@@ -82,9 +82,8 @@ public final class ProposedChange {
       if (closed) {
         throw ArrayException.failed("the array is closed");
       }
-      for (Member other :
-          List.copyOf(
-              incoming)) { // Drop disks that were announced earlier but never became members.
+      // Drop disks that were announced earlier but never became members.
+      for (Member other : List.copyOf(incoming)) {
         if (other.devNumber() == number || other.uuid().equals(device)) {
           incoming.remove(other);
           left.add(other);

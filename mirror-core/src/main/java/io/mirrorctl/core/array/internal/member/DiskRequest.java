@@ -171,8 +171,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
           });
     } catch (
         OutOfMemoryError
-            noThread) { // The disk is not at fault, and other requests will free their threads
-      // soon.
+            // The disk is not at fault, and other requests will free their threads soon.
+            noThread) {
       threads.decrementAndGet();
       Future<?> _ =
           env.timer().schedule(() -> onThread(task), THREAD_RETRY_NANOS, TimeUnit.NANOSECONDS);

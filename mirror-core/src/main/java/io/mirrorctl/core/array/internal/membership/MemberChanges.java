@@ -419,8 +419,8 @@ public final class MemberChanges {
    * member.
    */
   public void resume() {
-    for (Leg leg :
-        current.inSync()) { // Match the superblocks that the node that made the change has written.
+    // Match the superblocks that the node that made the change has written.
+    for (Leg leg : current.inSync()) {
       leg.member().superblock(leg.member().superblock().settled());
     }
     update(() -> {

@@ -391,8 +391,8 @@ public final class MemberSetCommitter {
       proposal.losses().acknowledge();
       halfDone = true;
       failures = durability.introduce(before, next, proposal.losses().incomplete());
-      if (failures
-          .isEmpty()) { // Otherwise this event count stays unused, so that no member lags by two.
+      // Otherwise this event count stays unused, so that no member lags by two.
+      if (failures.isEmpty()) {
         newestEvents = next.events();
         failures = durability.writeSuperblocks(before, next);
       }

@@ -220,9 +220,8 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
     switch (leg.state()) {
       case MemberState.Spare _ -> {}
       case MemberState.Recovering recovering -> {
-        if ((recovering.byBitmap() || leg.member().resumeOffset() > 0)
-            && !cluster
-                .isShared()) { // In a clustered array, the copying node does this for all slots.
+        // In a clustered array, the copying node does this for all slots.
+        if ((recovering.byBitmap() || leg.member().resumeOffset() > 0) && !cluster.isShared()) {
           bitmap.markDirtyNeeded();
         }
         events.accept(new ArrayEvent.RecoveryStarted(disk, recovering.byBitmap()));

@@ -371,8 +371,8 @@ public final class OwnershipClaims {
           case UNKNOWN, NOTHING -> unknown |= other.slot() == slot;
         }
       }
-      if (!unknown) { // Otherwise the member has only just been added, and still has its earlier
-        // claim.
+      // Otherwise the member has only just been added, and still has its earlier claim.
+      if (!unknown) {
         place.write(block(slot, ClaimBlock.State.HELD), WriteOption.NONE);
         marked.add(place.member());
       }

@@ -332,11 +332,10 @@ final class MemberChangeOutcome {
     Superblock own = own(leg.member());
     // A member may lag by one event if the node that made the change died before writing to it.
     if (own != null && own.events() + 1 >= freshest.events()) {
+      // The member is a spare whose superblock does not record its role yet.
       return own.isActive()
           ? AssemblyPlan.activeState(own)
-          : AssemblyPlan.activated(
-              role,
-              freshest); // The member is a spare whose superblock does not record its role yet.
+          : AssemblyPlan.activated(role, freshest);
     }
     if (!undecided) {
       throw ArrayException.failed(

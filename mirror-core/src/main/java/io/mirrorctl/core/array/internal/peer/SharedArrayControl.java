@@ -248,9 +248,8 @@ public final class SharedArrayControl implements ArrayControl {
         storage.writeFirstPage(member, bitmap);
       });
     } catch (DeviceException e) {
-      if (e.failure()
-          != IoFailure
-              .VOLATILE_LOSS) { // A loss of unflushed writes does not indicate a broken path.
+      // A loss of unflushed writes does not indicate a broken path.
+      if (e.failure() != IoFailure.VOLATILE_LOSS) {
         throw e;
       }
     }

@@ -355,11 +355,8 @@ public final class SyncPass {
     checksums.damage().replicate();
     boolean[] activated = {false};
     members.change(now -> {
-      activated[0] =
-          sameLegs(now)
-              && bitmap.neededChunks() == 0
-              && cluster.deaths()
-                  == deaths; // Otherwise there are new bits whose chunks were not copied.
+      // Otherwise there are new bits whose chunks were not copied.
+      activated[0] = sameLegs(now) && bitmap.neededChunks() == 0 && cluster.deaths() == deaths;
       return activated[0] ? activate(now, filled) : now;
     });
     return activated[0];

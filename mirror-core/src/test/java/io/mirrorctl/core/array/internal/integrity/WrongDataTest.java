@@ -284,8 +284,9 @@ class WrongDataTest {
 
       for (int block :
           new int[] {
+            // The check has computed checksums for the partly written blocks.
             5, 6, 20, 30, 120
-          }) { // The check has computed checksums for the partly written blocks.
+          }) {
         rot(disks.get(1), block, 1);
       }
       assertThat(scrub(mirror, new Correction.Off()).provenSectors()).isEqualTo(5);

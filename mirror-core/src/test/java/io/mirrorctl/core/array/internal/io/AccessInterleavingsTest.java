@@ -205,8 +205,8 @@ class AccessInterleavingsTest {
 
   @Test
   void aWriteIsOnEveryMemberThatStaysWhenItIsAcknowledged() {
-    var late = // Other threads may also run between the write's last request and its
-        // acknowledgement.
+    // Other threads may also run between the write's last request and its acknowledgement.
+    var late =
         Patch.of(
             MemberWrite.class,
             "    gate.exit();\n  }\n",

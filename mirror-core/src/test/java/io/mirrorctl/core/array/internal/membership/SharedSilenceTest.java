@@ -159,9 +159,8 @@ class SharedSilenceTest {
     finish(writeToASilentDisk(() -> one.disk(1).breaks(IoFailure.GONE)));
     assertThat(one.disk(1).wasHurried()).isTrue();
 
-    ArrayInternals.of(one.array())
-        .members()
-        .change(set -> set); // This runs after the change that failed the other disk.
+    // This runs after the change that failed the other disk.
+    ArrayInternals.of(one.array()).members().change(set -> set);
     ArrayInternals.of(one.array()).silent().judge(last, "test");
     assertThat(one.disk(0).wasHurried()).isFalse();
 

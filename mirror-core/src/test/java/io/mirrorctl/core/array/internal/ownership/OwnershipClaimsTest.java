@@ -206,9 +206,8 @@ class OwnershipClaimsTest {
     LocalMirror first = host.assemble("one");
     write(first, 0, 1, 4096);
     host.pause();
-    try (LocalMirror second =
-        new Host(disks)
-            .assemble("two")) { // This corresponds to --force while the first host is unresponsive.
+    // This corresponds to --force while the first host is unresponsive.
+    try (LocalMirror second = new Host(disks).assemble("two")) {
       assertThat(second.array().notices())
           .anySatisfy(notice -> assertThat(notice).contains("taken from node one"));
       host.resume();

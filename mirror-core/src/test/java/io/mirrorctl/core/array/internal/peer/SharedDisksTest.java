@@ -96,9 +96,8 @@ public class SharedDisksTest {
       ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.CheckLevel.CLOSE);
       writer.write(0, 2, CHUNK);
       ArrayInternals.of(writer.array()).bitmap().sweep();
-      ArrayInternals.of(other.array())
-          .expected()
-          .check(leg, ExpectedDisks.CheckLevel.PATIENT); // The writer may be losing its path.
+      // The writer may be losing its path.
+      ArrayInternals.of(other.array()).expected().check(leg, ExpectedDisks.CheckLevel.PATIENT);
       assertThat(other.state("disk1")).isInstanceOf(MemberState.InSync.class);
       assertThatThrownBy(() ->
               ArrayInternals.of(other.array())
@@ -228,8 +227,8 @@ public class SharedDisksTest {
       one.write(0, 1, CHUNK);
       two.write(2L * CHUNK, 2, CHUNK);
       one.fail(1);
-      int looked =
-          10 + InProcessTestCluster.SLOTS; // These reads check the disk's contents and its owner.
+      // These reads check the disk's contents and its owner.
+      int looked = 10 + InProcessTestCluster.SLOTS;
       var reads = new AtomicInteger();
       two.disk(1)
           .hook(operation -> {
