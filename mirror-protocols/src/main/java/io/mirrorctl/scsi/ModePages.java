@@ -30,15 +30,9 @@ final class ModePages {
   private static final ImmutableSortedMap<Integer, byte[]> PAGES =
       ImmutableSortedMap.<Integer, byte[]>naturalOrder()
           .put(0x01, page(0x01, 10, 0xc0)) // Errors are repaired as they are found.
-          .put(
-              0x08,
-              page(
-                  0x08,
-                  18,
-                  // Writes are cached. The control page that follows specifies: one task set per
-                  // nexus, no saved logs, unrestricted reordering, TASK ABORTED status, and a busy
-                  // timeout of 25 s.
-                  0x04))
+          .put(0x08, page(0x08, 18, 0x04)) // Writes are cached.
+          // One task set per nexus, no saved logs, unrestricted reordering, TASK ABORTED status,
+          // and a busy timeout of 25 s.
           .put(CONTROL, page(CONTROL, 10, 0x22, 0x10, 0x00, 0x40, 0, 0, 0, 250))
           .put(0x1c, page(0x1c, 10, 0x08)) // No exceptions are reported.
           .build();

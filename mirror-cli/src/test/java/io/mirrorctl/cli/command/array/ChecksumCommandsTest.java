@@ -207,10 +207,10 @@ class ChecksumCommandsTest {
   void theAdviceOnBitmapsAndWaitingWorksAsPrinted() throws IOException {
     ended(0, Cli.run("create", "m", a, b, "--size", "4M", "--assume-clean"));
     done("assemble", "m", a, b);
-    done(advice(failed("wait", "m", "--for", "checksums").err(), "grow .*(?= adds)"));
+    done(advice(failed("wait", "m", "--for", "checksums").err(), "grow .*"));
     done("wait", "m", "--for", "checksums");
 
-    done(advice(failed("grow", "m", "--bitmap", "none").err(), "grow .*(?= comes)"));
+    done(advice(failed("grow", "m", "--bitmap", "none").err(), "grow .*(?= first)"));
     done("grow", "m", "--bitmap", "none");
     done(advice(failed("grow", "m", "--checksums", "on").err(), "grow .*(?= adds)"));
 
@@ -228,7 +228,7 @@ class ChecksumCommandsTest {
     }
     done("assemble", "m", a, b);
 
-    done(advice(done("detail", "m").out(), "grow .*(?= starts)"));
+    done(advice(done("detail", "m").out(), "grow .*(?= enables)"));
 
     done("wait", "m", "--for", "checksums");
   }

@@ -438,7 +438,7 @@ class NodeConfigFileTest {
     "'targets: [{name: iqn.2026-01.a:b, luns: [{array: vol, lun: x}]}]', not an int",
     "'targets: [{name: iqn.2026-01.a:b, luns: [{array: vol, size: 3}]}]', targets.luns.size",
     "'targets: [{name: iqn.2026-01.a:b, initiators: [host]}]', is not a valid iSCSI name",
-    "'targets: [{name: iqn.2026-01.a:b, initiators: [{name: any, chap-user: u}]}]', need each"
+    "'targets: [{name: iqn.2026-01.a:b, initiators: [{name: any, chap-user: u}]}]', must be used together"
   })
   void anInvalidTargetIsRefusedWithItsLocation(String text, String why) {
     assertThatThrownBy(() -> read("name: n1\n" + text))
