@@ -28,7 +28,7 @@ import org.jspecify.annotations.Nullable;
  * requests that have arrived on all of them are started together in one {@link Batch}. The reader
  * never blocks for a connection; a connection that needs to block continues on its own threads.
  *
- * <p>One thread reads. If a disk blocks that thread while it submits, {@link #tick} wakes another
+ * <p>One thread reads. If a disk blocks that thread while it submits, {@code tick} wakes another
  * thread. For that reason, requests to different devices are never started together.
  *
  * <p>Threading: thread-safe.

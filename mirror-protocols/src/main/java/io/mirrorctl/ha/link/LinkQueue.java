@@ -80,7 +80,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   @GuardedBy("itself")
   private final Queue<Transfer> transfers = new ArrayDeque<>();
 
-  @GuardedBy("sendings")
+  @GuardedBy("transfers")
   private int pieces;
 
   private volatile boolean closed;

@@ -148,7 +148,7 @@ final class ChecksumInvariantChecker {
    * Grows the array by less or by more than its checksum area. Clients do not use the new blocks.
    */
   void grow(ClusterArray array) throws IOException {
-    long sectors = array.array().status().sizeSectors() + 8 * (random.nextBoolean() ? 3 : 35);
+    long sectors = array.array().status().sizeSectors() + 8L * (random.nextBoolean() ? 3 : 35);
     array.array().members().growSize(sectors, false, false);
   }
 
