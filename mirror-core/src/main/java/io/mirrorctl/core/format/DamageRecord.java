@@ -58,7 +58,9 @@ public record DamageRecord(
     }
     List<SectorRange> smallestGaps =
         IntStream.range(1, ranges.size())
-            .mapToObj(i -> new SectorRange(/* start= */ ranges.get(i - 1).end(), /* end= */ ranges.get(i).start()))
+            .mapToObj(i ->
+                new SectorRange(
+                    /* start= */ ranges.get(i - 1).end(), /* end= */ ranges.get(i).start()))
             .sorted(Comparator.comparingLong(SectorRange::length))
             .limit(ranges.size() - MAX_RANGES)
             .toList();
