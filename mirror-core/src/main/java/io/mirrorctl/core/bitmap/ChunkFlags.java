@@ -1,6 +1,8 @@
 package io.mirrorctl.core.bitmap;
 
 import java.util.BitSet;
+import java.util.HashSet;
+import java.util.Set;
 
 /**
  * A flag for each chunk, which remains set until a copy that started after it was set has
@@ -10,7 +12,9 @@ import java.util.BitSet;
  */
 final class ChunkFlags {
   private final BitSet waiting = new BitSet();
-  private final BitSet copying = new BitSet();
+
+  /** Not a BitSet, because clearing its only bit takes time proportional to the bit's index. */
+  private final Set<Long> copying = new HashSet<>();
 
   /** Sets the flags of the chunks from {@code first} to {@code last}, inclusive. */
   synchronized void set(long first, long last) {
@@ -18,18 +22,19 @@ final class ChunkFlags {
   }
 
   synchronized boolean get(long chunk) {
-    return waiting.get((int) chunk) || copying.get((int) chunk);
+    return waiting.get((int) chunk) || copying.contains(chunk);
   }
 
   synchronized void copyStarted(long chunk) {
-    copying.set((int) chunk, get(chunk));
-    waiting.clear((int) chunk);
+    if (waiting.get((int) chunk)) {
+      copying.add(chunk);
+      waiting.clear((int) chunk);
+    }
   }
 
   synchronized void copyEnded(long chunk, boolean succeeded) {
-    if (!succeeded && copying.get((int) chunk)) {
+    if (copying.remove(chunk) && !succeeded) {
       waiting.set((int) chunk);
     }
-    copying.clear((int) chunk);
   }
 }
