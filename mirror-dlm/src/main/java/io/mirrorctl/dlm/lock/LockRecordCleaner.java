@@ -68,6 +68,13 @@ final class LockRecordCleaner {
   private final ViewFollower follower;
   private final Set<String> unused = new LinkedHashSet<>();
   private final Queue<String> listed = new ArrayDeque<>();
+
+  /**
+   * The names that were written again while a pass was already examining them. That pass may have
+   * read the earlier record, so the next pass examines them again.
+   */
+  private final Set<String> rewritten = new LinkedHashSet<>();
+
   private final Set<Long> aware = new HashSet<>();
   private Optional<Loop.Timer> timer = Optional.empty();
   private Optional<Runnable> last = Optional.empty();
@@ -93,7 +100,9 @@ final class LockRecordCleaner {
   /** Notes that a record was written, which may have made it removable. */
   void wrote(String resource, LockRecord record, int version) {
     if (isRemovable(record) || needsRecreation(version)) {
-      if (unused.size() < MAX_NAMES) {
+      if (working && unused.contains(resource)) {
+        rewritten.add(resource);
+      } else if (unused.size() < MAX_NAMES) {
         unused.add(resource);
       } else {
         all = true;
@@ -185,6 +194,8 @@ final class LockRecordCleaner {
 
   private void endPass(Duration pause) {
     working = false;
+    unused.addAll(rewritten);
+    rewritten.clear();
     if (last.isPresent()) {
       Runnable then = last.get();
       last = Optional.empty();

@@ -14,10 +14,12 @@ import io.mirrorctl.dlm.store.Store;
 import io.mirrorctl.dlm.store.StoreCounts;
 import io.mirrorctl.dlm.store.StoreOp;
 import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Optional;
+import java.util.Queue;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
@@ -62,6 +64,23 @@ class LockRecordCleanerTest {
     held(b, "held", EX);
     assertThat(records()).containsExactly("counter", "held", "shared");
     assertThat(b.grant(b.lockspace.lock("counter"), PR).value().content()).isEqualTo(VALUE);
+  }
+
+  /** Some of the final releases occur between a pass's read of the record and its commit. */
+  @Test
+  void aRecordThatIsReleasedDuringACleanupIsRemovedByTheNextOne() {
+    RigNode a = member();
+    Queue<Lock> heldAgain = new ArrayDeque<>();
+    for (int i = 0; i < 3_000; i++) {
+      rig.await(held(a, "order-" + i, EX).unlock());
+      heldAgain.add(held(a, "order-" + i, EX));
+      if (heldAgain.size() > 5) {
+        rig.await(heldAgain.remove().unlock());
+      }
+    }
+    heldAgain.forEach(lock -> rig.await(lock.unlock()));
+
+    assertThat(records()).isEmpty();
   }
 
   @Test
