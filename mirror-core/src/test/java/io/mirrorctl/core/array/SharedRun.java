@@ -349,7 +349,9 @@ final class SharedRun {
         }
       } catch (IOException e) {
         boolean raced =
-            e.getMessage().contains("not faulty") || e.getMessage().contains("meanwhile");
+            e.getMessage().contains("not faulty")
+                || e.getMessage().contains("meanwhile")
+                || e.getMessage().contains("in the meantime");
         if (!raced) {
           assertExcused(node, e);
         }

@@ -255,7 +255,7 @@ final class MemberChecks {
   /** Records that a node has reported another as unreachable. */
   void reported(int by, int of, ServiceResult answer) {
     boolean taken =
-        answer instanceof ServiceResult.Done(var _, String text) && text.contains("keeps up");
+        answer instanceof ServiceResult.Done(var _, String text) && text.contains("still responds");
     check(
         !taken
             || accusations.stream()
