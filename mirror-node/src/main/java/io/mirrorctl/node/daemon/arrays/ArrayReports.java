@@ -61,7 +61,7 @@ public final class ArrayReports {
                 array.risks().memoryNotices(),
                 array.notices().stream(),
                 array.mirror().reAdd().status().stream()
-                    .filter(_ -> status.degraded())
+                    .filter(_ -> lacksDisks(status))
                     .map(disk -> disk.disk() + ": " + disk.reason()),
                 array.namesake().stream(),
                 gap.stream(),
@@ -184,5 +184,14 @@ public final class ArrayReports {
 
   public static boolean computesChecksums(SyncState sync) {
     return sync.work().equals(CHECKSUMS);
+  }
+
+  /** Returns whether the array needs a disk to return, because no spare can take its place. */
+  private static boolean lacksDisks(ArrayStatus status) {
+    return status.degraded()
+        && status.members().stream()
+                .filter(member -> !(member.state() instanceof MemberState.Faulty))
+                .count()
+            < status.raidDisks();
   }
 }
