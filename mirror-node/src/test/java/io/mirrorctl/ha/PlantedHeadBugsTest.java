@@ -187,13 +187,6 @@ class PlantedHeadBugsTest {
               HeadSimulationRun.TROUBLED,
               "while another head does"),
           bug(
-              "a range opens before a dead head is taken over",
-              RANGE,
-              "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
-              "",
-              HeadSimulationRun.TROUBLED,
-              "while another head does"),
-          bug(
               "a head drops the data that come with the end of a read",
               "ha/ForwardedCommands",
               "room.put(0, returned, returned.position(), returned.remaining());",

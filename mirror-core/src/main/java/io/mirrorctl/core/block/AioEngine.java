@@ -190,7 +190,10 @@ public final class AioEngine implements Closeable {
         LOG.log(Level.INFO, "disk I/O by Linux AIO");
       } catch (DeviceException e) { // Rethrowing would permanently prevent all I/O in this process.
         refusal = Optional.of(e.getMessage());
-        LOG.log(Level.WARNING, "disk I/O by threads, as Linux AIO is refused: {0}", e.getMessage());
+        LOG.log(
+            Level.WARNING,
+            "disk I/O uses threads because Linux AIO is refused: {0}",
+            e.getMessage());
       }
       ALL = begun;
       REFUSAL = refusal;

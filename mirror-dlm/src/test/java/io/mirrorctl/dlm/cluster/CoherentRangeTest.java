@@ -276,6 +276,34 @@ class CoherentRangeTest {
     bug.assertFoundBy(test, "LAST");
   }
 
+  @Test
+  void aRangeStaysClosedUntilADeadNodesWriteIsTakenOver() throws Exception {
+    unfinished = true;
+    Client writer = new Client(LockMode.PW).awaitWaiting();
+    next(LockMode.PW).grant();
+    range.takenOver(); // This takeover concerns another slot.
+    assertThat(range.tryEnter(LockMode.PR, SMALL)).as("entered before the takeover").isFalse();
+    assertThat(writer.isIn()).isFalse();
+
+    unfinished = false;
+    range.takenOver();
+    writer.awaitIn();
+  }
+
+  /** Random runs of the head simulation reach this schedule too rarely. */
+  @Tag("slow")
+  @Test
+  void aRangeThatOpensBeforeTheTakeoverIsDetected() throws Exception {
+    PlantedBug.of(
+            "a range opens before a dead head is taken over",
+            "dlm/cluster/CoherentRange",
+            "mayBeTorn = mode != LockMode.NL && unfinished.getAsBoolean();",
+            "")
+        .assertFoundBy(
+            "dlm.cluster.CoherentRangeTest#aRangeStaysClosedUntilADeadNodesWriteIsTakenOver",
+            "entered before the takeover");
+  }
+
   /** Simulates a request for another node, which proceeds if it is accepted. */
   private Visit visited(int bytes) {
     Visit visit = range.visit(LockMode.PW, bytes);

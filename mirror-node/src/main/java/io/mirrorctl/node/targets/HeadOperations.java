@@ -159,7 +159,7 @@ public final class HeadOperations {
         .unit(array)
         .orElseThrow(() ->
             refused(
-                "%s is not a LUN that several nodes serve; mirrorctl ha status lists those LUNs"
+                "%s is not a LUN that several nodes serve; to list those LUNs, run mirrorctl ha status"
                     .formatted(array)));
   }
 

@@ -192,7 +192,7 @@ public final class TargetOperations {
             .lun(wanted.lun())
             .orElseThrow(() ->
                 refused(
-                    "%s has no LUN %d; mirrorctl target list shows its LUNs"
+                    "%s has no LUN %d; to list its LUNs, run mirrorctl target list"
                         .formatted(record.name(), wanted.lun())));
     TargetRecord now = record.without(lun);
     TargetStore store = served.store();
