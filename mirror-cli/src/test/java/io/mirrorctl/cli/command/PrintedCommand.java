@@ -48,6 +48,8 @@ final class PrintedCommand {
           "--now",
           "--backup",
           "--crkey",
+          "--no-block",
+          "--no-canonicalize",
           "--out",
           "--param-rk",
           "--register",
@@ -56,6 +58,7 @@ final class PrintedCommand {
           "--setrw",
           "--show",
           "--stop",
+          "--zeroout",
           "--set-capacity");
 
   private static final Pattern START =
