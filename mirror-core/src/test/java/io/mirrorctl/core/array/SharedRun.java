@@ -327,7 +327,7 @@ final class SharedRun {
     try {
       node.fail(disk);
     } catch (ArrayException e) {
-      assertThat(e.getMessage()).containsAnyOf("last in-sync", "does not answer");
+      assertThat(e.getMessage()).containsAnyOf("last in-sync", "does not respond");
     } catch (IOException e) {
       assertExcused(node, e);
     }
