@@ -119,7 +119,9 @@ class AttachWorkerIT {
         .orElseThrow();
   }
 
-  /** Runs the manual's command, with a systemctl that only executes the unit's ExecReload line. */
+  /**
+   * Runs the reload command from the manual, with a stub systemctl that only executes the unit's ExecReload line.
+   */
   private void reload() {
     String systemctl =
         "systemctl() { [ $1 = reload ] && sed -n s/^ExecReload=//p ../packaging/systemd/${2%vol}.service | sh; }\n";
@@ -154,7 +156,9 @@ class AttachWorkerIT {
     killAndUpgrade(100);
   }
 
-  /** The node dies together with every tenth worker. */
+  /**
+   * Kills and upgrades the worker repeatedly. The node is killed together with every tenth worker.
+   */
   private void killAndUpgrade(int kills) throws Exception {
     Tool.of("mkfs.ext4", "-qF", file("device")).run();
     Tool.of("mount", file("device"), mountPoint).run();

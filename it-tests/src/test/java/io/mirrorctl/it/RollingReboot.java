@@ -7,7 +7,9 @@ import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Reboots three hosts by the recipe in docs/cluster.md, while a client writes through another. */
+/**
+ * Reboots three hosts by following the procedure in docs/cluster.md, while a client writes through another host.
+ */
 final class RollingReboot {
   private static final List<List<String>> HOSTS =
       List.of(List.of("n1", "disk-a", "zk1"), List.of("n2", "disk-b", "zk2"), List.of("n3", "zk3"));

@@ -18,7 +18,9 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
 
-/** Rewrites files from several threads, and verifies each with direct I/O before replacing it. */
+/**
+ * Rewrites files from several threads, and verifies each file with direct I/O before replacing it.
+ */
 final class VerifyingWriter implements AutoCloseable {
   private static final int THREADS = 4;
   private static final int FILES = 4;

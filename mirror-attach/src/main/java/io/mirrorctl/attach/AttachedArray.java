@@ -28,14 +28,10 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 
 /**
- * The state of an array that is attached on this host, as recorded in a file by the attachment's
- * process. The file remains if that process is killed.
- *
+ * The state of an array that is attached on this host, as recorded in a file by the attachment's process. The file remains if that process is killed.
  * @param process the ID and start time of the process
- * @param device the block device, or empty once the device has been removed while some writes are
- *     not yet durable
- * @param node the node through which the array is reached, or the last such node while there is no
- *     connection
+ * @param device the block device, or empty if the device has already been removed but some writes are not yet durable
+ * @param node the node through which the array is reached, or the most recently used node while there is no connection
  * @param trouble the reason for the reported state, or an empty string if there is no problem
  * @param reported the state that the process recorded last
  * @param since the time at which that state began
@@ -50,8 +46,7 @@ public record AttachedArray(
     AttachmentStatus.State reported,
     Instant since) {
   /**
-   * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored,
-   * because it belongs to whichever service runs the command.
+   * The directory that holds the files of all attachments. systemd's RUNTIME_DIRECTORY is ignored, because that directory belongs to whichever service runs the command.
    */
   private static final Path ATTACHMENTS_DIRECTORY =
       Path.of(System.getenv().getOrDefault("MIRRORCTL_RUNTIME_DIRECTORY", "/run/mirrorctl"))
@@ -175,9 +170,7 @@ public record AttachedArray(
   }
 
   /**
-   * Returns a string that distinguishes a process from others with the same ID. It contains the
-   * start time relative to the host's boot, because a wall-clock time would change when the host's
-   * clock is set.
+   * Returns a string that distinguishes a process from other processes with the same ID. The string contains the start time relative to the host's boot, because a wall-clock time would change when the host's clock is set.
    */
   static String identity(long pid) {
     String fields;
@@ -297,8 +290,7 @@ public record AttachedArray(
   }
 
   /**
-   * Makes all data that the kernel has cached for the device durable. The work is done by child
-   * processes, because a process that waits for its own device cannot be killed.
+   * Makes all data that the kernel has cached for the device durable. Child processes perform the sync, because a process that waits for a device that it serves itself cannot be killed.
    */
   void sync() throws IOException {
     if (device.isEmpty()) {
@@ -350,8 +342,7 @@ public record AttachedArray(
   }
 
   /**
-   * Reports why the requests of an array are currently waiting. The result is empty if they are
-   * not.
+   * A check that reports why the requests of an array are currently stalled. The result is empty if no requests are stalled.
    */
   interface StallCheck {
     Optional<AttachmentStatus> now() throws IOException;
@@ -359,8 +350,7 @@ public record AttachedArray(
 
   /**
    * Waits until the array's requests are being served.
-   *
-   * @throws CommandException if they are still waiting after the time that a failover takes
+   * @throws CommandException if the requests are still stalled after the time that a failover takes
    */
   static void awaitNode(String name, StallCheck trouble, Env env)
       throws IOException, InterruptedException {
@@ -438,7 +428,7 @@ public record AttachedArray(
       awaitEnd(server.get(), notes);
     }
     Optional<LockFile> lock = lock(name);
-    if (lock.isPresent()) { // If the lock is taken, the array is being attached again.
+    if (lock.isPresent()) { // If another process holds the lock, the array is being attached again.
       try (var _ = lock.get()) {
         Optional<AttachedArray> left = find(name);
         if (left.isPresent()) { // The attachment's process was killed, either just now or earlier.

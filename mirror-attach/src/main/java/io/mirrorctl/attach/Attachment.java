@@ -40,12 +40,9 @@ import java.util.function.Consumer;
 /**
  * Provides an array as a block device on this host for as long as this process runs.
  *
- * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker
- * process serves the device's requests and can be replaced at any time ({@link Supervisor}).
+ * <p>This process creates, mounts and removes the device ({@link BlockDeviceBackend}). A worker process serves the device's requests and can be replaced at any time ({@link Supervisor}).
  *
- * <p>If this process is killed, the device fails, and a file system on it gets I/O errors.
- * Everything that was synced is on the array. The next attachment with the same name unmounts and
- * removes what is left.
+ * <p>If this process is killed, the device fails, and a file system on the device gets I/O errors. All data that was synced is safely on the array. The next attachment with the same name unmounts and removes the leftover device.
  */
 public final class Attachment implements Closeable {
   private static final System.Logger LOG = System.getLogger(Attachment.class.getName());
@@ -58,7 +55,9 @@ public final class Attachment implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
   private static final Duration POLL_INTERVAL = Duration.ofSeconds(2);
 
-  /** How long programs that use the device can delay a shutdown. systemd kills them after 90 s. */
+  /**
+   * How long programs that use the device can delay a shutdown. systemd kills such programs after 90 s.
+   */
   private static final Duration USERS_TIMEOUT = Duration.ofMinutes(2);
 
   /** The exit status of blkid when it recognizes nothing on the disk. */
@@ -370,12 +369,16 @@ public final class Attachment implements Closeable {
     }
   }
 
-  /** Makes servers that are stopping wait for the {@link #close} that follows. */
+  /**
+   * Announces that {@link #close} is about to be called, so that servers that are stopping wait for the detach.
+   */
   public void announceDetach() {
     detachAnnounced = true;
   }
 
-  /** Returns a check of whether a writeback that starts now is still worth waiting for. */
+  /**
+   * Returns a check that reports whether a writeback that starts now is still making progress.
+   */
   public BooleanSupplier watchProgress() {
     var progress = new WritebackProgress(env.millis());
     return () -> {
@@ -385,14 +388,14 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Writes back cached data for a server that is about to stop. If the array is about to be
-   * detached, this also waits for that, because unmounting writes to the array.
+   * Writes back cached data for a server that is about to stop. If the array is about to be detached, this method also waits for the detach, because unmounting writes to the array.
    */
   private void writeBack() {
     long deadline = env.millis() + USERS_TIMEOUT.toMillis();
     try {
       do {
-        pause(); // A signal that was sent to both processes may reach this one later.
+        // A signal that was sent to both the server and this process may reach this process later.
+        pause();
         sync();
       } while (!isClosed() && (detachAnnounced || (env.millis() < deadline && isHostStopping())));
     } catch (InterruptedIOException e) {
@@ -424,8 +427,7 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Grows the device after the array has grown. The device never shrinks, because a file system
-   * would silently lose its end; the file system gets I/O errors there instead.
+   * Grows the device after the array has grown. The device never shrinks, because a file system would silently lose its end. If the array has shrunk, the file system gets I/O errors beyond the new end instead.
    */
   private void grow(long now) {
     if (!lifecycleLock.tryLock()) {
@@ -434,7 +436,7 @@ public final class Attachment implements Closeable {
     try {
       if (device.isPresent() && !ending && now > BlockDeviceBackend.bytes(device.get())) {
         request.via().grow(AttachedArray.directory(request.array()), device.get(), now);
-        LOG.log(Level.INFO, "{0}: has grown to {1} bytes", request.array(), now);
+        LOG.log(Level.INFO, "{0}: the device has grown to {1} bytes", request.array(), now);
       }
     } catch (IOException e) {
       if (now != refusedSize) {
@@ -451,9 +453,7 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Handles the disconnection of the device by another program. The device returns errors from now
-   * on, as if this process had been killed, so this process exits. Starting it again creates a new
-   * device.
+   * Handles the disconnection of the device by another program. The device returns errors from now on, as if this process had been killed, so this process exits. Attaching the array again creates a new device.
    */
   private void deviceEnded() {
     if (device.isPresent() && !ending) {
@@ -483,8 +483,7 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Verifies that the device contains a file system. The error suggests creating one only if blkid
-   * recognizes nothing on the device.
+   * Verifies that the device contains a file system. The error message suggests creating a file system only if blkid recognizes nothing on the device.
    */
   private void checkFileSystem(String disk) throws IOException {
     HostProgram.ExitResult found = HostProgram.runUnchecked("blkid", "-p", "-o", "export", disk);
@@ -534,8 +533,7 @@ public final class Attachment implements Closeable {
   }
 
   /**
-   * Deletes the attachment's files, which signals that no data was lost. Later state changes are
-   * not written to the file.
+   * Deletes the attachment's files. Their absence signals that no data was lost. Later state changes are not written to the state file.
    */
   private synchronized void deleteFiles() throws IOException {
     listed = false;
@@ -640,7 +638,7 @@ public final class Attachment implements Closeable {
           LOG.log(Level.WARNING, "waiting to detach: {0}", reason);
           told = reason;
         }
-        sync(); // This process may be killed before the device is free.
+        sync(); // Sync now, because this process may be killed before the device is free.
         blockedByUsers = env.millis() > deadline;
         pause();
       }

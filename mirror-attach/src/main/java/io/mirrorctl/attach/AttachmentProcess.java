@@ -27,8 +27,7 @@ public final class AttachmentProcess {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
-   * The JVM options of the supervisor. They select FORK because, by default, Java starts processes
-   * through a helper program that an upgrade may replace.
+   * The JVM options of the supervisor. The options select the FORK launch mechanism because, by default, Java starts processes through a helper program that an upgrade may replace.
    */
   private static final List<String> SUPERVISOR_OPTIONS =
       List.of("-XX:TieredStopAtLevel=1", "-Djdk.lang.Process.launchMechanism=FORK");
@@ -48,14 +47,15 @@ public final class AttachmentProcess {
     Path directory = Attachment.makeDirectory(name);
     // Other commands may be starting an attachment at the same time.
     Path log = Files.createTempFile(directory, "log", "");
-    boolean _ = IoFlusher.markCurrentThread(); // The new process inherits the mark.
+    // The new process inherits the I/O flusher flag of this thread.
+    boolean _ = IoFlusher.markCurrentThread();
     try {
       Process process =
           HostProgram.builder(command(request))
               .directory(
                   new File(
-                      // Otherwise, the process would prevent the current directory from being
-                      // unmounted.
+                      // Use the root directory, so that the process does not prevent the current
+                      // directory from being unmounted.
                       "/"))
               .redirectErrorStream(false)
               .redirectError(log.toFile())
@@ -91,7 +91,9 @@ public final class AttachmentProcess {
     }
   }
 
-  /** Returns the options of a JVM of an attachment, followed by those that the user has set. */
+  /**
+   * Returns the JVM options for a process of an attachment, followed by the options that the user has set.
+   */
   static List<String> javaOptions(List<String> specific) {
     List<String> options = new ArrayList<>(List.of(JavaCommandLine.SERIAL, "-Xlog:disable"));
     options.addAll(specific);
@@ -144,7 +146,7 @@ public final class AttachmentProcess {
             .reduce((_, last) -> last)
             .map(line -> line.substring(ERROR_PREFIX.length()))
             .orElseGet(() ->
-                "%s: its process exited with status %d: %s"
+                "%s: the attachment process exited with status %d: %s"
                     .formatted(
                         array,
                         status,

@@ -147,8 +147,8 @@ public enum BlockDeviceBackend {
       HostProgram.run("stat", file.toString());
     }
 
-    // The device is found through its backing file, even if no process has recorded which device it
-    // is.
+    // The device is found through its backing file, even if no process has recorded the device's
+    // name.
     @Override
     void disconnect(Path directory, Optional<Path> device, boolean force, Env env)
         throws IOException {
@@ -173,7 +173,8 @@ public enum BlockDeviceBackend {
     void abort(Path directory, Optional<Path> device, Env env) throws IOException {
       Path file = directory.resolve(FILE);
       if (MountPoint.exists(file)) {
-        // This aborts the FUSE connection, although the loop device makes the unmount itself fail.
+        // The forced unmount aborts the FUSE connection, although the loop device makes the unmount
+        // itself fail.
         var _ = HostProgram.runUnchecked("umount", "--force", "--no-canonicalize", file.toString());
       }
     }
@@ -273,8 +274,7 @@ public enum BlockDeviceBackend {
       throws IOException;
 
   /**
-   * Fails all current and future requests, even if a process still holds the descriptor on which
-   * they arrive. That process may be stopped, or may itself be waiting for the device.
+   * Fails all current and future requests of the device, even if a process still holds the descriptor on which the requests arrive. Such a process may be stopped, or may itself be waiting for the device.
    */
   abstract void abort(Path directory, Optional<Path> device, Env env) throws IOException;
 

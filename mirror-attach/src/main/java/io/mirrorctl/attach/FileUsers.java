@@ -26,7 +26,7 @@ final class FileUsers {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(50);
 
   /**
-   * A program that keeps open the device that it serves, and is therefore not counted as a user.
+   * The NBD client program, which keeps its own device open and is therefore not counted as a user of the device.
    */
   private static final String NBD_CLIENT = "nbd-client";
 
@@ -82,8 +82,7 @@ final class FileUsers {
   }
 
   /**
-   * Returns a message that names a process that is using the block device and gives the remedy, if
-   * such a process can be found.
+   * Returns a message that names a process that is using the block device, and says what to do about it. The result is empty if no such process is found.
    */
   static Optional<String> obstacle(Path device) throws IOException {
     String numbers = Files.readString(BlockDeviceBackend.sys(device, "dev")).strip();
@@ -121,11 +120,8 @@ final class FileUsers {
   }
 
   /**
-   * Waits until the given processes have closed the given files. Other processes may have opened
-   * the files since then, because udev and similar programs probe a disk repeatedly and briefly.
-   *
-   * @throws CommandException if a process keeps a file open; the message names the array and the
-   *     process
+   * Waits until the given processes have closed the given files. Other processes are ignored, because udev and similar programs open a disk repeatedly and briefly to probe it.
+   * @throws CommandException if a process keeps a file open; the message names the array and the process
    */
   static void awaitClosed(String array, List<Path> files, List<ProcessHandle> users, Env env)
       throws IOException {
@@ -141,11 +137,8 @@ final class FileUsers {
   }
 
   /**
-   * Waits until a device is no longer in use, but no longer than a probe by a program such as udev
-   * takes.
-   *
-   * @throws CommandException if the device is still in use; the message names the array and, if one
-   *     can be found, a process that uses the device
+   * Waits until a device is no longer in use. The wait is limited to the time that a program such as udev needs to probe a device.
+   * @throws CommandException if the device is still in use; the message names the array and, if one can be found, a process that uses the device
    */
   static void awaitFree(String array, Path device, BooleanSupplier used, Env env)
       throws IOException {

@@ -16,10 +16,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Marks threads that serve a block device of their own host with {@code PR_SET_IO_FLUSHER}; see
- * {@code prctl(2)}. When such a thread allocates memory, the kernel does not make it wait for
- * writeback, which only that thread might be able to complete. New threads and processes inherit
- * the mark, and it survives {@code exec}. Setting it requires {@code CAP_SYS_RESOURCE}.
+ * Marks threads that serve a block device of their own host with {@code PR_SET_IO_FLUSHER}; see {@code prctl(2)}. When a marked thread allocates memory, the kernel does not make the thread wait for writeback. Such a wait could deadlock, because the writeback may depend on that same thread. New threads and processes inherit the flag, and the flag survives {@code exec}. Setting the flag requires {@code CAP_SYS_RESOURCE}.
  */
 public final class IoFlusher {
   private static final int F_SETFD = 2;
@@ -83,8 +80,7 @@ public final class IoFlusher {
   }
 
   /**
-   * Releases the ports that agents such as JMX have bound, so that they can bind them again. The
-   * standard streams and a socket passed by socket activation stay open.
+   * Marks this process's sockets as close-on-exec, so that agents such as JMX can bind their ports again after the re-execution. The standard streams and a socket passed by socket activation stay open.
    */
   private static void closeSocketsOnExec() throws IOException {
     int first = System.getenv("LISTEN_FDS") == null ? 3 : 4;
@@ -97,7 +93,7 @@ public final class IoFlusher {
             closeOnExec(descriptor);
           }
         } catch (NoSuchFileException e) {
-          // Another thread has closed it.
+          // Another thread has closed the descriptor.
         }
       }
     }

@@ -44,7 +44,7 @@ final class KernelNbd {
 
   /** Creates a device that sends its requests to a socket. The kernel picks a free device. */
   static Path connect(KernelFile requests, Geometry geometry) throws IOException {
-    // FUA is not offered, so the kernel follows such a write with a flush.
+    // FUA is not offered, so the kernel emulates a FUA write with a write and a flush.
     int flags =
         Nbd.FLAG_HAS_FLAGS
             | Nbd.FLAG_SEND_FLUSH

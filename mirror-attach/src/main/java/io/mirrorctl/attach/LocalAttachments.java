@@ -16,9 +16,7 @@ public final class LocalAttachments {
   private LocalAttachments() {}
 
   /**
-   * Waits until every attachment has written back its cached data or has stalled. All of them are
-   * asked, because one can depend on this process without being connected to it: through a disk, an
-   * embedded ZooKeeper, or as its next failover path.
+   * Waits until every attachment on this host has written back its cached data or has stalled. All attachments are asked, because an attachment can depend on this process without being connected to it: through a disk, an embedded ZooKeeper, or as its next failover path.
    */
   public static void awaitWriteback(Env env) {
     List<String> names;

@@ -9,7 +9,9 @@ import java.lang.invoke.MethodType;
 final class ReloadSignal {
   private ReloadSignal() {}
 
-  /** Runs an action on a new thread for each SIGHUP, instead of the previous action. */
+  /**
+   * Installs an action that runs on a new thread for each SIGHUP. The action replaces any previous action.
+   */
   static void handle(Runnable action) {
     try {
       // A direct reference to these classes causes a compiler warning that cannot be suppressed.

@@ -21,11 +21,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * Keeps one worker process running for an attached device.
  *
- * <p>This process holds the kernel's descriptor, so requests wait while there is no worker. It
- * holds it as its standard input, because Java passes only the standard streams to a child process.
+ * <p>The supervisor process holds the descriptor on which the kernel sends requests, so requests wait while there is no worker. The descriptor is the supervisor's standard input, because Java passes only the standard streams to a child process.
  *
- * <p>A worker is allowed to serve only after its predecessor has exited. A reload starts the new
- * worker first, so an installation that does not start never interrupts the device.
+ * <p>A worker is allowed to serve only after its predecessor has exited. A reload starts the new worker first, so an installed version that fails to start never interrupts the device.
  *
  * <p>Threading: any thread.
  */
@@ -63,7 +61,9 @@ final class Supervisor implements Closeable {
 
   private volatile @Nullable WorkerProcess current;
 
-  /** A worker that a reload has started and that waits for the current one to exit. */
+  /**
+   * A new worker that a reload has started and that waits for the current worker to exit.
+   */
   @GuardedBy("this")
   private @Nullable WorkerProcess standby;
 
@@ -140,8 +140,7 @@ final class Supervisor implements Closeable {
   }
 
   /**
-   * Tries the last worker's version and the installed version alternately until one starts.
-   *
+   * Starts a replacement worker. Alternates between the last worker's version and the installed version until a worker starts.
    * @return the delay before the next restart
    */
   private Duration replaceWorker(Duration firstDelay) throws InterruptedException {
@@ -185,7 +184,9 @@ final class Supervisor implements Closeable {
     firstReport.complete(true);
   }
 
-  /** Replaces the worker with one of the installed version, if that version starts. */
+  /**
+   * Replaces the current worker with a worker of the installed version, if that version starts.
+   */
   synchronized void reload() {
     if (!firstReport.isDone() || finished.isDone()) {
       return;

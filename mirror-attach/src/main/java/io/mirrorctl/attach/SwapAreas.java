@@ -8,8 +8,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Finds active swap areas on an attached array. They can deadlock the host, because the processes
- * that serve the array need memory to write a page, and may be swapped out themselves.
+ * Finds active swap areas on an attached array. Such swap areas can deadlock the host, because the processes that serve the array need memory to write a page, and may be swapped out themselves.
  */
 final class SwapAreas {
   private static final Path TABLE = Path.of("/proc/swaps");

@@ -25,12 +25,16 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
-/** A worker as its supervisor sees it. The worker inherits the supervisor's standard input. */
+/**
+ * The supervisor's handle for a worker process. The worker inherits the supervisor's standard input.
+ */
 final class WorkerProcess {
   /** The name of the socket in the attachment's directory to which a new worker connects. */
   static final String SOCKET = "ctl";
 
-  /** In a source checkout, the launcher may have to build the program first. */
+  /**
+   * How long a worker may take to start. The timeout is long because, in a source checkout, the launcher may have to build the program first.
+   */
   private static final Duration START_TIMEOUT = Duration.ofMinutes(2);
 
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(5);
@@ -53,7 +57,9 @@ final class WorkerProcess {
     }
   }
 
-  /** Returns the command that starts a worker of the version that is installed when it runs. */
+  /**
+   * Returns the command that starts a worker. The command runs whichever version is installed when it is executed.
+   */
   static List<String> installedCommand(Path socket) {
     String launcher = System.getenv("MIRRORCTL_LAUNCHER");
     return launcher != null
@@ -63,7 +69,9 @@ final class WorkerProcess {
             List.of(Worker.COMMAND, socket.toString()));
   }
 
-  /** Starts a worker and waits until it is ready. It touches no request before {@link #serve}. */
+  /**
+   * Starts a worker and waits until it is ready. The worker handles no request before {@link #serve} is called.
+   */
   static WorkerProcess start(List<String> command, Path socket, WorkerConfig config, Env env)
       throws IOException {
     Files.deleteIfExists(socket);
@@ -135,7 +143,9 @@ final class WorkerProcess {
     return command;
   }
 
-  /** Lets the worker serve, and passes on its reports until it exits. Returns its exit status. */
+  /**
+   * Lets the worker serve requests, and passes on its reports until it exits. Returns the worker's exit status.
+   */
   int serve(
       int preferredNode,
       CompletableFuture<?> detachRequested,

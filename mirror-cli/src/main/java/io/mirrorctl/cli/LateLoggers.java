@@ -9,12 +9,9 @@ import org.jspecify.annotations.Nullable;
 import org.slf4j.jdk.platform.logging.SLF4JSystemLoggerFinder;
 
 /**
- * A provider of Java platform loggers that initializes SLF4J and Logback lazily, at the first
- * message that may have to be logged. Most commands log nothing, and the initialization takes a
- * tenth of their run time. The JVM itself requests a logger whenever a process exits.
+ * A provider of Java platform loggers that initializes SLF4J and Logback lazily, at the first message that may have to be logged. Most commands log nothing, and the initialization takes a tenth of their run time. Even those commands create a logger, because the JVM requests one whenever a process exits.
  *
- * <p>Java finds this class as a service before the provider of SLF4J, to which it forwards all
- * messages, because this program's jar is first on the class path.
+ * <p>This program's jar is first on the class path, so Java's service loader finds this class before the provider of SLF4J. This class forwards all messages to that provider.
  */
 public final class LateLoggers extends System.LoggerFinder {
   /** The values of {@link LogSetup#LEVEL_PROPERTY} at which nothing below a warning is logged. */

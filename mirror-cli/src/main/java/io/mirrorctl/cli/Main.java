@@ -15,7 +15,7 @@ public final class Main {
 
   public static void main(String[] args) {
     if (servesWriteback(List.of(args))) {
-      IoFlusher.markProcess(); // This may restart the JVM, so it comes first.
+      IoFlusher.markProcess(); // This call may restart the JVM, so it comes first.
     }
     OutOfMemoryExit.prepare();
     LogSetup.takeOver();
@@ -31,7 +31,9 @@ public final class Main {
     System.exit(execute(commandLine, args));
   }
 
-  /** Returns whether the kernel may have to wait for this command to write dirty pages. */
+  /**
+   * Returns whether the kernel's writeback of dirty pages may depend on the process that runs this command.
+   */
   static boolean servesWriteback(List<String> args) {
     return switch (args.stream().filter(word -> !word.startsWith("-")).findFirst().orElse("")) {
       case "node", "serve-disk" -> true;

@@ -14,9 +14,7 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * A training run that lets the JVM record which classes mirrorctl loads. It starts a cluster node
- * and runs common commands against it, all in this process. {@code mirrorctl archive-classes} runs
- * it. The servers that it starts are reachable over the network only at the loopback address.
+ * A training run that lets the JVM record which classes mirrorctl loads. The run starts a cluster node and executes common commands against the node, all in this process. {@code mirrorctl archive-classes} starts the run. The servers of the run listen for network connections only at the loopback address.
  */
 final class Rehearsal {
   private static final long DISK_BYTES = 16 << 20;
@@ -40,7 +38,8 @@ final class Rehearsal {
       e.printStackTrace();
       Runtime.getRuntime().halt(1);
     }
-    System.exit(0); // Like a signal, this stops the node, and ZooKeeper keeps running until then.
+    // Exiting stops the node as a signal would. ZooKeeper keeps running until the node has stopped.
+    System.exit(0);
   }
 
   private void run() throws IOException, StoreException {

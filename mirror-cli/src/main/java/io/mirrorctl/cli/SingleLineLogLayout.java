@@ -10,9 +10,7 @@ import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
 
 /**
- * A log layout that prints each message on one line, whatever the names of disks, arrays and nodes
- * in it contain. Characters that could start a new line or control a terminal are escaped. Stack
- * traces follow on separate lines.
+ * A log layout that prints each message on one line, regardless of the characters in the names of disks, arrays and nodes. Characters that could start a new line or control a terminal are escaped. Stack traces follow on separate lines.
  */
 final class SingleLineLogLayout extends LayoutBase<ILoggingEvent> {
   private static final DateTimeFormatter TIME =

@@ -17,13 +17,14 @@ import java.util.List;
 
 /**
  * The state of the disks that were passed to {@link LocalMirror#open}, determined without writing.
- *
  * @param members the disks that have an md superblock
- * @param problems explains, for each other disk, why it is not a member
+ * @param problems one message for each other disk, which explains why that disk is not a member
  * @param allBlank whether every disk exists and starts with zeroes
  */
 record DiskSurvey(List<Path> members, List<String> problems, boolean allBlank) {
-  /** This range includes the bitmap of a member whose superblock was erased. */
+  /**
+   * The number of bytes at the start of a disk that must be zero for the disk to count as blank. The range includes the bitmap of a member whose superblock was erased.
+   */
   private static final int BLANK_BYTES = 1 << 20;
 
   /**
@@ -51,7 +52,7 @@ record DiskSurvey(List<Path> members, List<String> problems, boolean allBlank) {
               members.add(disk);
             }
             case SuperblockReadResult.Unsupported _ ->
-                members.add(disk); // Assembly explains the refusal.
+                members.add(disk); // Keep the disk, so that assembly reports why it is not supported.
             case SuperblockReadResult.Corrupt _ -> problems.add(disk + " has a corrupt superblock");
             case SuperblockReadResult.Absent _
                 when isZero(device, 0, Math.min(BLANK_BYTES, device.sizeBytes())) -> {
@@ -79,9 +80,8 @@ record DiskSurvey(List<Path> members, List<String> problems, boolean allBlank) {
 
   /**
    * Checks that a disk contains only zeroes. Holes in a file are not read.
-   *
-   * @param maxBytes the most that may be read, because reading a large disk takes hours
-   * @throws ArrayException if the disk holds data or exceeds that limit
+   * @param maxBytes the maximum number of bytes to read, because reading a large disk takes hours
+   * @throws ArrayException if the disk holds data, or if more than {@code maxBytes} would have to be read
    */
   static void checkEmpty(Path disk, long maxBytes) throws IOException {
     try (BlockDevice device = FileDevice.open(disk, new DeviceAccess.ReadOnly())) {

@@ -6,7 +6,9 @@ import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Rewrites error messages for the Java API, by replacing command-line flags with Java methods. */
+/**
+ * A translator that adapts error messages to the Java API by replacing command-line flags with Java methods.
+ */
 public final class JavaAdvice {
   /** The replacements for creating an array. */
   public static final JavaAdvice CREATE =
@@ -19,7 +21,9 @@ public final class JavaAdvice {
               "--verify-reads",
               "Checksums.Verify.ALL"));
 
-  /** A complete command is matched as a whole, so that its flags remain unchanged. */
+  /**
+   * The pattern for a flag or a complete mirrorctl command. A command is matched as a whole, so that its flags remain unchanged.
+   */
   private static final Pattern FLAG = Pattern.compile("\\bmirrorctl [^;,]*|(?<![^ (])--[a-z-]+");
 
   private final Map<String, String> methods;

@@ -62,15 +62,10 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Opens an array, or creates it if all disks are blank. If none of the disks exists and {@link
-   * NewArray#withSizeBytes} specifies a size, they are created as sparse files. This method never
-   * overwrites existing data. An existing array keeps its size and other settings.
+   * Opens an array, or creates it if all disks are blank. If none of the disks exists and {@link NewArray#withSizeBytes} specifies a size, the disks are created as sparse files. This method never overwrites existing data. An existing array keeps its size and other settings.
    *
-   * <p>A disk is blank if it contains only zeroes. This method reads at most 16 GiB of a disk to
-   * verify that, not counting holes in files. Use {@link #create} for larger disks.
-   *
-   * @throws ArrayException if a member is missing that has not been recorded as failed, or if the
-   *     disks hold another array or other data
+   * <p>A disk is blank if it contains only zeroes. To verify that a disk is blank, this method reads at most 16 GiB of it, not counting holes in files. Use {@link #create} for larger disks.
+   * @throws ArrayException if a missing member has not been recorded as failed, or if the disks hold another array or other data
    * @throws IllegalArgumentException if {@link NewArray#withForce} is set
    */
   public static LocalMirror open(NewArray wanted) throws IOException {
@@ -106,15 +101,15 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Works like {@link #open(NewArray)}, but also starts without members that are missing, blank or
-   * unreadable, and leaves those disks unchanged. Writes that reached only those members are not
-   * visible.
+   * Works like {@link #open(NewArray)}, but starts the array even if some members are missing, blank or unreadable. Such disks are left unchanged. Writes that reached only the excluded members are not visible.
    */
   public static LocalMirror openDegraded(NewArray wanted) throws IOException {
     return open(wanted, ArrayOptions.DEFAULT.withRun(true));
   }
 
-  /** A missing device must not be replaced by a regular file, which would exist only in memory. */
+  /**
+   * Returns whether the path does not exist and may be created as a regular file. Paths in /dev, except in /dev/shm, do not qualify, because a file that replaced a missing device would exist only in memory.
+   */
   private static boolean isNewFile(Path disk) {
     Path path = disk.toAbsolutePath().normalize();
     return Files.notExists(path) && (!path.startsWith("/dev") || path.startsWith("/dev/shm"));
@@ -122,7 +117,8 @@ public final class LocalMirror implements Mirror {
 
   private static LocalMirror createFiles(NewArray wanted, ArrayOptions options) throws IOException {
     long size = wanted.sizeBytes();
-    // The data offset grows with the disk up to about 128 MiB, and checksums need a thousandth.
+    // Reserve space for metadata. The data offset grows with the disk up to about 128 MiB, and
+    // checksums need a thousandth of the size.
     long metadata = (8L << 20) + Math.min(size / 8, 256L << 20) + size / 256;
     List<Path> created = new ArrayList<>();
     try {
@@ -140,7 +136,8 @@ public final class LocalMirror implements Mirror {
     try {
       return create(wanted.withAssumeClean(), options);
     } catch (ArrayException e) {
-      // A refusal to protect data means that another process has already used the new files.
+      // If creation was refused to protect data, another process has already used the new files, so
+      // they must not be deleted.
       if (e.reason() == ArrayException.Reason.FAILED) {
         deleteAll(created);
       }
@@ -216,9 +213,7 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Assembles an array from open devices. The command line shares this method, so its messages name
-   * flags, which correspond to the components of {@link ArrayOptions}.
-   *
+   * Assembles an array from open devices. The command line also uses this method, so error messages name command-line flags. The flags correspond to the components of {@link ArrayOptions}.
    * @param name the name of the array in messages
    * @param devices the members, which are closed with the array or when this method fails
    */
@@ -260,7 +255,7 @@ public final class LocalMirror implements Mirror {
   }
 
   /**
-   * Returns a new channel at position 0. Closing it flushes its writes and leaves the array open.
+   * Returns a new channel at position 0. Closing the channel flushes its writes and leaves the array open.
    */
   public DeviceChannel channel() {
     return DeviceChannel.of(unaligned);

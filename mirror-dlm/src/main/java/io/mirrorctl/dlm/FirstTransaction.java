@@ -6,8 +6,7 @@ import io.mirrorctl.dlm.message.Transaction;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The transaction in which a node joins. It tracks whether any message may have reached the other
- * nodes.
+ * The transaction in which a node joins a broadcast channel. This wrapper tracks whether any message may have reached the other nodes.
  */
 final class FirstTransaction implements Transaction {
   private final Transaction transaction;

@@ -22,18 +22,13 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The holders of one lock name within a process, and the requests that wait for it.
+ * The holders of one lock name within a process, and the requests that wait for the lock.
  *
- * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and
- * the mode of the {@link NodeLock} includes the mode of each of them. After every event, {@link
- * #advance} first releases whatever no holder needs and then submits the next request. A grant that
- * arrives after its request was withdrawn is therefore released like any other surplus.
+ * <p>Two invariants provide mutual exclusion: the local holders are compatible with each other, and the mode of the {@link NodeLock} includes the mode of every local holder. After every event, {@link #advance} first downgrades the {@link NodeLock} to the mode that the holders need, and then submits the next request. The same downgrade releases a grant that arrives after its request was withdrawn.
  *
- * <p>A new request queues behind other processes even if this process already has a sufficient
- * mode, so that its threads cannot starve them.
+ * <p>A new request queues behind other processes even if this process already has a sufficient mode, so that local threads cannot starve other processes.
  *
- * <p>Callers and the lock manager's loop share this object's monitor. No method blocks or runs
- * application code.
+ * <p>Callers and the lock manager's loop share this object's monitor. No method blocks or runs application code.
  */
 final class LocalLockQueue {
   private static final Duration DEFERRAL = Duration.ofMillis(100);
@@ -53,12 +48,13 @@ final class LocalLockQueue {
   private LockMode nodeMode = LockMode.NL;
   private @Nullable CompletableFuture<LockOutcome> operation;
 
-  /** What the operation in progress requests, or null if it is a release or has been cancelled. */
+  /**
+   * The request that the operation in progress has submitted, or null if the operation is a release or has been cancelled.
+   */
   private @Nullable LockRequest submitted;
 
   /**
-   * A request that cannot be queued until the node's mode changes, because another process waits
-   * for that.
+   * A request that would deadlock now, because another process is waiting for this node to lower its mode. The request is retried later.
    */
   private @Nullable LockRequest deferred;
 
@@ -120,20 +116,26 @@ final class LocalLockQueue {
     return settled;
   }
 
-  /** Removes a request. Returns false if it already has an outcome. */
+  /**
+   * Removes a request. Returns false if the request already has an outcome.
+   */
   synchronized boolean withdraw(LocalRequest request) {
     boolean withdrawn = finish(request, false);
     advance();
     return withdrawn;
   }
 
-  /** Withdraws a request whose timeout has passed, unless the lock may turn out to be free. */
+  /**
+   * Marks a request whose timeout has passed as expired. An expired request is granted only if the lock is free, and is withdrawn otherwise.
+   */
   synchronized void expire(LocalRequest request) {
     request.expired = true;
     advance();
   }
 
-  /** Completes when the releases and withdrawals so far are visible to other processes. */
+  /**
+   * Returns a future that completes when all earlier releases and withdrawals are visible to other processes.
+   */
   synchronized CompletableFuture<Void> settled() {
     return settled;
   }
@@ -143,7 +145,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Notifies the holders of a loss. They continue to exclude other threads until they are closed.
+   * Notifies the holders that the lock has been lost. The holders continue to exclude other threads until their handles are closed.
    */
   synchronized void loseHolders(String reason) {
     holders.forEach(holder -> holder.lose(reason));
@@ -163,8 +165,7 @@ final class LocalLockQueue {
   }
 
   /**
-   * Unlocks a name that was not used since the last call. Returns whether the queue can be
-   * discarded.
+   * Releases the cluster-wide lock if this name has not been used since the last call. Returns whether the queue can be discarded.
    */
   synchronized boolean retireIfIdle() {
     if (!ended && isUnused() && operation == null && acquisitions == acquisitionsAtLastEviction) {
@@ -185,7 +186,9 @@ final class LocalLockQueue {
 
   private void advance() {
     if (advancing) {
-      return; // An operation completed immediately, and the loop below continues.
+      // This call is reentrant because an operation completed immediately. The outer call continues
+      // the loop below.
+      return;
     }
     advancing = true;
     try {
@@ -201,7 +204,9 @@ final class LocalLockQueue {
     }
   }
 
-  /** Takes one step, and returns whether another one may be possible. */
+  /**
+   * Performs one state transition of the queue, and returns whether another transition may be possible.
+   */
   private boolean step() {
     withdrawExpired();
     LockMode needed = neededMode();
@@ -215,7 +220,8 @@ final class LocalLockQueue {
       return false;
     }
     if (acquisitions == 1 && isUnused() && node.isOpen()) {
-      start(node.unlock(), null); // This saves a commit for a name that is used only once.
+      // Unlocking without first converting to NL saves a commit for a name that is used only once.
+      start(node.unlock(), null);
       return true;
     }
     if (needed != nodeMode) {
@@ -258,7 +264,9 @@ final class LocalLockQueue {
     return needed;
   }
 
-  /** Returns the request to serve next, or null if there is none or it waits for a local holder. */
+  /**
+   * Returns the request to serve next, or null if there is none or the request must wait for a local holder.
+   */
   private @Nullable LocalRequest next() {
     for (LocalRequest request : priority) {
       if (!conflictsLocally(request)) {
@@ -269,7 +277,9 @@ final class LocalLockQueue {
     return first != null && priority.isEmpty() && !conflictsLocally(first) ? first : null;
   }
 
-  /** The requested mode includes the current one, so a late grant can always be undone. */
+  /**
+   * Translates a local request into a request for the cluster-wide lock. The requested mode includes the node's current mode, so a late grant can always be undone by a downgrade.
+   */
   private LockRequest translate(LocalRequest request) {
     return new LockRequest(
         covering(nodeMode, request.mode),
@@ -324,7 +334,9 @@ final class LocalLockQueue {
     advance();
   }
 
-  /** Retries periodically as well, because the other process may withdraw its request. */
+  /**
+   * Postpones a request that would deadlock. The request is also retried after a delay, because the other process may withdraw its conflicting request.
+   */
   private void defer(LockRequest request) {
     deferred = request;
     later(DEFERRAL, () -> deferred = null);
@@ -392,7 +404,9 @@ final class LocalLockQueue {
     return holder != request.handle && !holder.mode().isCompatibleWith(request.mode);
   }
 
-  /** Returns the weakest mode that includes both. Only CW and PR do not include one another. */
+  /**
+   * Returns the weakest mode that includes both given modes. CW and PR are the only pair in which neither mode includes the other.
+   */
   private static LockMode covering(LockMode first, LockMode second) {
     if (first.includes(second)) {
       return first;

@@ -13,17 +13,23 @@ import org.jspecify.annotations.Nullable;
 
 /** A thread's request to acquire a lock, convert it or set its value. */
 final class LocalRequest {
-  /** This gives another process time to return a read lock that it has only retained. */
+  /**
+   * The minimum time to wait for other processes, so that a process has time to release a read lock that it has retained but is not using.
+   */
   private static final Duration MIN_REMOTE_WAIT = ReadRetention.DURATION.multipliedBy(3);
 
   final LockHandle handle;
   final LockMode mode;
   final @Nullable Bytes value;
 
-  /** The queue completes this under its monitor: true for a grant, false for a withdrawal. */
+  /**
+   * The outcome of the request: true for a grant, false for a withdrawal. The queue completes this future under its monitor.
+   */
   final CompletableFuture<Boolean> granted = new CompletableFuture<>();
 
-  /** The timeout has passed, so only a free lock is accepted. The queue's monitor guards this. */
+  /**
+   * Whether the timeout has passed, in which case the request is granted only if the lock is free. Guarded by the queue's monitor.
+   */
   boolean expired;
 
   LocalRequest(LockHandle handle, LockMode mode, @Nullable Bytes value) {
@@ -45,7 +51,9 @@ final class LocalRequest {
         WaitLimit.after(WaitLimit.GRACE, deadline.env()).awaitUninterruptibly(queue.settled());
         throw e;
       }
-      Thread.currentThread().interrupt(); // The outcome came first, so the caller receives it.
+      // The request completed before it could be withdrawn, so return its outcome and keep the
+      // interrupt status.
+      Thread.currentThread().interrupt();
     }
     if (!granted.isDone()) {
       queue.withdraw(this);
@@ -56,7 +64,9 @@ final class LocalRequest {
     }
   }
 
-  /** A short timeout can pass before ZooKeeper replies, but must still obtain a free lock. */
+  /**
+   * Makes a last attempt after the timeout has passed, and returns whether the request has an outcome. A short timeout can pass before ZooKeeper replies, but the request must still succeed if the lock is free.
+   */
   private boolean awaitLastAttempt(LocalLockQueue queue, WaitLimit deadline)
       throws InterruptedException {
     if (!queue.conflictsLocally(this) && deadline.atLeast(MIN_REMOTE_WAIT).await(granted)) {

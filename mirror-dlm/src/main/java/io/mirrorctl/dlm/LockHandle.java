@@ -50,9 +50,7 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns a number that is greater than the token of every earlier holder of this lock in an
-   * incompatible mode. Send it with each request to the protected resource, which should reject
-   * tokens lower than the highest it has seen. A conversion may increase the token.
+   * Returns the fencing token, which is greater than the token of every earlier holder of this lock in an incompatible mode. Send the token with each request to the protected resource. The resource should reject tokens lower than the highest token that it has seen. A conversion may increase the token.
    */
   public long fencingToken() {
     return token;
@@ -67,22 +65,21 @@ public final class LockHandle implements AutoCloseable {
   }
 
   /**
-   * Returns a future that completes with the reason if the lock is lost before it is closed. Unless
-   * this process is paused, that happens before another process can acquire the lock. Dependent
-   * stages may block. A lost handle must still be closed.
+   * Returns a future that completes with the reason if the lock is lost before the handle is closed. Unless this process is paused, the future completes before another process can acquire the lock. Dependent stages may block. A lost handle must still be closed.
    */
   public CompletableFuture<String> whenLost() {
     return loss.thenApplyAsync(reason -> reason, env::ioWhenPossible);
   }
 
-  /** Returns the lock's value as of the last grant or {@link #setValue}. It is initially empty. */
+  /**
+   * Returns the lock's value as of the last grant or {@link #setValue}. The value of a new lock is empty.
+   */
   public byte[] value() {
     return LockEncoding.value(value);
   }
 
   /**
-   * Returns false if a process has died with the lock in mode PW or EX since the value was last
-   * set. The value is intact, but the work that it describes may be incomplete.
+   * Returns false if, since the value was last set, a process has died while holding the lock in mode PW or EX. In that case the value is intact, but the operation that the value describes may be incomplete.
    */
   public boolean isValueValid() {
     return value.valid();

@@ -45,25 +45,11 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs
- * that need only locks should start with {@link Locks}. After a halt, close the instance and join
- * again.
+ * One node's membership in a cluster, with asynchronous access to locks and broadcasts. Programs that need only locks should start with {@link Locks}. After a halt, close the instance and join again. <ul> <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value blocks of the Linux DLM. <li>{@link #channel} adds broadcasts that all nodes apply in the same order. <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes. </ul>
  *
- * <ul>
- *   <li>{@link #lockspace} provides locks with the modes, conversions, blocking callbacks and value
- *       blocks of the Linux DLM.
- *   <li>{@link #channel} adds broadcasts that all nodes apply in the same order.
- *   <li>{@link #membership} reports the active nodes and this node's lease, and can eject nodes.
- * </ul>
+ * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on callback threads, even if an interface says that they run on the event loop. Callbacks start in the order of their events and normally run one at a time. If a callback waits for a future of this instance or takes longer than 250 ms, later callbacks run concurrently with it.
  *
- * <p>All methods block and are thread-safe. Listeners and the dependent stages of futures run on
- * callback threads, also where an interface says that they run on the loop. They start in the order
- * of their events and run one at a time, unless one of them waits for a future of this instance or
- * takes longer than 250 ms. The following ones then continue concurrently.
- *
- * <p>Cancelling the future of a lock request, a transaction or an unsent message, or timing it out,
- * withdraws the request. Releases, messages within a transaction and changes of the membership
- * always run to completion.
+ * <p>A lock request, a transaction or an unsent message is withdrawn if its future is cancelled or times out. Releases, messages within a transaction and changes of the membership always run to completion.
  */
 public final class LockManager implements AutoCloseable {
   private static final System.Logger LOG = DlmLogger.of(LockManager.class);
@@ -72,7 +58,9 @@ public final class LockManager implements AutoCloseable {
   /** The earlier incarnations of all nodes in this process. */
   private static final PastIncarnations PAST = new PastIncarnations();
 
-  /** This exceeds the join timeout, so it expires only if ZooKeeper is unreachable. */
+  /**
+   * The time limit for blocking calls. The limit exceeds the join timeout, so it expires only if ZooKeeper is unreachable.
+   */
   private static final Duration AWAIT_TIMEOUT = Duration.ofSeconds(90);
 
   private final Loop loop;
@@ -236,10 +224,7 @@ public final class LockManager implements AutoCloseable {
   }
 
   /**
-   * Joins a lockspace and its broadcasts. A member that does not reply in time is ejected from the
-   * cluster. This node halts if it cannot apply a message, or if its first transaction fails after
-   * sending one.
-   *
+   * Joins a lockspace and its broadcasts. A member that does not reply in time is ejected from the cluster. This node halts if it cannot apply a message, or if its first transaction fails after sending a message.
    * @param listener is notified when members join or leave
    * @param receiver applies the messages of other nodes, possibly before this method returns
    * @throws IOException if the join fails; the node has then left the lockspace
@@ -280,7 +265,7 @@ public final class LockManager implements AutoCloseable {
           channel.close().thenCompose(_ -> lockspace.leave(Lockspace.Leaving.CLEAN)),
           "leaving lockspace " + lockspace.name());
     } catch (IOException e) {
-      LOG.log(Level.WARNING, "not left cleanly: {0}", e.getMessage());
+      LOG.log(Level.WARNING, "could not leave the lockspace cleanly: {0}", e.getMessage());
     }
   }
 

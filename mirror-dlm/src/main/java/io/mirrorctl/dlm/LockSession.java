@@ -175,7 +175,8 @@ final class LockSession {
 
   void close() {
     end("the Locks instance was closed");
-    // An interrupt would abort the clean exit, and other processes would have to await the lease.
+    // Close on another thread, because an interrupt would abort the clean exit, and other processes
+    // would have to wait for the lease to expire.
     CompletableFuture.runAsync(manager::close, env.ioOrHere()).join();
   }
 }

@@ -148,8 +148,7 @@ public final class Locks implements AutoCloseable {
   }
 
   /**
-   * Releases all locks. Open handles are notified of the loss, and waiting calls of {@link
-   * #acquire} throw {@link IllegalStateException}. Further calls have no effect.
+   * Releases all locks. Open handles are notified that their locks are lost, and waiting calls of {@link #acquire} throw {@link IllegalStateException}. Further calls have no effect.
    */
   @Override
   public void close() {

@@ -6,9 +6,7 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Lets a process that acquires a read lock in a tight loop reuse one PR grant for a short time. The
- * value cannot change under PR, and readers may share a fencing token. The lock manager itself
- * retains only EX grants.
+ * A short-lived cache of one read (PR) grant, for a process that acquires a read lock in a tight loop. Reusing the grant is safe, because the lock's value cannot change under PR and readers may share a fencing token. The lock manager itself retains only EX grants.
  *
  * <p>The monitor of the owning {@link LocalLockQueue} guards this object.
  */
@@ -33,12 +31,16 @@ final class ReadRetention {
     lastActivityMillis = nowMillis;
   }
 
-  /** Records a reply from ZooKeeper, so that its latency does not count as a pause in the loop. */
+  /**
+   * Records a reply from ZooKeeper, so that ZooKeeper's latency does not count as a pause between the application's requests.
+   */
   void replied(long nowMillis) {
     lastActivityMillis = nowMillis;
   }
 
-  /** Returns whether the grant is retained. If so, call {@link #drop} after {@link #DURATION}. */
+  /**
+   * Retains the grant if the read lock is being acquired in a tight loop. If this method returns true, the caller must call {@link #drop} after {@link #DURATION}.
+   */
   boolean retain(Grant latest) {
     grant = latest.mode() == LockMode.PR && streak == MIN_STREAK ? latest : null;
     return grant != null;

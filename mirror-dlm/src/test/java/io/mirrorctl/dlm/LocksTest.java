@@ -372,7 +372,9 @@ class LocksTest {
     checkNoGrowth(1600, "io.mirrorctl.");
   }
 
-  /** This many names also stand out among the JDK's objects and those of the ZooKeeper server. */
+  /**
+   * Uses enough names that a leak would stand out among the objects of the JDK and the ZooKeeper server.
+   */
   @Tag("nightly")
   @Test
   void oneHundredThousandNamesLeaveNothing() throws Exception {

@@ -17,11 +17,9 @@ import org.apache.curator.framework.CuratorFrameworkFactory;
 import org.apache.curator.retry.RetryOneTime;
 
 /**
- * A process for {@link LocksHistoryTest}. Its threads use random locks with short timeouts while
- * they are being interrupted, and print each interval in which they held one.
+ * A process for {@link LocksHistoryTest}. The threads of the process acquire random locks with short timeouts while they are being interrupted, and print each interval in which they held a lock.
  *
- * <p>On standard input, {@code e} expires the session, and {@code s} stops the threads but leaves
- * the {@link Locks} instance open.
+ * <p>On standard input, {@code e} expires the session, and {@code s} stops the threads but leaves the {@link Locks} instance open.
  */
 public final class LocksWorker {
   static final List<String> NAMES = List.of("/a", "/b");

@@ -34,8 +34,7 @@ import picocli.CommandLine.Model.CommandSpec;
 import picocli.CommandLine.Model.OptionSpec;
 
 /**
- * A build tool that generates the Markdown pages under {@code docs/reference} from the code. The
- * build runs it with {@code -Preference}.
+ * A build tool that generates the Markdown pages under {@code docs/reference} from the code. The build runs this tool when {@code -Preference} is given.
  */
 public final class ReferencePages {
   private static final String SERVED_DISK = "mirrorctl_served_disk_";

@@ -29,24 +29,13 @@ import java.util.OptionalLong;
 import java.util.function.Consumer;
 
 /**
- * A node that runs in this process: the object form of {@code mirrorctl node}. It uses arrays,
- * either alone or together with the other nodes of its cluster, reads and writes them, and exports
- * them over NBD. If the node is ejected from its cluster or its disks stop responding, it restarts
- * its arrays automatically as soon as it can.
+ * A node that runs in this process; it is the Java equivalent of {@code mirrorctl node}. A node reads and writes arrays, either alone or together with the other nodes of its cluster, and exports the arrays over NBD. If the node is ejected from its cluster or its disks stop responding, it restarts its arrays automatically as soon as it can.
  *
- * <p>A process can run several nodes, which share nothing but threads. {@code mirrorctl} commands
- * can reach a node that has a control socket ({@link NodeConfig#withSocket}), for example to
- * monitor it. Where a message recommends {@code --force}, use the method that has "Force" in its
- * name.
+ * <p>A process can run several nodes, which share nothing but threads. If a node has a control socket ({@link NodeConfig#withSocket}), {@code mirrorctl} commands can reach the node, for example to monitor it. Where a message recommends {@code --force}, use the method that has "Force" in its name.
  *
- * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one
- * sentence what failed, why, and what to do; nothing has changed in that case, unless the method
- * says otherwise. Run the process with {@code --enable-native-access=ALL-UNNAMED}, because disks
- * are read and written through the C library.
+ * <p>Threading: all methods are thread-safe and block. Failure: an {@link IOException} says in one sentence what failed, why, and what to do; nothing has changed in that case, unless the method says otherwise. Run the process with {@code --enable-native-access=ALL-UNNAMED}, because disks are read and written through the C library.
  *
- * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A
- * program that uses TLS before it starts its first node must call {@link
- * io.mirrorctl.net.TlsKeys#keep} first.
+ * <p>Nodes log through SLF4J and {@link System.Logger}; the program chooses where the log goes. A program that uses TLS before it starts its first node must call {@link io.mirrorctl.net.TlsKeys#keep} first.
  */
 public final class MirrorNode implements Closeable {
   private final Node node;
@@ -182,9 +171,7 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Returns the block device of a running array. The device remains usable if the array is stopped
-   * and started again. Requests fail in between, and if there were unflushed writes, the next flush
-   * fails once because they may have been lost. Closing the device has no effect.
+   * Returns the block device of a running array. The device remains usable if the array is stopped and started again. Requests fail while the array is stopped. If there were unflushed writes, the next flush fails once, because those writes may have been lost. Closing the device has no effect.
    */
   public BlockDevice device(String array) throws IOException {
     return node.device(array);
@@ -300,10 +287,8 @@ public final class MirrorNode implements Closeable {
   }
 
   /**
-   * Calls a listener for each future event on this node, in order and on a dedicated thread. A
-   * listener that is too slow loses events and is notified of how many it lost.
-   *
-   * @return a handle whose closing unregisters the listener; closing the node also does that
+   * Calls a listener for each future event on this node, in order and on a dedicated thread. A listener that is too slow loses events and is notified of how many it lost.
+   * @return a handle that unregisters the listener when it is closed; closing the node also unregisters the listener
    */
   public Closeable onEvent(Consumer<NodeEvent> listener) {
     return node.listen(listener);

@@ -22,15 +22,11 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * A complete cluster in this process, for testing programs that use mirrors. It consists of a
- * ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected, and
- * the other nodes react as they would in production.
+ * A complete cluster in this process, for testing programs that use mirrors. The cluster consists of a ZooKeeper server, nodes, and files as disks. Nodes can be killed, paused and disconnected, and the other nodes react as they would in production.
  *
- * <p>The default session timeout is 9 s, so the other nodes need slightly longer than that to
- * continue without a node. Shorter sessions expire on a busy machine.
+ * <p>The default session timeout is 9 s, so the other nodes need slightly longer than that to continue without a failed node. Shorter timeouts let sessions expire on a busy machine.
  *
- * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the
- * nodes.
+ * <p>Threading: only one thread at a time may create or change the cluster; any thread may use the nodes.
  */
 public final class TestCluster implements AutoCloseable {
   private static final Duration SESSION = Duration.ofSeconds(9);
@@ -154,8 +150,7 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Terminates a node as SIGKILL would, without any cleanup. Its I/O has ended when this method
-   * returns. The other nodes notice when its session expires.
+   * Terminates a node as SIGKILL would, without any cleanup. The node's I/O has ended when this method returns. The other nodes detect the failure when the killed node's session expires.
    */
   public void kill(String name) {
     NodeHandle place = handle(name);
@@ -172,8 +167,7 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Pauses a node as SIGSTOP would. It does nothing, and calls to it block, until {@link #resume}.
-   * After the session timeout, the other nodes continue without it.
+   * Pauses a node as SIGSTOP would. Until {@link #resume} is called, the node does nothing and calls to the node block. After the session timeout, the other nodes continue without the paused node.
    */
   public void pause(String name) {
     NodeHandle place = handle(name);
@@ -182,8 +176,7 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Resumes a paused node as SIGCONT would. If the other nodes have continued without it, the node
-   * notices that and rejoins automatically; {@link #awaitUp} waits for the rejoin.
+   * Resumes a paused node as SIGCONT would. If the cluster has continued without the node, the node rejoins automatically; {@link #awaitUp} waits for the rejoin.
    */
   public void resume(String name) {
     NodeHandle place = handle(name);
@@ -208,9 +201,7 @@ public final class TestCluster implements AutoCloseable {
   }
 
   /**
-   * Waits until each of the given nodes reports that exactly these nodes are up, and is running all
-   * created arrays.
-   *
+   * Waits until each of the given nodes runs all created arrays and reports that exactly the given nodes are up.
    * @throws IOException if that has not happened after a minute
    */
   public void awaitUp(String... names) throws IOException {

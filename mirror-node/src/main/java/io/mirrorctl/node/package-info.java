@@ -1,6 +1,5 @@
 /**
- * Nodes for Java programs. {@link io.mirrorctl.node.MirrorNode} is the entry point, and {@link
- * io.mirrorctl.node.TestCluster} supports their tests.
+ * Nodes that Java programs can embed. {@link io.mirrorctl.node.MirrorNode} is the entry point, and {@link io.mirrorctl.node.TestCluster} helps to test such programs.
  *
  * <p>API: all.
  */

@@ -24,7 +24,9 @@ final class ClusterLunStore implements LunStore {
   private final HeadGates gates;
   private final UUID array;
 
-  /** Signals that the cluster has no record and that no head has rewritten it. */
+  /**
+   * An exception indicating that the cluster has lost a LUN record and that no head has restored it.
+   */
   static final class LostException extends IOException {
     private static final long serialVersionUID = 1L;
 
@@ -67,10 +69,8 @@ final class ClusterLunStore implements LunStore {
   }
 
   /**
-   * Loads a record that must exist. If it is missing, this method waits briefly, because a head
-   * that has a copy may be about to rewrite it.
-   *
-   * @throws LostException if no head rewrites the record
+   * Loads a record that must exist. If the record is missing, this method waits briefly, because a head that has a copy may be about to restore it.
+   * @throws LostException if no head restores the record
    */
   LunRecord known() throws IOException {
     Optional<LunRecord> found = load();
@@ -112,7 +112,9 @@ final class ClusterLunStore implements LunStore {
     }
   }
 
-  /** Writes the record if the cluster has none. Another head may write it concurrently. */
+  /**
+   * Writes the LUN record if the cluster has lost it. Another head may restore the record concurrently.
+   */
   @Override
   public boolean restore(LunRecord record) throws IOException {
     return load().isEmpty() && tryPut(record);

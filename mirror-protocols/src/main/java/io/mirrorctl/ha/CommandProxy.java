@@ -21,11 +21,9 @@ import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The SCSI command forwarder for proxy mode. It listens on the interlink, forwards commands that
- * arrive at this head to the other head, and executes the commands that the other head forwards.
+ * The SCSI command forwarder for proxy mode. The proxy listens on the interlink, forwards commands that arrive at this head to the other head, and executes the commands that the other head forwards.
  *
- * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread
- * of {@link Env#io}.
+ * <p>Threading: safe to call from any thread. A forwarded command that has to block uses a thread of {@link Env#io}.
  */
 public final class CommandProxy implements LinkListener, MasterPath {
   private static final long GRACE_PERIOD_NANOS = TimeUnit.SECONDS.toNanos(2);
@@ -39,7 +37,9 @@ public final class CommandProxy implements LinkListener, MasterPath {
   private volatile @Nullable Connection connection;
   private volatile long downSince;
 
-  /** The commands in both directions over one connection. */
+  /**
+   * One interlink connection, with the commands that are forwarded over it in both directions.
+   */
   private record Connection(
       LinkSession link, ForwardedCommands forwarded, ReceivedCommands guests) {}
 
@@ -60,8 +60,7 @@ public final class CommandProxy implements LinkListener, MasterPath {
   }
 
   /**
-   * Returns whether initiators should use this path. The result remains true during a brief outage,
-   * in which initiators receive BUSY and retry.
+   * Returns whether initiators should use the path through this head. The result remains true during a brief outage of the interlink, while initiators receive BUSY and retry.
    */
   public boolean isReachable() {
     return isUp() || env.ticker().read() - downSince < GRACE_PERIOD_NANOS;

@@ -39,12 +39,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * The commands that this head forwards to the other head over one connection.
  *
- * <p>The master starts a modification only while the initiator is certain to be still waiting for
- * the command. When the link goes down, it is therefore sufficient to wait out that validity
- * period: a command that has not started by then never will.
+ * <p>Each command has a validity period, during which the initiator is certain to be still waiting for the command. The master starts a modification only within that period. When the link goes down, this head therefore only has to wait until the validity period expires, because the master never starts the command afterwards.
  *
- * <p>Commands are sent as soon as their batch is submitted. Delaying them to form larger writes
- * would save system calls, but would cost as many thread switches and add latency.
+ * <p>Commands are sent as soon as their batch is submitted. Delaying commands to form larger writes would save system calls, but would cost as many thread switches and add latency.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -61,18 +58,18 @@ final class ForwardedCommands {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(500);
 
   /**
-   * The longest validity period that this head reports for a command, which is the time for which
-   * the initiator is certain to keep waiting.
+   * The longest validity period that this head reports for a command. During the validity period, the initiator is certain to keep waiting for the command.
    */
   private static final long MAX_VALIDITY_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /**
-   * The time after which a visit (a command forwarded to the head that holds its range) indicates
-   * that a disk is stalling the other head.
+   * The time after which an unanswered visit is overdue. A visit is a command that is forwarded to the head that owns the command's range. An overdue visit indicates that a disk is stalling the other head.
    */
   private static final long OVERDUE = TimeUnit.SECONDS.toNanos(1);
 
-  /** The divisor for the maximum difference in speed between the clocks of two heads: 1/100. */
+  /**
+   * The allowance for clock drift, as a divisor. The clocks of two heads may differ in speed by at most 1/100.
+   */
   private static final int DRIFT = 100;
 
   private final LinkSession link;
@@ -83,20 +80,17 @@ final class ForwardedCommands {
   private final AtomicLong last = new AtomicLong();
 
   /**
-   * The sessions that have been announced to the other head, each with the number that identifies
-   * it there.
+   * The sessions that have been announced to the other head, each with the number by which the other head identifies the session.
    */
   private final Map<NexusSession, Long> announced = new ConcurrentHashMap<>();
 
   /**
-   * Whether the other head may support visits. A head of an earlier release acquires the range
-   * instead.
+   * Whether the other head may support visits, which are commands forwarded to the owner of a range. A head of an earlier release does not support visits, and acquires the range instead.
    */
   private volatile boolean knowsVisits = true;
 
   /**
-   * Whether a visit was overdue at the last poll. While this is set, this head acquires ranges
-   * itself.
+   * Whether a command that was forwarded to the owner of a range was overdue at the last poll. While this flag is set, this head acquires ranges itself instead of forwarding such commands.
    */
   private volatile boolean isHeldUp;
 
@@ -322,7 +316,7 @@ final class ForwardedCommands {
           throw notForwarded(sent);
         }
       } catch (DeviceException | RuntimeException | Error e) {
-        // The command may already have ended with the link.
+        // The loss of the link may already have ended the command.
         boolean hasEnded = begun && waiting.remove(id) == null;
         if (!hasEnded) {
           releaseBuffers(false);
@@ -352,12 +346,11 @@ final class ForwardedCommands {
     }
 
     /**
-     * Writes how long the initiator is certain to keep waiting for the command, and how long the
-     * command may wait before it starts. Both periods are measured from a ping that both heads
-     * know.
+     * Writes how long the initiator is certain to keep waiting for the command, and how long the start of the command may be delayed. Both periods are measured from the last ping that this head received.
      */
     private void putValidity(ByteBuffer message) {
-      // Read the ping first, because it must be older than the periods that follow.
+      // Read the ping first, because the ping must be older than the time at which the periods are
+      // computed.
       long ping = link.lastReceivedPing();
       long counts = Math.min(forwarded.countsFor(), MAX_VALIDITY_NANOS);
       message.putLong(ping).putLong(counts).putLong(forwarded.mayWaitFor());
@@ -396,7 +389,7 @@ final class ForwardedCommands {
     }
 
     /**
-     * Ends the command, because the other head has reported its completion or can no longer do so.
+     * Ends the command, because the other head has reported its completion or the link is down.
      */
     void end() {
       if (waiting.remove(id) != null) {
@@ -427,8 +420,7 @@ final class ForwardedCommands {
     }
 
     /**
-     * Processes the outcome of a visit, and returns whether this head must execute the command
-     * itself.
+     * Processes the outcome of a command that was forwarded to the owner of its range, and returns whether this head must execute the command itself.
      */
     private boolean hasFailed(ForwardedResult end) {
       if (end.visit() == null) {

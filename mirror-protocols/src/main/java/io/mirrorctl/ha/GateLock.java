@@ -27,16 +27,11 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The gate of one LUN: a cluster lock that each head holds in PR mode while it admits commands, and
- * in EX mode while it changes the LUN record. The value block holds the version of the record.
+ * The gate of one LUN. The gate is a cluster lock that each head holds in PR mode while admitting commands, and in EX mode while changing the LUN record. The lock's value block holds the version of the record.
  *
- * <p>A head that wants EX first acquires the LUN's turn, which is a separate lock. As a result,
- * only one head at a time requests EX, in order of arrival, and a head in NL mode waits only for
- * PR, so it misses no version of the record. With two heads, a change to the record costs five
- * commits, one of which is made by the other head.
+ * <p>Before a head requests the gate in EX mode, the head acquires a second lock, called the turn. As a result, only one head at a time requests EX, in order of arrival. A head that holds the gate in NL mode waits only for PR, and so misses no version of the record. With two heads, a change to the record costs five commits, one of which is made by the other head.
  *
- * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head's
- * participation has ended.
+ * <p>Threading: may be used by one thread at a time. An {@link IOException} means that this head's participation has ended.
  */
 final class GateLock {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
@@ -50,9 +45,7 @@ final class GateLock {
 
   /**
    * Creates the gate lock of an array.
-   *
-   * @param wanted runs on the event loop when another head is waiting for EX, and again when PR is
-   *     granted anew while that head is still waiting
+   * @param wanted runs on the event loop when another head is waiting for EX, and again whenever this head is granted PR while the other head is still waiting
    */
   GateLock(HeadGates gates, UUID array, Runnable wanted) {
     this.lockspace = gates.lockspace();
@@ -70,16 +63,14 @@ final class GateLock {
   }
 
   /**
-   * Converts both locks to NL, so that this head blocks no other head. Must be called first: all
-   * later requests are then conversions, which take precedence over new requests.
+   * Converts both locks to NL, so that this head blocks no other head. This method must be called first, so that all later requests are conversions, which take precedence over new requests.
    */
   void downgradeAll() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL), Step.to(gate, LockMode.NL)));
   }
 
   /**
-   * Converts the gate to NL and so stops admitting commands, so that other heads do not assume that
-   * this head has the record.
+   * Converts the gate lock to NL, which stops this head from admitting commands. Other heads then no longer assume that this head has the LUN record.
    */
   void downgradeGate() throws IOException {
     var _ = all(List.of(Step.to(gate, LockMode.NL)));
@@ -111,9 +102,7 @@ final class GateLock {
 
   /**
    * Lets another head acquire EX, and then waits for PR again.
-   *
-   * @param left returns whether the lock is no longer needed; a dead head may hold EX until its
-   *     death is confirmed
+   * @param left returns whether this head no longer needs the lock. The wait can be long, because a dead head may hold EX until its death is confirmed
    */
   ValueBlock yieldToExclusive(BooleanSupplier left) throws IOException {
     // Queue behind the EX request. Otherwise, one of several heads could always regain PR before
@@ -133,9 +122,8 @@ final class GateLock {
   }
 
   /**
-   * Acquires the turn, after which no other head can request EX.
-   *
-   * @return false if the turn was not granted by the deadline or the thread was interrupted
+   * Acquires the turn lock, which prevents other heads from requesting the gate in EX mode.
+   * @return false if the turn lock was not granted by the deadline or the thread was interrupted
    */
   boolean takeTurn(long deadline) throws IOException {
     CompletableFuture<LockOutcome> asked = turn.convert(LockMode.EX);
@@ -143,10 +131,8 @@ final class GateLock {
   }
 
   /**
-   * Acquires the gate in EX mode, which waits until no other head has a command in progress. The
-   * caller must hold the turn.
-   *
-   * @return false if the lock was not granted by the deadline or the thread was interrupted
+   * Acquires the gate in EX mode, waiting until no other head has a command in progress. The caller must hold the turn lock.
+   * @return false if the gate was not granted by the deadline or the thread was interrupted
    */
   boolean takeExclusive(long deadline) throws IOException {
     CompletableFuture<LockOutcome> asked = gate.convert(LockMode.EX);
@@ -166,7 +152,9 @@ final class GateLock {
     return true;
   }
 
-  /** Waits for the gate, and ejects heads that block it for too long. */
+  /**
+   * Waits for the gate lock to be granted, and ejects heads that block the request for too long.
+   */
   private boolean isDoneInTime(CompletableFuture<?> asked, LockMode wanted, long deadline)
       throws IOException {
     boolean done = false;
@@ -207,21 +195,22 @@ final class GateLock {
   }
 
   /**
-   * Converts the gate from EX to PR, so that all heads admit commands under the given version of
-   * the record. This head keeps the turn.
+   * Converts the gate from EX to PR, so that all heads admit commands under the given version of the record. This head keeps the turn lock.
    */
   void downgradeToShared(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version))));
   }
 
   /**
-   * Converts the gate from EX to PR like {@link #downgradeToShared}, and also releases the turn.
+   * Converts the gate from EX to PR like {@link #downgradeToShared}, and also releases the turn lock.
    */
   void endExclusive(long version) throws IOException {
     var _ = all(List.of(new Step(gate, to(LockMode.PR, version)), Step.to(turn, LockMode.NL)));
   }
 
-  /** Releases the turn while this head holds the gate in PR mode or not at all. */
+  /**
+   * Releases the turn lock. This head must not be holding the gate in EX mode.
+   */
   void endTurn() throws IOException {
     var _ = all(List.of(Step.to(turn, LockMode.NL)));
   }

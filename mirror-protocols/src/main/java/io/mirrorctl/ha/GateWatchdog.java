@@ -18,13 +18,9 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A watchdog that ejects heads from the cluster if they block this head's request for a LUN's gate
- * for too long. The waiting time accumulates across changes, because initiators retry. It is reset
- * when a node joins or leaves, because I/O is then suspended and may be waiting for resources of
- * the dead node.
+ * A watchdog that ejects heads from the cluster if they block this head's request for a LUN's gate lock for too long. The waiting time accumulates across attempts to change the LUN record, because initiators retry. The waiting time is reset when a node joins or leaves, because I/O is then suspended and may be waiting for resources of a dead node.
  *
- * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any
- * thread.
+ * <p>Threading: only one thread may wait at a time; {@link #viewChanged} may be called from any thread.
  */
 final class GateWatchdog {
   private static final System.Logger LOG = System.getLogger(GateWatchdog.class.getName());

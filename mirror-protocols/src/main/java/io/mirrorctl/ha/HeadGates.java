@@ -24,11 +24,9 @@ import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The membership of one node incarnation in the group of its cluster's heads. It provides the state
- * that the {@linkplain SharedGate gates} of all its LUNs share.
+ * The membership of one node incarnation in the group of heads of a cluster. This object holds the state that is shared by the {@linkplain SharedGate gates} of all LUNs on the node.
  *
- * <p>Threading: may be called from any thread except the node's event loop, because the methods
- * wait for that loop.
+ * <p>Threading: may be called from any thread except the node's event loop, because the methods wait for that loop.
  */
 public final class HeadGates implements Closeable {
   private static final System.Logger LOG = System.getLogger(HeadGates.class.getName());
@@ -45,7 +43,9 @@ public final class HeadGates implements Closeable {
   private final SharedRecords luns;
   private final Set<Runnable> onViewChange = new CopyOnWriteArraySet<>();
 
-  /** The action to run for each array if its LUN record is missing. */
+  /**
+   * The action that restores the LUN record of each array if the record is missing.
+   */
   private final Map<UUID, Restorer> onLoss = new ConcurrentHashMap<>();
 
   /** The ticker time at which a wait for a gate last timed out, or 0 if none has. */
@@ -93,7 +93,7 @@ public final class HeadGates implements Closeable {
                       + " value on all nodes")
                   .formatted(what, parameter, ours, theirs));
       case JoinOutcome.Full(int members, int _) ->
-          throw new IOException("%s: there are %d already".formatted(what, members));
+          throw new IOException("%s: the group is full with %d nodes".formatted(what, members));
       case JoinOutcome.Halted(String reason) -> throw new IOException(what + ": " + reason);
     }
   }
@@ -115,25 +115,21 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * Returns whether, according to this head's clocks, no other head can proceed without it at this
-   * moment. This is checked before each response to an initiator, because without the lease the
-   * response may be based on an outdated record.
+   * Returns whether this head's lease is valid according to its own clocks. While the lease is valid, no other head can proceed without this head. The lease is checked before each response to an initiator, because without a lease the response may be based on an outdated LUN record.
    */
   public boolean hasLease() {
     return node.standing().hasLease();
   }
 
   /**
-   * Returns the incarnation by which the {@link io.mirrorctl.scsi.state.NexusSession sessions} at
-   * this head identify it.
+   * Returns the incarnation number that identifies this head in its {@link io.mirrorctl.scsi.state.NexusSession sessions}.
    */
   public long incarnation() {
     return node.standing().incarnation();
   }
 
   /**
-   * Returns the lockspace of the heads, for additional locks among them. A node joins it once per
-   * incarnation.
+   * Returns the lockspace of the heads, in which the heads can create additional locks. A node joins this lockspace once per incarnation.
    */
   public Lockspace lockspace() {
     return lockspace;
@@ -178,9 +174,7 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * Returns how long, in nanoseconds, a head waits for the gate of a LUN before it continues
-   * without it. If one dead head holds several gates, the head waits for the full timeout only
-   * once.
+   * Returns how long, in nanoseconds, a head waits for the gate lock of a LUN before continuing without the lock. If one dead head holds several gates, this head waits for the full timeout only once.
    */
   long gateTimeoutNanos() {
     long vain = lastTimeout;
@@ -214,8 +208,7 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * Registers a restorer, which is called whenever the record of a LUN may have been lost, until it
-   * is unregistered.
+   * Registers a restorer for the record of a LUN. Until the restorer is unregistered, it is called whenever the record may have been lost.
    */
   public void onLoss(UUID array, Restorer restorer) {
     onLoss.put(array, restorer);
@@ -239,12 +232,11 @@ public final class HeadGates implements Closeable {
   }
 
   /**
-   * Returns whether no I/O sent by dead nodes can still reach the array, which is the case once
-   * their slots have been taken over.
+   * Returns whether no I/O sent by dead nodes can still reach the array. Such I/O is impossible once the slots of the dead nodes have been taken over.
    */
   boolean isSettled(UUID array) throws IOException {
     return Await.done(
-            SlotOccupancy.slots(node.store(), "md-" + array), "reading who uses array " + array)
+            SlotOccupancy.slots(node.store(), "md-" + array), "listing the nodes that use array " + array)
         .stream()
         .noneMatch(this::belongsToDeadNode);
   }

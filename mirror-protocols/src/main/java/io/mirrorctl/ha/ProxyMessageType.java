@@ -8,10 +8,12 @@ import java.util.Arrays;
 import java.util.Map;
 import java.util.UUID;
 
-/** The type of a message about forwarded commands, which is encoded in its first four bytes. */
+/**
+ * The type of a message about forwarded commands. The type is encoded in the first four bytes of the message.
+ */
 enum ProxyMessageType {
   /**
-   * Part of the text that announces a session that forwards commands; see {@link ReceivedCommands}.
+   * One part of the announcement of a session whose commands are forwarded; see {@link ReceivedCommands}.
    */
   SESSION(0),
   /** A session has ended. */

@@ -30,13 +30,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * The commands that this head executes on behalf of the other head, over one connection.
  *
- * <p>A modification starts only while its initiator is certain to be still waiting for it. The
- * other head reports that period, which is measured from the sending of the last ping that the
- * other head had received at the time. A command must also start before it has waited too long;
- * that limit is reported in the same way.
+ * <p>A modification starts only while its initiator is certain to be still waiting for the command. The other head reports this validity period with each command. The period is measured from the time at which this head sent the last ping that the other head had received. The other head also reports a deadline for starting the command, which is measured from the same ping.
  *
- * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together
- * start together, and a command that has to block gets its own thread.
+ * <p>Threading: {@link #received} is called by the reader thread. Commands that arrive together start together, and a command that has to block gets its own thread.
  */
 final class ReceivedCommands {
   private static final System.Logger LOG = System.getLogger(ReceivedCommands.class.getName());
@@ -113,7 +109,7 @@ final class ReceivedCommands {
       throw new ProtocolViolation("the other head exceeded the session limit");
     }
     Optional<ScsiTarget> target = targets.apply(who.session().registrant().port().target());
-    if (target.isPresent()) { // Otherwise the session's commands are refused.
+    if (target.isPresent()) { // If this head does not serve the target, the session's commands are refused.
       RemoteSession guest = target.get().acceptGuest(who.session(), who.known());
       if (guests.putIfAbsent(id, guest) != null) {
         throw new ProtocolViolation("the other head announced a session twice");
@@ -160,12 +156,13 @@ final class ReceivedCommands {
     private volatile boolean aborted;
 
     /**
-     * Whether the command has modified something or is about to, which implies that it has not
-     * waited too long.
+     * Whether the command has started modifying data or is about to. The deadline for starting then no longer applies.
      */
     private volatile boolean begun;
 
-    /** The outcome of the command as a visit, or null if the command is not a visit. */
+    /**
+     * This head's decision on a visit, which is a command forwarded to the owner of a range. The value is null for other commands.
+     */
     private volatile @Nullable Visit visit;
 
     /** The data that the other head has sent for the command. */
@@ -193,7 +190,7 @@ final class ReceivedCommands {
       this.unit = ProxyMessageType.uuid(message);
       int length = message.getInt();
       if (length <= 0 || length > MAX_CDB_BYTES) {
-        throw new ProtocolViolation("a CDB of %d bytes".formatted(length));
+        throw new ProtocolViolation("a forwarded command has a CDB of %d bytes".formatted(length));
       }
       this.cdb = new byte[length];
       int at = message.position();
@@ -201,7 +198,7 @@ final class ReceivedCommands {
       this.sends = message.getInt() == SENDS;
       this.there = Region.read(message);
       if (there.length() <= 0 || there.length() > AlignedBuffers.LARGEST) {
-        throw new ProtocolViolation("a command with " + there);
+        throw new ProtocolViolation("a forwarded command has an invalid buffer: " + there);
       }
       this.counts = Validity.read(message);
       this.visits = message.getInt() != 0;
@@ -263,7 +260,7 @@ final class ReceivedCommands {
     /** Accepts data that arrived inline with the command. */
     void take(ByteBuffer came) throws ProtocolViolation {
       if (!sends || came.remaining() != there.length()) {
-        throw new ProtocolViolation("%d bytes for a command".formatted(came.remaining()));
+        throw new ProtocolViolation("received an unexpected payload of %d bytes for a command".formatted(came.remaining()));
       }
       if (allocateBuffer()) {
         data.put(came).flip();
@@ -412,7 +409,7 @@ final class ReceivedCommands {
       LinkResult sent =
           link.send(id, message -> said.write(ProxyMessageType.RESULT.begin(message)));
       if (sent == LinkResult.BUSY) {
-        // Otherwise the other head would wait forever.
+        // Without a response, the other head would wait forever, so close the link.
         link.end("there is no room to send a response");
       }
     }

@@ -20,15 +20,11 @@ import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
 /**
- * The gate of a logical unit that several heads serve concurrently. It ensures that this head's
- * copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
+ * The gate (cluster lock) of a logical unit that several heads serve concurrently. The gate ensures that this head's copy of the LUN record is current whenever commands are admitted; see docs/protocols/heads.md.
  *
- * <p>A head that is gone delays a change until its death is confirmed and its slot in the array has
- * been taken over, so that a write that it had started cannot take effect after the change.
- * Commands continue in the meantime. Whatever the sessions of the dead head held is then released.
+ * <p>If a head disappears, a change to the record waits until that head's death is confirmed and its slot in the array has been taken over. This wait ensures that a write started by the dead head cannot take effect after the change. Commands continue during the wait. Afterwards, everything that the dead head's sessions held is released.
  *
- * <p>No command is admitted without the node's lease. However, a command may complete after the
- * lease has expired, so code that responds to an initiator checks {@link HeadGates#hasLease} last.
+ * <p>No command is admitted without the node's lease. However, a command may complete after the lease has expired, so code that responds to an initiator checks {@link HeadGates#hasLease} last.
  */
 public final class SharedGate implements LunGate {
   private static final System.Logger LOG = System.getLogger(SharedGate.class.getName());
@@ -48,7 +44,9 @@ public final class SharedGate implements LunGate {
   private final LunRecordCopy copy;
   private final GateLock lock;
 
-  /** Serializes the use of the lock and the draining and opening of the copy. */
+  /**
+   * Serializes the use of the cluster lock, and the blocking and resuming of commands on this head.
+   */
   private final Turns use;
 
   /**
@@ -72,13 +70,9 @@ public final class SharedGate implements LunGate {
   }
 
   /**
-   * Starts participating in serving an array as a LUN.
+   * Joins the heads that serve an array as a LUN.
    *
-   * <p>Another head may hold the gate for a long time; for example, a head that died during a
-   * change holds it until its death is confirmed. In that case this method returns anyway, and the
-   * unit admits commands as soon as it can. The same applies if its record {@linkplain
-   * LunState#isLost is lost}.
-   *
+   * <p>Another head may hold the gate for a long time. For example, a head that died while changing the LUN record holds the gate until its death is confirmed. If the gate is unavailable or the LUN record {@linkplain LunState#isLost is lost}, this method still returns, and the unit admits commands as soon as it can.
    * @param identity the identity of the unit, which is used until its record is known
    * @throws IOException if the record cannot be used, or this node is out of the cluster
    */
@@ -137,11 +131,11 @@ public final class SharedGate implements LunGate {
   }
 
   /**
-   * Makes one attempt to start serving, and returns false on failure. This method holds {@link
-   * #use} only briefly, because a thread that closes the gate waits for it.
+   * Makes one attempt to start serving, and returns false on failure. This method holds {@link #use} only briefly, because a thread that closes the gate also needs {@link #use}.
    */
   private boolean tryToBegin() {
-    copy.changes().take(); // A change that began before the record was lost may hold the turn.
+    // Wait for any change to the LUN record that began before the record was lost.
+    copy.changes().take();
     use.take();
     try {
       if (!copy.isKnown() && !copy.isStopped()) {
@@ -160,7 +154,8 @@ public final class SharedGate implements LunGate {
 
   private void downgradeLocks() {
     try {
-      // Otherwise, heads that find no record would each assume that the other has it.
+      // Without the downgrade, each head that finds no record would assume that the other head has
+      // a copy.
       lock.downgradeAll();
     } catch (IOException e) {
       // This node is out of the cluster.
@@ -174,7 +169,8 @@ public final class SharedGate implements LunGate {
    */
   private void attempt() throws IOException {
     if (kept.load().isEmpty()) {
-      // Otherwise a head that has a copy of the record rewrites it.
+      // If another head shares the gate, the record is not lost, because that head rewrites it from
+      // its copy.
       if (!copy.isLost() && !lock.isShared()) {
         copy.markLost();
       }
@@ -198,8 +194,7 @@ public final class SharedGate implements LunGate {
   }
 
   /**
-   * Writes the first version of the record after a period in which no head served the LUN. Returns
-   * an empty result if there is another head.
+   * Writes the first version of the LUN record after a period in which no head served the LUN. Returns an empty result if another head uses the LUN.
    */
   private Optional<LunRecord> start(long deadline) throws IOException {
     if (!lock.takeTurn(deadline)) {
@@ -222,7 +217,7 @@ public final class SharedGate implements LunGate {
     try {
       if (copy.isLost()) {
         if (lock.isShared()) {
-          throw new IOException("another node may have a copy of its record and restore it soon");
+          throw new IOException("another node may have a copy of the LUN record and restore it soon");
         }
         kept.restore(copy.record());
       }
@@ -251,8 +246,8 @@ public final class SharedGate implements LunGate {
     }
     boolean mine = false;
     try {
-      // A local thread that is yielding the gate regains PR soon, because no other head can request
-      // the gate now.
+      // If a local thread is yielding the gate, that thread soon regains PR mode, because no other
+      // head can request the gate now.
       mine = use.take(deadline);
       return mine;
     } finally {
@@ -310,10 +305,10 @@ public final class SharedGate implements LunGate {
     use.take();
     try {
       wanted.set(false);
-      // Otherwise this head does not participate in the gate.
+      // A head that has no record or has stopped does not participate in the gate.
       if (copy.isKnown() && !copy.isStopped()) {
         copy.drain();
-        // A head that has not read the record yet may need it to be restored.
+        // Restore the LUN record if necessary, because a head that has not read it yet may need it.
         gates.restore(array, restorer);
         copy.markPossiblyStale();
         refreshRecord(lock.yieldToExclusive(copy::isStopped));
@@ -331,8 +326,7 @@ public final class SharedGate implements LunGate {
   }
 
   /**
-   * Adopts the changes that other heads have made to the record, and resumes serving. Called when
-   * PR has been granted and no command is in progress.
+   * Adopts the changes that other heads have made to the LUN record, and resumes serving. Called when the gate has been granted in PR mode and no command is in progress.
    */
   private void refreshRecord(ValueBlock value) throws IOException {
     long version = copy.record().version();
@@ -346,8 +340,7 @@ public final class SharedGate implements LunGate {
   }
 
   /**
-   * Starts over as at startup, because this head does not know the latest record. No command may be
-   * in progress.
+   * Repeats the startup procedure, because this head does not know the latest LUN record. No command may be in progress.
    */
   private void restart() {
     copy.forget();

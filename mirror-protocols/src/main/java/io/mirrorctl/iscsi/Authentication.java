@@ -46,10 +46,8 @@ final class Authentication {
 
   /**
    * Starts the security stage.
-   *
-   * @param known the credentials, one of which the initiator must prove
-   * @param required whether the initiator must authenticate even if it offers to log in without
-   *     authentication
+   * @param known the accepted credentials; the initiator must prove that it knows one of them
+   * @param required whether the initiator must authenticate even if it offers to log in without authentication
    */
   Authentication(List<Chap> known, boolean required, RandomGenerator random) {
     this.known = known;
@@ -107,7 +105,7 @@ final class Authentication {
       throw failed(
           required
               ? "the target requires CHAP, but the initiator does not offer it"
-              : "the initiator insists on authentication, and there is no secret for it");
+              : "the initiator insists on authentication, but the target has no secret for it");
     }
   }
 
@@ -116,7 +114,7 @@ final class Authentication {
     algorithm =
         ChapAlgorithm.strongest(algorithms)
             .orElseThrow(
-                () -> failed("the initiator and the target have no algorithm for CHAP in common"));
+                () -> failed("the initiator and the target have no CHAP algorithm in common"));
     identifier = random.nextInt(256);
     challenge = new byte[CHALLENGE_BYTES];
     random.nextBytes(challenge);
@@ -126,7 +124,9 @@ final class Authentication {
     state = State.CHALLENGED;
   }
 
-  /** Verifies the initiator's response, and returns the credentials that it proves. */
+  /**
+   * Verifies the initiator's CHAP response, and returns the credentials that match the response.
+   */
   private Chap check(@Nullable String name, @Nullable String response) throws LoginRefusal {
     expect(State.CHALLENGED);
     byte[] user = (name == null ? "" : name).getBytes(UTF_8);
@@ -172,7 +172,7 @@ final class Authentication {
       throw failed("the initiator sent back the target's own challenge");
     }
     if (ours.secret().equals(proved.initiator().secret())) {
-      throw failed("one secret for both directions: give the target one of its own");
+      throw failed("mutual CHAP cannot use one secret for both directions: give the target a" + " different secret");
     }
     out.put("CHAP_N", ours.user());
     out.put(
@@ -181,7 +181,7 @@ final class Authentication {
 
   private void expect(State expected) throws LoginRefusal {
     if (state != expected) {
-      throw failed("steps of CHAP out of order");
+      throw failed("the initiator sent the CHAP steps out of order");
     }
   }
 

@@ -16,8 +16,7 @@ final class CommandWindow {
   static final int SIZE = 128;
 
   /**
-   * The numbers beyond the next expected number whose commands will never arrive. Used by the
-   * thread that accepts commands.
+   * The sequence numbers, beyond the next expected one, of commands that will never arrive. Only the thread that accepts commands uses this set.
    */
   private final Set<Integer> skipped = new HashSet<>();
 
@@ -73,7 +72,7 @@ final class CommandWindow {
   }
 
   /**
-   * Makes room for another command, because an accepted command has been answered or never will be.
+   * Widens the window by one command. Called when an accepted command has been answered or has ended without a response.
    */
   void ended() {
     highest.incrementAndGet();

@@ -7,16 +7,9 @@ import java.time.Duration;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A lease that tracks whether an initiator is certain to be still waiting for the commands that it
- * sent over a connection. After a temporary network outage, the initiator may have abandoned the
- * connection, resent a write over another connection, and sent newer writes after it. The old
- * write, which may still be in a queue or buffer, must then not take effect.
+ * A lease that guarantees that an initiator is still waiting for the commands that it sent over a connection. After a temporary network outage, the initiator may have abandoned the connection, resent a write over another connection, and then sent newer writes. The old write, which may still be in a queue or buffer, must then not take effect.
  *
- * <p>The lease therefore expires {@link #LENGTH} after the sending of the last ping or data request
- * that the initiator has answered. Pings are sent every second while commands arrive, and whenever
- * an operation is waiting for the lease. An idle connection is not pinged. A ping is deferred while
- * data is in flight, because libiscsi before 1.20 drops a connection on which it has to answer a
- * ping in the middle of a data transfer.
+ * <p>The initiator renews the lease by answering a ping or a data request. The lease expires {@link #LENGTH} after the target sent the last ping or request that was answered. Pings are sent every second while commands arrive, and whenever an operation is waiting for the lease. An idle connection is not pinged. A ping is deferred while data is in flight, because libiscsi before 1.20 drops the connection if a ping arrives in the middle of a data transfer.
  *
  * <p>Threading: safe to call from any thread; {@link #isValid} takes no lock.
  */
@@ -41,7 +34,9 @@ final class ConnectionLease {
   @GuardedBy("this")
   private int tag;
 
-  /** The send time of the last ping. A response to an earlier ping no longer proves anything. */
+  /**
+   * The send time of the last ping. A response to an earlier ping does not renew the lease.
+   */
   @GuardedBy("this")
   private Moment sent;
 
@@ -142,9 +137,7 @@ final class ConnectionLease {
   }
 
   /**
-   * Renews the lease because the initiator has sent requested data. This proves as much as an
-   * answered ping, which matters because some firmware answers no pings.
-   *
+   * Renews the lease because the initiator has sent requested data. Requested data counts as an answered ping, because some initiator firmware never answers pings.
    * @param asked a time before the request was sent
    * @return whether the lease is now valid
    */
@@ -172,7 +165,9 @@ final class ConnectionLease {
     return wanted != null && !isWithin(wanted, SILENCE);
   }
 
-  /** Waits until the lease is valid. Returns false if it never will be. */
+  /**
+   * Waits until the lease is valid. Returns false if the lease has ended because the connection closed.
+   */
   synchronized boolean await() throws InterruptedException {
     while (!ended && !isValid()) {
       want();

@@ -63,7 +63,7 @@ final class DataOut {
       throw new ProtocolViolation("received data that was not requested");
     }
     if (pdu.u32(Pdu.TRANSFER_TAG) != tag) {
-      throw new ProtocolViolation("data with the tag of another sequence");
+      throw new ProtocolViolation("received data with the tag of another sequence");
     }
     over = pdu.has(Pdu.FINAL);
     broken |=

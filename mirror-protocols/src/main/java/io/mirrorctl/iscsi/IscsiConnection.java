@@ -192,8 +192,7 @@ final class IscsiConnection
   }
 
   /**
-   * Waits until the connection has released all its resources, or is known to have still been open
-   * when the later connection arrived, or the deadline passes.
+   * Waits for this connection to release all its resources. The wait ends early if the deadline passes, or if this connection proves to have been still open when the {@code later} connection arrived.
    */
   void awaitClosedOrKnownOpen(IscsiConnection later, long until) throws InterruptedException {
     while (!line.wasOpenAfter(later.arrival) && server.env().ticker().read() - until < 0) {
@@ -298,7 +297,7 @@ final class IscsiConnection
       server
           .targets()
           .refused(
-              agreed.initiator().name(), peer, "it looked for targets, and none is offered to it");
+              agreed.initiator().name(), peer, "the initiator ran a discovery, but no target is offered to it");
     }
     SessionKey known = ends;
     if (known != null) {
@@ -352,8 +351,8 @@ final class IscsiConnection
     server.targets().refused(initiator, peer, answer.reason());
     if (answer.status() == LoginStatus.AUTHENTICATION_FAILED) {
       if (!moveTo(server.penalties())) {
-        // Close without a response. Many logins are failing now, and that must not speed up
-        // guessing.
+        // Too many logins are failing to delay them all. Close without a response, because an
+        // immediate response would speed up the guessing of secrets.
         return;
       }
       server.env().sleep(AUTH_FAILURE_DELAY);

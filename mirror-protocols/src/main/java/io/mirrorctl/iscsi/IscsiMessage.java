@@ -47,8 +47,7 @@ sealed interface IscsiMessage
   record Last(IscsiMessage message) implements Answer {}
 
   /**
-   * A message that the target sends on its own initiative or as part of a command, rather than as a
-   * response.
+   * A message from the target that is not the final response to a request, such as a ping or a request for write data.
    */
   sealed interface Notice extends IscsiMessage {}
 
@@ -56,9 +55,8 @@ sealed interface IscsiMessage
   record Ready(IscsiTask task, int number, long offset, int length) implements Notice {}
 
   /**
-   * The read data of one piece of a command that has more data to return.
-   *
-   * @param gone released when the data has been sent or never will be
+   * One piece of read data for a command that has more data to return.
+   * @param gone released when the data has been sent or discarded
    */
   record Part(IscsiTask task, CountDownLatch gone) implements Notice {}
 
@@ -74,7 +72,9 @@ sealed interface IscsiMessage
 
   /** An asynchronous message that reports a session event. */
   record Event(int code) implements Notice {
-    /** The target is dropping the session and all its connections. */
+    /**
+     * The event code that tells the initiator that the target is dropping the session and all its connections.
+     */
     static final int SESSION_DROPPED = 3;
   }
 }

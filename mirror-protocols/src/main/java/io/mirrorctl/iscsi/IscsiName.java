@@ -7,10 +7,9 @@ import com.google.common.base.CharMatcher;
 import java.util.regex.Pattern;
 
 /**
- * Validates iSCSI initiator and target names and normalizes them to lower case for comparison.
+ * A validator for iSCSI initiator and target names, which also normalizes names to lower case for comparison.
  *
- * <p>The standard does not allow underscores, but they are accepted here: QEMU puts them into the
- * names of its guests, and targetcli copies them from host names into target names.
+ * <p>The standard does not allow underscores, but this class accepts them. QEMU puts underscores into the names of its guests, and targetcli copies them from host names into target names.
  */
 public final class IscsiName {
   static final int MAX_BYTES = 223;
@@ -39,7 +38,8 @@ public final class IscsiName {
    */
   public static String ofInitiator(String text) {
     String name = Ascii.toLowerCase(text);
-    // U+FFFD can stand for any invalid bytes.
+    // Reject U+FFFD, because that character replaces any invalid bytes and would make different
+    // names equal.
     if (!name.startsWith(QEMU) || name.contains("\ufffd")) {
       return of(text);
     }

@@ -33,13 +33,12 @@ record IscsiResources(
     Quota penalties) {
 
   /**
-   * The request limit per connection. Besides the command window, it allows for immediate commands
-   * and for responses that are being sent.
+   * The request limit per connection. The limit exceeds the command window to leave room for immediate commands and for responses that are being sent.
    */
   private static final int REQUESTS = 2 * CommandWindow.SIZE + 64;
 
   /**
-   * The limit on extra threads. This many are needed only when requests are blocked in a device.
+   * The limit on extra threads. The server approaches this limit only when requests are blocked in a device.
    */
   private static final int THREADS = 2048;
 

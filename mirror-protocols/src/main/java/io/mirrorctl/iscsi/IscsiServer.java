@@ -48,8 +48,7 @@ public final class IscsiServer implements Closeable {
   private final Set<IscsiConnection> connections = ConcurrentHashMap.newKeySet();
 
   /**
-   * The traffic of closed sessions, by target. Its monitor also guards the removal of their
-   * connections.
+   * The traffic of closed sessions, by target. The monitor of this map also guards the removal of closed connections from {@code connections}.
    */
   @GuardedBy("itself")
   private final Map<String, TargetTraffic> closedSessionTraffic = new TreeMap<>();
@@ -184,9 +183,7 @@ public final class IscsiServer implements Closeable {
   }
 
   /**
-   * Stops the server. It accepts no more logins, waits up to {@link IscsiConfig#drainLimit} for
-   * commands in flight to complete, and then closes every connection. When this method returns, no
-   * logical unit is in use.
+   * Stops the server. The server stops accepting logins, waits up to {@link IscsiConfig#drainLimit} for commands in flight to complete, and then closes every connection. When this method returns, no logical unit is in use.
    */
   @Override
   public void close() throws IOException {

@@ -24,11 +24,9 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An iSCSI session in the full feature phase. It applies the initiator's requests to logical units.
- * The {@link RequestDispatcher} handles receiving, scheduling and sending the messages.
+ * An iSCSI session in the full feature phase, which applies the initiator's requests to logical units. The {@link RequestDispatcher} handles receiving, scheduling and sending the messages.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
- * which may be before the session has ended. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed, which may be before the session has ended. The other methods are thread-safe.
  */
 final class IscsiSession
     implements RequestDispatcher.Protocol<IscsiMessage, IscsiMessage>,
@@ -48,8 +46,7 @@ final class IscsiSession
   private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(1);
 
   /**
-   * Receives the lifecycle events of a session. It is implemented by the code that started the
-   * session.
+   * A listener for the lifecycle events of a session. The code that starts the session implements this interface.
    */
   interface LifecycleListener {
     /** Called when the session is about to end for a reason other than a logout. */
@@ -82,12 +79,13 @@ final class IscsiSession
   private final AtomicLong readBytes = new AtomicLong();
 
   /**
-   * The timeout of a discovery session, which must free its share of the quota for other
-   * initiators; null in a normal session.
+   * The timeout that ends a discovery session, so that other initiators can use the discovery quota; null in a normal session.
    */
   private final @Nullable StallTimer discoveryTimeout;
 
-  /** The time of the last check for overdue write data; used by the connection watch. */
+  /**
+   * The time of the last check for overdue write data. Only the connection watchdog uses this field.
+   */
   private long lastDataCheck;
 
   private volatile long lastLun;
@@ -311,7 +309,7 @@ final class IscsiSession
     return first;
   }
 
-  // ---- Exchange.Protocol
+  // ---- RequestDispatcher.Protocol
 
   @Override
   public String protocolName() {
@@ -398,7 +396,8 @@ final class IscsiSession
       memory.takeLater(task, gives, () -> exchange.executeOnThread(task));
       return true;
     }
-    // Its thread will wait for the initiator, and this thread must keep reading.
+    // A command with several pieces waits for the initiator, so it needs its own thread while this
+    // thread keeps reading.
     if (task.isLong()) {
       exchange.executeOnThread(task);
       return true;
@@ -442,8 +441,7 @@ final class IscsiSession
   }
 
   /**
-   * Runs an action that is interrupted only when the connection closes. In that case the outcome is
-   * not reported.
+   * Runs a blocking action and stops if the thread is interrupted. An interrupt means that the connection is closing, so no outcome needs to be reported.
    */
   private static void runUntilInterrupted(Waiting task) {
     try {
@@ -617,7 +615,7 @@ final class IscsiSession
     server.watch().remove(this);
     memory.close();
     for (IscsiTask task : tasks.all()) {
-      forget(task); // Its data never arrived.
+      forget(task); // The write data of this task never arrived.
     }
     CompletableFuture<Void> free = CompletableFuture.completedFuture(null);
     try {

@@ -31,8 +31,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /**
-   * The maximum time that a command may wait to reach the device. After that it is not executed,
-   * because the initiator may be gone.
+   * The maximum time that a command may wait to reach the device. A command that has waited longer is not executed, because the initiator may have abandoned it.
    */
   private static final long MAX_WAIT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
@@ -77,8 +76,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile int wanted;
 
   /**
-   * The state of the Data-Out sequences. It is volatile because one thread may request the data and
-   * another read it.
+   * The state of the Data-Out sequences. The field is volatile because the thread that requests the data may differ from the thread that reads the data.
    */
   private volatile @Nullable DataOut dataOut;
 
@@ -99,7 +97,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   /** The result of a piece that is not the last. */
   private @Nullable ScsiResult part;
 
-  /** The remainder of the command after that piece. */
+  /**
+   * The remainder of the command after the piece whose result is in {@code part}.
+   */
   private @Nullable ScsiCommand next;
 
   /** The number of data bytes that the command, or the current piece, has for the initiator. */
@@ -111,8 +111,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   private volatile boolean complete;
 
   /**
-   * A latch that is closed only while the task's thread waits for the data of another piece. It is
-   * released with the monitor held; from then on the buffer belongs to that thread again.
+   * A latch that is closed only while the task's thread waits for the data of another piece. The latch is released while the task's monitor is held. After the release, the task's thread owns the buffer again.
    */
   private volatile CountDownLatch dataIsHere = new CountDownLatch(0);
 
@@ -297,8 +296,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Records that some of the data was lost in transit. The command fails, unless it is already
-   * executing and is not waiting for data.
+   * Records that some of the write data was lost in transit. The command fails, unless it is already executing and needs no further data.
    */
   synchronized void lost(Sense sense) {
     if (!complete || isAwaitingData()) {
@@ -306,7 +304,9 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
     }
   }
 
-  /** Marks the task as having its data and being dispatched for execution. */
+  /**
+   * Records that the task has received its data and has been dispatched for execution.
+   */
   void markDispatched() {
     complete = true;
   }
@@ -332,7 +332,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Returns the number of bytes that the command may return at a time, for which it needs memory.
+   * Returns the size in bytes of the buffer that the command needs for one piece of read data.
    */
   int gives() {
     return command.gives() > 0 ? (int) command.piece() : 0;
@@ -363,7 +363,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
 
   @Override
   public long countsFor() {
-    // A long command calls this for each of its parts, and it may be the only command.
+    // Mark the lease as used, so that pings continue even if one long command is the session's only
+    // activity.
     lease.used();
     return lease.left();
   }
@@ -379,11 +380,8 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Executes the command, or its current piece, and blocks until that is done. If the command may
-   * not start now, it remains unfinished.
-   *
-   * @return whether the caller must call {@link #nextPiece} after transferring the data of the
-   *     piece
+   * Executes the command, or its current piece, and blocks until the execution finishes. A command that is not allowed to start yet remains unfinished.
+   * @return whether the caller must call {@link #nextPiece} after transferring the data of the piece
    */
   boolean execute() {
     begun = false;
@@ -466,8 +464,7 @@ final class IscsiTask implements IscsiMessage, ScsiCommand.Caller {
   }
 
   /**
-   * Marks the task as aborted, so that it has no response unless it already has a result. Does not
-   * wait.
+   * Marks the task as aborted, without waiting. An aborted task gets no response unless it already has a result.
    */
   synchronized void cancel() {
     aborted = true;

@@ -32,15 +32,11 @@ import java.util.random.RandomGenerator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The state machine of the login phase of one connection, independent of the socket. Each request
- * gets one response, until a response refuses the login or carries the {@link LoginParameters}.
+ * The state machine of the login phase of one connection, independent of the socket. Each request gets one response, until a response refuses the login or carries the {@link LoginParameters}.
  *
- * <p>Contract: an initiator reaches a target only if the target is offered to it, and only after it
- * has authenticated if the offer requires that. Memory use is bounded by {@link
- * TextInput#MAX_BYTES}; the duration is bounded by the code that closes the connection.
+ * <p>Contract: an initiator can log in only to a target that is offered to it, and must first authenticate if the offer requires authentication. Memory use is bounded by {@link TextInput#MAX_BYTES}. The caller limits the duration of a login by closing the connection.
  *
- * <p>A session has only one connection, so a request to add another is refused with {@link
- * LoginStatus#NO_SUCH_SESSION}.
+ * <p>A session has only one connection, so a request to add another is refused with {@link LoginStatus#NO_SUCH_SESSION}.
  *
  * <p>Threading: not thread-safe.
  */
@@ -112,9 +108,7 @@ final class Login {
   }
 
   /**
-   * Returns the initiator's name for display, or an empty string if it gave none. An invalid name
-   * is truncated to the maximum length, and its spaces and characters other than printable ASCII
-   * are replaced by question marks.
+   * Returns the initiator's name for display, or an empty string if the initiator gave none. An invalid name is truncated to the maximum length. Spaces and characters other than printable ASCII in an invalid name are replaced by question marks.
    */
   String initiator() {
     String name = given.getOrDefault("InitiatorName", "");
@@ -189,7 +183,8 @@ final class Login {
     var port = new InitiatorPort(initiator, request.isid());
     List<Offer> offers = targets.offersFor(initiator);
     String type = keys.getOrDefault("SessionType", "Normal");
-    // Read after the offers, which an outage may have emptied.
+    // Check for an outage after reading the offers, because an outage may be the reason why the
+    // list is empty.
     Optional<String> outage = targets.outage();
     if (outage.isPresent()) {
       throw new LoginRefusal(SERVICE_UNAVAILABLE, outage.get());
@@ -324,8 +319,7 @@ final class Login {
     SUCCESS(0x0000),
     INITIATOR_ERROR(0x0200),
     /**
-     * The user name or secret is wrong, or no credentials were given. These cases are never
-     * distinguished.
+     * The user name or secret is wrong, or no credentials were given. The response never reveals which of these cases applies.
      */
     AUTHENTICATION_FAILED(0x0201),
     FORBIDDEN(0x0202),

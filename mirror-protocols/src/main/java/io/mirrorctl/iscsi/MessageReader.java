@@ -17,19 +17,16 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Reads an initiator's requests from the stream and returns them when they are ready to execute. A
- * command is returned with all its data, and a write only while the {@link ConnectionLease} is
- * valid.
+ * A reader that takes an initiator's requests from the stream and returns them when they are ready to execute. A command is returned only after all its data has arrived. A write is returned only while the {@link ConnectionLease} is valid.
  *
- * <p>Threading: used by one thread at a time. It blocks only for the initiator, never for memory.
+ * <p>Threading: used by one thread at a time. The reader blocks only to wait for the initiator, never to wait for memory.
  */
 final class MessageReader {
   /** The maximum number of ping data bytes that are echoed. */
   private static final int MAX_ECHO_BYTES = 8 << 10;
 
   /**
-   * The size of the command window, plus an allowance for immediate commands, which the window does
-   * not count.
+   * The maximum number of tasks in a session: the size of the command window, plus an allowance for immediate commands, which the window does not count.
    */
   private static final int MAX_TASKS = CommandWindow.SIZE + 32;
 
@@ -184,8 +181,7 @@ final class MessageReader {
   }
 
   /**
-   * Starts a task management function. Affected commands that are still waiting for data are
-   * discarded immediately, because only the reader knows of them.
+   * Starts a task management function. Affected commands that are still waiting for data are discarded immediately, because they have not been passed on for execution yet.
    */
   private IscsiMessage management(TaskManagement management) throws IOException {
     boolean _ = pdu.drop();
@@ -227,7 +223,7 @@ final class MessageReader {
       return proceed(task);
     }
     int most = (int) Math.min(agreed.firstBurst(), task.expected());
-    // No ping is sent from here on.
+    // No ping is sent while the unsolicited data is still expected.
     task.expect(DataOut.unsolicited(length, Math.max(length, most)));
     takeData(task);
     task.setDataTimeout(session.startDataTimeout(most));
@@ -299,7 +295,7 @@ final class MessageReader {
   /** Advances a task that has no data in transit, and requests more data if the task needs it. */
   private @Nullable IscsiTask proceed(IscsiTask task) {
     boolean isHere = task.hasEnded() || task.received() == task.wanted();
-    if (task.isComplete()) { // Its thread is waiting for this piece, unless the task was aborted.
+    if (task.isComplete()) { // The task's thread is waiting for this piece of data, unless the task was aborted.
       if (isHere) {
         task.arrived();
       } else if (!task.isAborted()) {
@@ -322,7 +318,8 @@ final class MessageReader {
 
   private void allocateAndRequestData(IscsiTask task) {
     if (session.isCut()) {
-      return; // The memory was not charged, and the initiator will send nothing more.
+      // The session is closed, so no memory was reserved and the initiator will send nothing more.
+      return;
     }
     if (task.allocateBuffer(task.wanted())) {
       ask(task);
@@ -331,7 +328,9 @@ final class MessageReader {
     }
   }
 
-  /** Requests data for which a buffer has been allocated. */
+  /**
+   * Asks the initiator to send a task's data. The buffer for the data must already be allocated.
+   */
   void ask(IscsiTask task) {
     if (task.asked() == 0 || task.received() == 0) {
       // One timeout covers all the bursts.

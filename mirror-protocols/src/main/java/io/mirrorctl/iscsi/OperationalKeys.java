@@ -28,8 +28,7 @@ final class OperationalKeys {
   static final int OUR_SEGMENT = 256 << 10;
 
   /**
-   * The amount of unsolicited data that this target accepts. It is small enough that memory is
-   * always available, however many commands arrive concurrently.
+   * The amount of unsolicited data that this target accepts per command. The amount is small enough that memory is always available, however many commands arrive concurrently.
    */
   private static final int OUR_FIRST_BURST = SessionMemoryBudget.SMALL_BUFFER_BYTES;
 

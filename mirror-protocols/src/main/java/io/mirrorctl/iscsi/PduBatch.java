@@ -13,8 +13,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A batch of outgoing iSCSI PDUs. Status sequence numbers are assigned here, because they must
- * follow the order of sending. Data that spans many segments is sent piece by piece.
+ * A batch of outgoing iSCSI PDUs. The batch assigns the status sequence numbers, because they must follow the order of sending. Data that spans many segments is sent piece by piece.
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -45,8 +44,7 @@ final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
   private @Nullable IscsiTask unfinished;
 
   /**
-   * Whether the response of the unfinished command follows the data that the command currently
-   * holds.
+   * Whether the data being sent is the last part of the unfinished command's data, so that its response follows.
    */
   private boolean ends;
 
@@ -58,10 +56,8 @@ final class PduBatch implements Outbox.BatchEncoder<IscsiMessage> {
 
   /**
    * Creates an empty batch.
-   *
    * @param status the next status sequence number
-   * @param dataArrives whether solicited data is in flight; it is queried here, where the order of
-   *     a ping and a request for data is decided
+   * @param dataArrives returns whether solicited data is in flight. The batch queries it because the batch determines the order in which pings and data requests are sent.
    * @param leaving notified of each command that has ended, before its response is assembled
    */
   PduBatch(

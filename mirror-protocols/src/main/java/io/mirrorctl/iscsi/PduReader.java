@@ -10,8 +10,7 @@ import java.util.Arrays;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A reader of iSCSI PDUs from a stream. It reads the header first and then the data, which must be
- * consumed or discarded before the next PDU is read.
+ * A reader of iSCSI PDUs from a stream. The caller reads each header first, and must consume or discard the PDU's data before reading the next PDU.
  *
  * <p>Threading: used by one thread at a time.
  */
@@ -183,7 +182,9 @@ final class PduReader {
     return length;
   }
 
-  /** Returns all data of a PDU that carries little data, or null if the data digest is wrong. */
+  /**
+   * Returns all data of the PDU, or null if the data digest is wrong. Use this method only for PDUs with little data.
+   */
   @Nullable ByteBuffer data() throws IOException {
     return data(length);
   }

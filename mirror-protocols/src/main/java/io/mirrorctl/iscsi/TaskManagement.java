@@ -37,8 +37,7 @@ final class TaskManagement implements IscsiMessage {
   private boolean found;
 
   /**
-   * The commands of this session that the function aborts and that have already been dispatched.
-   * They are recorded because later commands may reuse their tags.
+   * The already dispatched commands of this session that the function aborts. The commands themselves are recorded, because later commands may reuse their tags.
    */
   private List<IscsiTask> tasks = List.of();
 
@@ -47,9 +46,7 @@ final class TaskManagement implements IscsiMessage {
 
   /**
    * Creates the function from the header that was just read.
-   *
-   * @param window the session's command window, which does not wait for a command that is aborted
-   *     before it was sent (RFC 7143, 11.6.1)
+   * @param window the session's command window. If the function aborts a command that has not arrived, the window stops waiting for that command (RFC 7143, 11.6.1).
    */
   TaskManagement(PduReader pdu, CommandWindow window) {
     function = pdu.flags() & 0x7f;
@@ -125,12 +122,14 @@ final class TaskManagement implements IscsiMessage {
     if (ending == null) {
       return;
     }
-    response = REJECTED; // The affected commands may still take effect.
+    // The response stays REJECTED as long as the affected commands may still take effect.
+    response = REJECTED;
     try {
       ending.await();
       for (IscsiTask task : tasks) {
         session.abort(task);
-        // The command's response, if there is one, must precede this response.
+        // The aborted command's response, if there is one, must precede the task management
+        // response.
         session.tasks().awaitOver(task);
       }
       response = function == ABORT_TASK && !found ? aborted() : DONE;

@@ -12,8 +12,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The handler for the text requests of one connection after its login. They list the targets, or
- * change the amount of data that the initiator accepts per PDU.
+ * The handler for the text requests of one connection after its login. A text request lists the targets, or changes the amount of data that the initiator accepts per PDU.
  *
  * <p>Threading: used by one thread.
  */
@@ -69,7 +68,7 @@ final class TextRequests {
       input = new TextInput();
       output = new TextOutput();
     } else if (tag != this.tag) {
-      throw new TextInput.Malformed("no text has tag " + tag);
+      throw new TextInput.Malformed("no text exchange is in progress with target transfer tag " + tag);
     }
     this.tag = Pdu.NO_TAG;
     if (output.isEmpty()) {
@@ -98,8 +97,7 @@ final class TextRequests {
   }
 
   /**
-   * Lists the targets. A discovery session may request all targets or a single one. Any other
-   * session gets only its own target, which an empty name also selects.
+   * Lists the targets. A discovery session may request all targets or a single target. A normal session can list only its own target, either by name or with an empty name.
    */
   private void sendTargets(String which) {
     boolean all = which.equals("All");

@@ -99,7 +99,7 @@ final class TextValues {
     Optional<Map<String, String>> add(ByteBuffer data, boolean continues) throws Malformed {
       bytes += data.remaining();
       if (bytes > MAX_BYTES) {
-        throw new Malformed("more than %d bytes of keys".formatted(MAX_BYTES));
+        throw new Malformed("the text has more than %d bytes of keys".formatted(MAX_BYTES));
       }
       byte[] copy = new byte[data.remaining()];
       data.get(data.position(), copy);
@@ -144,9 +144,7 @@ final class TextValues {
     }
 
     /**
-     * Removes and returns the text for the next response. It contains only whole pairs, because not
-     * every initiator reassembles split pairs.
-     *
+     * Removes and returns the text for the next response. The text contains only whole key-value pairs, because not every initiator reassembles split pairs.
      * @param most the maximum size in bytes, which must be enough for any pair
      */
     ByteBuffer next(int most) {

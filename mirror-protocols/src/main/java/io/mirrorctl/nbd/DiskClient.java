@@ -2,7 +2,9 @@ package io.mirrorctl.nbd;
 
 import java.util.UUID;
 
-/** The identity of a disk server's client, as far as the client states it. */
+/**
+ * The identity that a client reports to a disk server.
+ */
 public sealed interface DiskClient {
 
   /** A client that does not identify itself, as any NBD client may. */

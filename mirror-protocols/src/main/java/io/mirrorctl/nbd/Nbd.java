@@ -112,9 +112,9 @@ public final class Nbd {
   public static final int OPT_EXTENDED_HEADERS = 11;
 
   /**
-   * A private option that states the client's identity. Private options are numbered above all
-   * assigned options. The data is a {@link NodeIdentity}. A server that supports the option replies
-   * with {@link #REP_STORAGE} and an acknowledgement.
+   * A private option that states the client's identity. The option data is a {@link NodeIdentity}. A server that supports the option replies with {@link #REP_STORAGE} and an acknowledgement.
+   *
+   * <p>All private options are numbered above the options that the NBD protocol assigns.
    */
   public static final int OPT_IDENTIFY = 0x4d52_0001;
 
@@ -133,9 +133,7 @@ public final class Nbd {
   public static final int OPT_CLAIM = 0x4d52_0003;
 
   /**
-   * A private option with which a client requests an array of a node, excluding all other clients
-   * that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is always
-   * a writer.
+   * A private option with which a client asks a node for an array, to the exclusion of all other clients that use this option. The data is the same as for {@link #OPT_CLAIM}, and the client is always a writer.
    */
   public static final int OPT_ATTACH = 0x4d52_0004;
 
@@ -147,16 +145,12 @@ public final class Nbd {
   public static final int OPT_SESSION = 0x4d52_0005;
 
   /**
-   * A private option that terminates a {@link SessionId session} of a node in the same cluster, and
-   * the earlier sessions of the same device. The server acknowledges it once the disk has completed
-   * the last request of those sessions. Valid only after {@link #OPT_IDENTIFY}.
+   * A private option that terminates a {@link SessionId session} of a node in the same cluster, and the earlier sessions of the same device. The server acknowledges the option once the disk has completed the last request of those sessions. Valid only after {@link #OPT_IDENTIFY}.
    */
   public static final int OPT_CUT = 0x4d52_0006;
 
   /**
-   * A private option that asks whether an export would survive a restart of its server. The data is
-   * the length of the export's name and the name. The server sends {@link #REP_PATH_FAULT} if it
-   * would not, and then an acknowledgement.
+   * A private option that asks whether an export would survive a restart of its server. The data is the length of the export's name, followed by the name. If the export would not survive, the server sends {@link #REP_PATH_FAULT} before its acknowledgement.
    */
   public static final int OPT_CHECK_PATH = 0x4d52_0007;
 
@@ -169,8 +163,7 @@ public final class Nbd {
   public static final int OPT_POLL_SHUTDOWN = 0x4d52_0008;
 
   /**
-   * A private option with the same data as {@link #OPT_CHECK_PATH}. A disk server sends {@link
-   * #REP_HOST_REPORT} and an acknowledgement.
+   * A private option that requests a report on a disk server's host. The data is the same as for {@link #OPT_CHECK_PATH}. The disk server replies with {@link #REP_HOST_REPORT} and an acknowledgement.
    */
   public static final int OPT_HOST_REPORT = 0x4d52_0010;
 
@@ -295,8 +288,7 @@ public final class Nbd {
   public static final int ESHUTDOWN = 108;
 
   /**
-   * A private cookie for {@link #CMD_DISC}. It indicates that the host has detached the array and
-   * will not reconnect. In ASCII it reads MRDETACH.
+   * A private cookie for {@link #CMD_DISC}, which indicates that the host has detached the array and will not reconnect. The value spells MRDETACH in ASCII.
    */
   public static final long DETACH_COOKIE = 0x4d52_4445_5441_4348L;
 }

@@ -10,12 +10,16 @@ public final class ShutdownVotes {
 
   private ShutdownVotes() {}
 
-  /** Returns the data of the option. */
+  /**
+   * Encodes a vote as the data of {@link Nbd#OPT_POLL_SHUTDOWN}.
+   */
   public static byte[] encode(Vote vote) {
     return ByteBuffer.allocate(Integer.BYTES).putInt(BY_CODE.indexOf(vote)).array();
   }
 
-  /** Returns the vote with this code. An unknown code delays the shutdown only briefly. */
+  /**
+   * Returns the vote with this code. An unknown code is treated as {@code IN_USE}, which delays the shutdown only briefly.
+   */
   public static Vote decode(int code) {
     return code >= 0 && code < BY_CODE.size() ? BY_CODE.get(code) : Vote.IN_USE;
   }

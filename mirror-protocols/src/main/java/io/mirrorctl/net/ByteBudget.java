@@ -7,22 +7,15 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * A limit on the payload bytes that a server holds in memory at one time, and on each connection's
- * share of them.
+ * A limit on the payload bytes that a server holds in memory at one time, both in total and per connection.
  *
- * <p>Contract: a connection holds at most its share, except that a single request always fits. All
- * connections together hold at most the limit, except that a connection that holds nothing always
- * gets {@link #FLOOR} bytes, so that clients that have stopped reading cannot starve the others.
- * Waiting connections are served in order of arrival, and bytes granted to others above the limit
- * do not delay them.
+ * <p>Contract: a connection holds at most its share, except that a single request always fits. All connections together hold at most the limit. As an exception, a connection that holds no memory can always acquire up to {@link #FLOOR} bytes, so that clients that have stopped reading cannot starve the others. Waiting connections are served in order of arrival, and bytes granted above the limit do not delay a waiting connection.
  *
- * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any
- * number of threads may release them.
+ * <p>Threading: thread-safe. Within one {@link Share}, one thread at a time acquires bytes, and any number of threads may release them.
  */
 public final class ByteBudget {
   /**
-   * The number of bytes that a connection that holds no memory gets even when the limit is
-   * exhausted.
+   * The guaranteed minimum: a connection that holds no memory can acquire this many bytes even when the budget is exhausted.
    */
   static final int FLOOR = 1 << 20;
 
@@ -32,7 +25,9 @@ public final class ByteBudget {
   /** Bytes that count towards the limit. */
   private final AtomicLong used = new AtomicLong();
 
-  /** Bytes that were granted as a floor and do not count towards the limit. */
+  /**
+   * Bytes that were granted under the guaranteed minimum ({@link #FLOOR}) and do not count towards the limit.
+   */
   private final AtomicLong floorBytes = new AtomicLong();
 
   /** The waiting shares, in order of arrival. Guarded by its own monitor. */
@@ -74,7 +69,9 @@ public final class ByteBudget {
   public final class Share {
     private final AtomicLong held = new AtomicLong();
 
-    /** The number of held bytes that were granted as a floor. */
+    /**
+     * The number of this connection's bytes that were granted under the guaranteed minimum ({@link #FLOOR}).
+     */
     private final AtomicLong floorHeld = new AtomicLong();
 
     /** The number of bytes for which this share is waiting; guarded by {@link #waiting}. */
@@ -163,7 +160,8 @@ public final class ByteBudget {
     }
 
     private boolean first() {
-      // A connection that is waiting because of its own share must not block the others.
+      // A connection that waits only because it has used up its own share must not block other
+      // connections.
       for (Share other : waiting) {
         if (other == this) {
           return true;

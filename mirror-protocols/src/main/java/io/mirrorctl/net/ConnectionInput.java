@@ -110,6 +110,6 @@ public final class ConnectionInput {
   }
 
   private static EOFException cutOff() {
-    return new EOFException("closed in the middle of a message");
+    return new EOFException("the connection was closed in the middle of a message");
   }
 }

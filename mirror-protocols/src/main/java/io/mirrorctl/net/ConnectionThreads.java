@@ -13,22 +13,13 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The thread pool of one connection, in the leader/followers style. One thread has the reader role.
- * It reads a request from the socket, releases the role and executes the request itself, while
- * another thread continues reading. A thread that has finished its request takes the role back if
- * it is still free, so a client that sends one request at a time is served by one thread, without a
- * hand-off.
+ * The thread pool of one connection, in the leader/followers style. One thread at a time has the reader role. The reader reads a request from the socket, releases the role and executes the request itself, while another thread continues reading. A thread that has finished its request takes the reader role back if the role is still free. A client that sends one request at a time is therefore served by one thread, without a hand-off.
  *
- * <p>The {@link Worker} decides whether another thread is woken when the role is released. If no
- * thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes one later.
+ * <p>The {@link Worker} decides whether another thread is woken when the reader role is released. If no thread is woken and the request takes a long time, {@link #wakeReaderIfStalled} wakes a thread later.
  *
- * <p>The role can also be {@linkplain Duty#lendsRole lent} to a reader outside the pool. No thread
- * of the pool reads during that time, and the pool may have no threads at all.
+ * <p>The reader role can also be {@linkplain Worker#lendsRole lent} to a reader outside the pool. While the role is lent, no thread of the pool reads, and the pool may have no threads at all.
  *
- * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every
- * thread has exited; the last thread runs {@link Duty#over}. The pool does not terminate before
- * {@link #lead}, which must be called even if the pool has already been dismissed.
- *
+ * <p>Threading: thread-safe. The pool terminates when {@link #shutdown} has been called and every thread has exited; the last thread runs {@link Worker#over}. {@link #lead} must be called even after a shutdown, because the pool does not terminate before that call.
  * @param <T> the type of a unit of work
  */
 public final class ConnectionThreads<T> {
@@ -47,23 +38,23 @@ public final class ConnectionThreads<T> {
     void execute(T work);
 
     /**
-     * Returns whether a reader outside the pool, which has not been notified yet, should continue
-     * reading. Called on the thread that has the reader role.
+     * Returns whether the reader role should be lent to a reader outside the pool. The outside reader has not been notified yet. Called on the thread that has the reader role.
      */
     default boolean lendsRole() {
       return false;
     }
 
     /**
-     * Called when the role has been lent and the thread that held it has left the pool. A call to
-     * {@link #resumeReading} must follow.
+     * Called when the reader role has been lent and the previous reader thread has left the pool. A call to {@link #resumeReading} must follow.
      */
     default void lent() {}
 
     /** Called when the current thread has executed its work and will not continue reading. */
     default void relieved() {}
 
-    /** Called when the last thread has exited, except for threads in {@link #apart}. */
+    /**
+     * Called when the pool's last thread has exited. Threads that are running a task in {@link #apart} are not counted.
+     */
     void over();
   }
 
@@ -85,7 +76,9 @@ public final class ConnectionThreads<T> {
 
   private int turnsLastSeen;
 
-  /** The number of threads that have been woken and have not yet tried to take the role. */
+  /**
+   * The number of threads that have been woken and have not yet tried to take the reader role.
+   */
   private final AtomicInteger pendingWakeups = new AtomicInteger();
 
   /** Guards the pool's membership. Held only briefly. */
@@ -98,7 +91,9 @@ public final class ConnectionThreads<T> {
   /** The number of threads for which the pool's termination does not wait; see {@link #apart}. */
   private int apart;
 
-  /** Whether the first thread has started. The pool cannot terminate before then. */
+  /**
+   * Whether the first thread has started. The pool cannot terminate before its first thread starts.
+   */
   private boolean begun;
 
   private boolean over;
@@ -135,14 +130,15 @@ public final class ConnectionThreads<T> {
     work(true);
   }
 
-  /** Takes back the lent reader role, and continues with it if there is still work. */
+  /**
+   * Takes back the lent reader role. The calling thread then reads requests, unless the pool has been shut down.
+   */
   public void resumeReading() {
     work(!dismissed);
   }
 
   /**
-   * Wakes a reader if the role is free and no thread has taken it since the previous call, which
-   * means that all threads are busy with their requests. Called periodically by a single thread.
+   * Wakes a thread if the reader role has been free since the previous call. A role that stays free means that all threads are busy with their requests. Called periodically by a single thread.
    */
   public void wakeReaderIfStalled() {
     int now = turns.get();
@@ -153,9 +149,7 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, working
-   * threads are interrupted so that they abandon work that has not started; otherwise they finish
-   * it.
+   * Shuts the pool down, so that no thread starts new work. If {@code interrupt} is set, the working threads are interrupted, so that they abandon requests that have not started to execute. Otherwise, the threads finish their requests.
    */
   public void shutdown(boolean interrupt) {
     boolean ends;
@@ -176,8 +170,7 @@ public final class ConnectionThreads<T> {
   }
 
   /**
-   * Runs a task that may block the calling thread forever and that need not be awaited. The pool
-   * may terminate without this thread.
+   * Runs a task that may block the calling thread forever. The pool can terminate without waiting for the task.
    */
   public void apart(Runnable task) {
     stepAside(1);
@@ -225,7 +218,8 @@ public final class ConnectionThreads<T> {
           return;
         }
         boolean more = duty.expectMore(work);
-        // A thread that is about to take the role may not have seen the shutdown yet.
+        // Do not free the reader role after a shutdown, because a thread that has not yet seen the
+        // shutdown could take it.
         roleFree.set(!dismissed);
         if (more) {
           wakeOrStartThread();
@@ -339,8 +333,7 @@ public final class ConnectionThreads<T> {
 
   /**
    * Removes the current thread from the pool.
-   *
-   * @param lends whether the thread's slot stays reserved for the holder of the lent role
+   * @param lends whether the thread lends the reader role, in which case its place in the pool stays reserved for the outside reader
    */
   private void leave(Member self, boolean lends) {
     lock.lock();

@@ -56,8 +56,7 @@ public final class ConnectionWatchdog implements Runnable {
   }
 
   /**
-   * Requests that the next check happens soon. The caller must repeat the request for as long as it
-   * needs frequent checks.
+   * Asks the watchdog to run its next check soon. The caller must repeat the request for as long as it needs frequent checks.
    */
   public void attention() {
     if (attention) {

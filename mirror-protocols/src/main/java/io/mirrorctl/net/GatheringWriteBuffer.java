@@ -20,8 +20,7 @@ public final class GatheringWriteBuffer implements Closeable {
   private static final int MAX_PARTS = 192;
 
   /**
-   * The amount of data above which no further message is added, so that no message waits long for
-   * others.
+   * The buffer accepts no further message once it holds this many data bytes, so that no message is delayed long by the others.
    */
   private static final long TARGET_DATA_BYTES = 1 << 20;
 
@@ -50,8 +49,7 @@ public final class GatheringWriteBuffer implements Closeable {
   }
 
   /**
-   * Returns the buffer into which short items are encoded. They are sent in order with the data
-   * buffers.
+   * Returns the staging buffer, into which short messages are encoded. Staged bytes and data buffers are sent in the order in which they were added.
    */
   public ByteBuffer staging() {
     return staging;
@@ -96,7 +94,9 @@ public final class GatheringWriteBuffer implements Closeable {
     stagedUpTo = 0;
   }
 
-  /** Turns the bytes encoded since the previous call into a separate part. */
+  /**
+   * Adds the bytes that were staged since the previous call to the gathering write, as one buffer.
+   */
   private void closeStaged() {
     int end = staging.position();
     if (end > stagedUpTo) {

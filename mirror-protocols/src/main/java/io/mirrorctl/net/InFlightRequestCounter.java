@@ -17,8 +17,7 @@ final class InFlightRequestCounter {
   private final AtomicInteger inFlight = new AtomicInteger();
 
   /**
-   * Requests in flight that have no reply yet. Counted separately because the next request may
-   * arrive before {@code inFlight} is decremented.
+   * The number of requests in flight that have no reply yet. This count is separate because the next request may arrive before {@code inFlight} is decremented.
    */
   private final AtomicInteger executing = new AtomicInteger();
 
@@ -65,7 +64,9 @@ final class InFlightRequestCounter {
     executing.decrementAndGet();
   }
 
-  /** Records that a counted request is rejected, so that no thread waits for it. */
+  /**
+   * Records that a counted request was rejected, so that {@link #awaitAnswered} does not wait for it.
+   */
   void notDue() {
     due.decrementAndGet();
     signalIfAwaited();
@@ -87,7 +88,9 @@ final class InFlightRequestCounter {
     return last;
   }
 
-  /** Waits until another request may start, or the connection is cut. */
+  /**
+   * Waits until another request may start, or the connection is aborted.
+   */
   void awaitRoom(BooleanSupplier isCut) throws InterruptedException {
     lock.lock();
     try {
@@ -101,7 +104,9 @@ final class InFlightRequestCounter {
     }
   }
 
-  /** Waits until all due requests have been answered. Returns false on timeout. */
+  /**
+   * Waits until all requests that arrived before the connection began draining have been answered. Returns false on timeout.
+   */
   boolean awaitAnswered(long nanos) throws InterruptedException {
     return await(nanos, false);
   }
@@ -147,7 +152,9 @@ final class InFlightRequestCounter {
     }
   }
 
-  /** Wakes the waiting threads to check again. */
+  /**
+   * Wakes the waiting threads, so that they check their conditions again.
+   */
   void signal() {
     lock.lock();
     try {

@@ -41,7 +41,9 @@ public final class Listener implements Closeable {
   private final Endpoint address;
   private final List<AddressRange> allowed;
 
-  /** The identity of the socket's file, which ensures that no other file is ever removed. */
+  /**
+   * The file key of the Unix socket file. The key is compared before deletion, so that the listener never removes a different file.
+   */
   private final @Nullable Object fileKey;
 
   private Listener(
@@ -197,7 +199,7 @@ public final class Listener implements Closeable {
         } else {
           LOG.log(
               Level.WARNING,
-              "{0} {1}: closed, --allow does not include this address",
+              "{0} {1}: connection closed because --allow does not include this address",
               protocol,
               peer(accepted));
           accepted.close();

@@ -7,11 +7,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The queue of outgoing messages of a connection. A thread that submits a reply while no thread is
- * writing becomes the writer. The writer also sends the replies that other threads submit in the
- * meantime, many in one write. A thread that finds an active writer queues its reply and continues.
- * A writer that must not block hands its role to a thread that may block. It does so too if there
- * is a lot to send, because its own thread has other connections to serve.
+ * The queue of outgoing messages of a connection. A thread that submits a reply while no thread is writing becomes the writer. The writer also sends the replies that other threads submit in the meantime, many in one write. A thread that finds an active writer queues its reply and continues. A writer that must not block hands the writer role to another thread when a write would block. Such a writer also hands over the role when there is a lot to send, because its thread has other connections to serve.
  *
  * <p>Threading: thread-safe. Only {@link #send} blocks, and only in the writer.
  */
@@ -46,7 +42,9 @@ public final class Outbox<R> {
 
   /** A listener that is notified of the progress and outcome of sending. */
   public interface SendListener<R> {
-    /** Called when a reply has been sent or can never be sent. Its memory can be released. */
+    /**
+     * Called when a reply has been sent or can never be sent. The reply's memory can then be released.
+     */
     void gone(R reply);
 
     /**
@@ -58,7 +56,9 @@ public final class Outbox<R> {
     void broken(IOException cause);
   }
 
-  /** Roughly the most that a writer that must not block sends before it hands over its role. */
+  /**
+   * The approximate maximum number of bytes that a non-blocking writer sends itself. A larger batch is handed to a thread that may block.
+   */
   private static final long MAX_INLINE_BYTES = 2 << 20;
 
   private static final int MAX_INLINE_BATCHES = 4;
@@ -121,8 +121,7 @@ public final class Outbox<R> {
   }
 
   /**
-   * Releases the encoder; an active writer releases it when it finishes. No replies remain at this
-   * point. Other queued messages, and messages added later, are dropped.
+   * Closes the outbox and releases the encoder. If a writer is active, that writer releases the encoder when it finishes. No replies to requests are still queued when this method is called. Any other queued messages, and messages added later, are dropped.
    */
   public void close() {
     boolean idle;
@@ -201,7 +200,7 @@ public final class Outbox<R> {
       dead = true;
       listener.broken(e);
     } catch (RuntimeException
-        | Error e) { // For example, memory is exhausted. The client would otherwise wait forever.
+        | Error e) { // The cause may be exhausted memory. Report the connection as broken, or the client would wait forever.
       dead = true;
       listener.broken(new IOException("a reply cannot be sent: " + e, e));
     } finally {

@@ -20,22 +20,15 @@ import jdk.net.ExtendedSocketOptions;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A connected socket, with blocking reads and writes, that can detect whether its peer is still
- * connected.
+ * A connected socket, with blocking reads and writes, that can detect whether its peer is still connected.
  *
- * <p>The only way to see that a peer has closed its side is to read all the data that it sent. A
- * caller that must know, such as a second connection that may replace this connection, calls {@link
- * #requestOpenCheck} and then polls {@link #wasOpenAfter} until the answer is certain. To support
- * this, the underlying socket is non-blocking, and a reader that is waiting for data can be woken
- * to check again.
+ * <p>The only way to see that a peer has closed its side is to read all the data that it sent. Some callers need to know whether the peer is still connected, for example a second connection that may replace this connection. Such a caller calls {@link #requestOpenCheck} and then polls {@link #wasOpenAfter} until the answer is certain. To support this check, the underlying socket is non-blocking, and a reader that is waiting for data can be woken to read again.
  *
- * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call
- * {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
+ * <p>Threading: one thread reads and one thread writes. Any thread may query the state or call {@link #abort}. An interrupt ends a wait with {@link InterruptedIOException}.
  */
 public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   /**
-   * A client that has silently lost its connection has sent nothing for longer than this, because
-   * it waits for a reply or for its own timeouts before it opens a new connection.
+   * How long a remote peer may be silent and still count as alive. A client whose connection fails silently takes longer than this to reconnect, because it first waits for a reply or for its own timeouts.
    */
   private static final long SILENCE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -46,24 +39,22 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private static final Keepalive DEFAULT_KEEPALIVE = new Keepalive(60, 10, 3);
 
   /**
-   * The keepalive settings used while another client waits for this connection to end. They detect
-   * a dead peer after three seconds.
+   * The keepalive settings used while another client waits for this connection to end. These settings detect a dead peer after three seconds.
    */
   private static final Keepalive URGENT_KEEPALIVE = new Keepalive(1, 1, 3);
 
   /**
-   * The number of retransmissions after which the peer counts as unresponsive. The kernel first
-   * retransmits after at least 0.2 s and doubles the interval each time, so this takes about three
-   * seconds.
+   * The number of retransmissions after which the peer counts as unresponsive. The kernel first retransmits after at least 0.2 s and doubles the interval each time, so reaching this count takes about three seconds.
    */
   private static final int MAX_RETRANSMISSIONS = 4;
 
-  /** A reader that waits before reading still tries an immediate read once in this many reads. */
+  /**
+   * Even when {@link #setWaitBeforeRead} is enabled, one in this many reads is attempted without waiting first.
+   */
   private static final int TRY_EVERY = 8;
 
   /**
-   * A wait shorter than this means that data was already available, because a thread that really
-   * sleeps takes longer.
+   * The duration below which a wait counts as immediate, meaning that data was already available. A thread that really sleeps takes longer to wake.
    */
   private static final long IMMEDIATE_NANOS = 5_000;
 
@@ -71,16 +62,22 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   private final Ticker ticker;
   private final Selector readable;
 
-  /** Created by the writer the first time that it has to wait. */
+  /**
+   * The selector on which the writing thread waits. The selector is created when the writing thread first has to wait.
+   */
   private volatile @Nullable Selector writable;
 
-  /** A time at which the end of the peer's stream had not arrived. */
+  /**
+   * The latest ticker time at which the peer's side of the connection is known to have been open.
+   */
   private volatile long knownOpen;
 
   /** The time at which data was last read. */
   private volatile long lastReceivedNanos;
 
-  /** Whether the peer is on this host, in which case its disconnect always arrives. */
+  /**
+   * Whether the peer is on this host. The disconnection of a local peer is always detected.
+   */
   private final boolean local;
 
   /**
@@ -147,14 +144,15 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Sets whether a read that expects no data yet waits before it reads. This saves a system call
-   * when the expectation is right. An immediate read is still tried occasionally.
+   * Sets whether the reader waits for the socket to become readable before a read that is expected to find no data. Waiting first saves a system call when the expectation is right. An immediate read is still tried occasionally.
    */
   public void setWaitBeforeRead(boolean value) {
     waitsBeforeRead = value;
   }
 
-  /** Sets whether a read that has to wait first busy-polls the socket, as long as that pays off. */
+  /**
+   * Sets whether a read busy-polls the socket before it sleeps. Polling is skipped while it does not pay off.
+   */
   void poll(boolean value) {
     polls = value;
   }
@@ -189,10 +187,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Returns whether the peer had certainly not closed its side at the given time. That is known if
-   * a later read found neither data nor the end of the stream, or if a later read drained the
-   * socket and the next read found more data.
-   *
+   * Returns whether the peer's side of the connection was certainly still open at the given time. The connection is known to have been open if a later read found neither data nor the end of the stream. The same is true if a later read drained the socket and the next read found more data.
    * @param time the ticker time in nanoseconds
    */
   public boolean wasOpenAfter(long time) {
@@ -200,8 +195,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
   }
 
   /**
-   * Like {@link #wasOpenAfter}, but also requires that a remote peer has sent data recently,
-   * because its host or the network may have failed silently.
+   * Returns whether the peer was certainly alive at the given time. In addition to {@link #wasOpenAfter}, a remote peer must have sent data recently, because its host or the network may have failed silently.
    */
   public boolean wasAliveAfter(long time) {
     return wasOpenAfter(time) && (local || ticker.read() - lastReceivedNanos < SILENCE_NANOS);
@@ -375,7 +369,8 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
       }
       SharedReader.Registration other = registration;
       if (other != null) {
-        other.requestCheck(); // The kernel socket is closed only after every selector has run.
+        // The kernel closes the socket only after every selector on which it is registered has run.
+        other.requestCheck();
       }
     }
   }
@@ -435,7 +430,7 @@ public final class PeerSocket implements ByteChannel, GatheringByteChannel {
         socket.setOption(ExtendedSocketOptions.TCP_KEEPCOUNT, count);
         socket.setOption(ExtendedSocketOptions.TCP_KEEPIDLE, idle);
       } catch (IOException e) {
-        // The connection has ended, or its end will be detected later.
+        // Either the connection has already ended, or its end will be detected later.
       }
     }
   }

@@ -47,7 +47,7 @@ final class Pem {
       }
     }
     if (certificates.isEmpty()) {
-      throw new IOException(file + ": no \"BEGIN CERTIFICATE\" in it; a PEM file is needed");
+      throw new IOException(file + ": no \"BEGIN CERTIFICATE\" block was found; a PEM file is needed");
     }
     return certificates;
   }
@@ -81,8 +81,7 @@ final class Pem {
       }
     }
     throw new IOException(
-        ("%s: no \"BEGIN PRIVATE KEY\" in it but %s; an unencrypted PKCS#8 key is needed: "
-                + "openssl pkcs8 -topk8 -nocrypt -in %s -out NEW")
+        ("%s: no \"BEGIN PRIVATE KEY\" block was found (found %s); an unencrypted PKCS#8" + " key is needed: openssl pkcs8 -topk8 -nocrypt -in %s -out NEW")
             .formatted(file, other, file));
   }
 
@@ -98,7 +97,7 @@ final class Pem {
       }
     }
     throw new IOException(
-        "%s: the private key is damaged or none of %s".formatted(file, KEY_ALGORITHMS));
+        "%s: the private key is damaged, or its algorithm is not one of %s".formatted(file, KEY_ALGORITHMS));
   }
 
   /**

@@ -18,8 +18,7 @@ public final class PipeliningDetector {
   private static final int SINGLE_REQUEST_THRESHOLD = 16;
 
   /**
-   * The number of consecutive requests that were already available when read that is unlikely to be
-   * a coincidence.
+   * If this many consecutive requests can be read without waiting, the client is assumed to keep several requests in flight.
    */
   private static final int READY_THRESHOLD = 8;
 

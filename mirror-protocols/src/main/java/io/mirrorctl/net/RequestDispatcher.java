@@ -12,19 +12,11 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A dispatcher that reads the requests of one connection, executes them, and sends their replies in
- * any order. Requests that have already arrived are started together in one {@link Batch}. Requests
- * that have to block run on {@link ConnectionThreads}.
+ * A dispatcher that reads the requests of one connection, executes them, and sends their replies in any order. Requests that have already arrived are started together in one {@link Batch}. Requests that have to block run on {@link ConnectionThreads}.
  *
- * <p>A dispatcher ends in one of two ways. It is <em>cut</em> if the peer has disconnected, has
- * violated the protocol or has timed out: the socket is closed, requests that have not started are
- * abandoned, and requests in flight on a device are awaited. It is <em>drained</em> if the peer
- * requests a disconnect or the resource that it uses is removed: every request that has been read
- * is first completed and answered.
+ * <p>A dispatcher ends in one of two ways. The dispatcher is <em>cut</em> (aborted) if the peer has disconnected, has violated the protocol or has timed out. A cut dispatcher closes the socket, abandons the requests that have not started, and waits for the requests in flight on a device. The dispatcher is <em>drained</em> if the peer requests a disconnect or the resource that the peer uses is removed. A draining dispatcher first completes and answers every request that it has read.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
- * which may be before the dispatcher ends. The other methods are thread-safe.
- *
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed, which may be before the dispatcher ends. The other methods are thread-safe.
  * @param <Q> the type of a request
  * @param <R> the type of a reply or other message to the peer
  */
@@ -57,8 +49,7 @@ public final class RequestDispatcher<Q, R>
     boolean moreArrived();
 
     /**
-     * Returns whether part of a request has arrived that {@link #tryNext} will return once the rest
-     * arrives. If so, the rest must arrive within the stall limit.
+     * Returns whether a request has partly arrived and can be completed by a later call to {@link #tryNext}. The rest of such a request must arrive within the stall limit.
      */
     default boolean awaitsRest() {
       return false;
@@ -77,8 +68,7 @@ public final class RequestDispatcher<Q, R>
     boolean isDisconnect(Q request);
 
     /**
-     * Called when a request has been counted. A call to {@link #reply}, {@link #start} or {@link
-     * #discard} follows.
+     * Called when a request has been read and counted as in flight. A call to {@link #reply}, {@link #start} or {@link #discard} follows.
      */
     void taken(Q request);
 
@@ -98,12 +88,13 @@ public final class RequestDispatcher<Q, R>
     /** Executes a request, blocking for as long as necessary. */
     R reply(Q request);
 
-    /** Called when a reply has been sent or can never be sent. Returns what the reply completed. */
+    /**
+     * Called when a reply has been sent or can never be sent. Returns the kind of work that the reply completed.
+     */
     Ended gone(R reply);
 
     /**
-     * Called when the dispatcher is cut and starts no more requests. Waiting operations should end
-     * soon. Must not block.
+     * Called when the dispatcher is aborted and starts no more requests. Operations that are waiting should end soon afterwards. This method must not block.
      */
     default void wasCut(String why) {}
   }
@@ -117,19 +108,15 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * The work for which the reading thread releases the reader role. It is either a batch or a
-   * single request but never both, because a batch may block its thread and must not delay another
-   * request.
-   *
+   * A unit of work that a thread executes after it has stopped being the connection's reader. The work is either a batch or a single request, but never both, because a batch may block its thread and must not delay another request.
    * @param batch requests that start when the batch is submitted
    * @param request a request to execute
-   * @param lone whether the peer is likely to wait for the work to complete before it sends more
+   * @param lone whether the peer is likely to wait for the work to complete before sending more requests
    */
   public record Work<Q>(@Nullable Batch batch, @Nullable Q request, boolean lone) {}
 
   /**
-   * The number of requests that a connection reads itself before it returns to the shared reader.
-   * Switching threads costs more than several requests.
+   * The number of requests that a connection reads on its own thread before the shared reader may take over again. Switching threads costs more than handling several requests.
    */
   private static final int REQUESTS_BEFORE_LENDING = 32;
 
@@ -159,17 +146,17 @@ public final class RequestDispatcher<Q, R>
   private final SharedReader.@Nullable Registration registration;
 
   /**
-   * A request that was read but could not join the previous batch. Accessed only with the reader
-   * role.
+   * A request that was read but could not join the previous batch. Only the thread that is currently reading accesses this field.
    */
   private @Nullable Q postponed;
 
-  /** Whether the last request was the only one in flight. Accessed only with the reader role. */
+  /**
+   * Whether the last request was the only one in flight. Only the thread that is currently reading accesses this field.
+   */
   private boolean lone;
 
   /**
-   * The number of requests to read here before the shared reader may take over again. Accessed only
-   * with the reader role.
+   * The number of requests to read on the connection's own thread before the shared reader may take over again. Only the thread that is currently reading accesses this field.
    */
   private int stay;
 
@@ -225,7 +212,9 @@ public final class RequestDispatcher<Q, R>
     return name;
   }
 
-  /** Serves requests on the calling thread, and on additional threads where that helps. */
+  /**
+   * Serves requests on the calling thread, and adds threads when more concurrency is useful.
+   */
   public void serve() {
     watch.add(this);
     pool.lead();
@@ -449,8 +438,7 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Counts a request. A thread that ends the dispatcher concurrently either sees the request or is
-   * noticed here.
+   * Counts a request as in flight, and then checks the state. If another thread ends the dispatcher concurrently, either that thread sees the request or this method sees the new state.
    */
   private @Nullable Q begin(Q request) {
     tally.begun();
@@ -499,8 +487,7 @@ public final class RequestDispatcher<Q, R>
   }
 
   /**
-   * Sends a message that is not a reply to a request, and so completes {@link Ended#NOTHING}. Does
-   * not block.
+   * Sends a message that is not a reply to a request, without blocking. The outcome of such a message is {@link Ended#NOTHING}.
    */
   public void send(R message) {
     outbox.add(message);

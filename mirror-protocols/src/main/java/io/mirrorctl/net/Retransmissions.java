@@ -11,9 +11,7 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * Reads how many times the kernel has retransmitted the same data without an acknowledgement.
- * Keepalive does not probe a peer that has unacknowledged data, and the kernel by default keeps
- * retransmitting for about 15 minutes.
+ * A utility that reads how many times the kernel has retransmitted the same TCP data without an acknowledgement. Keepalive does not probe a peer that has unacknowledged data, and the kernel by default keeps retransmitting for about 15 minutes.
  */
 public final class Retransmissions {
   private static final List<Path> TABLES =

@@ -24,12 +24,9 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A reader that serves many busy connections, each of which sends one request at a time. The
- * requests that have arrived on all of them are started together in one {@link Batch}. The reader
- * never blocks for a connection; a connection that needs to block continues on its own threads.
+ * A reader that serves many busy connections, each of which sends one request at a time. The requests that have arrived on all these connections are started together in one {@link Batch}. The reader never blocks for a connection; a connection that needs to block continues on its own threads.
  *
- * <p>One thread reads. If a disk blocks that thread while it submits, {@code tick} wakes another
- * thread. For that reason, requests to different devices are never started together.
+ * <p>One thread reads at a time. If a disk blocks that thread during a submission, the watchdog's periodic {@code check} wakes another thread. Because a disk can block a whole batch, requests to different devices are never started together.
  *
  * <p>Threading: thread-safe.
  */
@@ -39,7 +36,9 @@ public final class SharedReader
 
   private static final int PROCESSORS = Runtime.getRuntime().availableProcessors();
 
-  /** Up to this many busy connections per processor are served faster by their own threads. */
+  /**
+   * The number of busy connections per processor up to which dedicated threads are faster than the shared reader.
+   */
   private static final int DEDICATED_CONNECTIONS_PER_CPU = 2;
 
   /**
@@ -58,8 +57,7 @@ public final class SharedReader
   private static final long HELP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * For this long after a blocked submission, another thread takes over reading before requests are
-   * submitted.
+   * The period after a blocked submission during which the reading thread hands reading over to another thread before each submission.
    */
   private static final long CAUTION_NANOS = TimeUnit.SECONDS.toNanos(1);
 
@@ -97,8 +95,7 @@ public final class SharedReader
   private final SpareBatch batches = new SpareBatch();
 
   /**
-   * A batch whose completions a thread of this reader has to deliver: the next thread that reads,
-   * or else the thread that left the batch here.
+   * A submitted batch with completions that have not been delivered yet. The next reading thread delivers the completions. If no thread reads next, the thread that stored the batch here delivers them.
    */
   private final AtomicReference<@Nullable Batch> incompleteBatch = new AtomicReference<>();
 
@@ -106,8 +103,7 @@ public final class SharedReader
   private final Queue<Registration> asked = new ConcurrentLinkedQueue<>();
 
   /**
-   * The connections on which data has arrived. For fairness, all of them are read before the
-   * selector runs again. Used by the reading thread.
+   * The connections on which data has arrived. For fairness, all these connections are read before the selector runs again. Used by the reading thread.
    */
   private final List<Registration> ready = new ArrayList<>();
 
@@ -163,7 +159,9 @@ public final class SharedReader
     return guests.get();
   }
 
-  /** Runs the caller as the first thread, until this reader is closed. */
+  /**
+   * Makes the calling thread the first thread of this reader, and runs until this reader is closed.
+   */
   public void run() {
     pool.lead();
   }
@@ -194,7 +192,9 @@ public final class SharedReader
     private final BlockDevice device;
     private final AtomicReference<State> state = new AtomicReference<>(State.AWAY);
 
-    /** Written by the connection's own reading thread. */
+    /**
+     * The connection's key in the selector. Only the connection's own reading thread writes this field.
+     */
     private volatile @Nullable SelectionKey key;
 
     /**
@@ -241,7 +241,8 @@ public final class SharedReader
       } catch (ClosedChannelException | CancelledKeyException | ClosedSelectorException e) {
         recall();
       }
-      // The closing thread may have checked before this registration.
+      // A thread that closed the reader or the connection concurrently may have missed this
+      // registration.
       if (closed.get() || !line.isOpen()) {
         recall();
       }
@@ -305,7 +306,7 @@ public final class SharedReader
     private void listen(int operations) {
       SelectionKey known = key;
       try {
-        if (known != null) { // Otherwise the next event is soon enough.
+        if (known != null) { // If the key is not stored yet, the next selector event will update the interest set.
           known.interestOps(operations);
         }
       } catch (CancelledKeyException e) {
@@ -429,7 +430,7 @@ public final class SharedReader
 
   @Override
   public void over() {
-    close(); // No thread serves the connections any more, whatever caused the last thread to exit.
+    close(); // Whatever caused the last thread to exit, no thread serves the connections any more.
     try {
       selector.close();
     } catch (IOException e) {
@@ -444,8 +445,7 @@ public final class SharedReader
    */
   private static final class BusyConnectionCounter {
     /**
-     * Connections that have a request within the same interval of this length count as busy
-     * concurrently.
+     * The length of a counting interval. Connections that send a request within the same interval count as concurrently busy.
      */
     private static final long INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 

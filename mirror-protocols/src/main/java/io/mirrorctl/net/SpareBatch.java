@@ -6,8 +6,7 @@ import java.util.concurrent.atomic.AtomicReference;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A cache of one empty batch for the next thread that needs a batch. A thread that blocks while
- * submitting keeps its own batch.
+ * A cache that holds one empty batch for reuse by any thread. A thread that blocks while submitting keeps its own batch.
  *
  * <p>Threading: thread-safe.
  */

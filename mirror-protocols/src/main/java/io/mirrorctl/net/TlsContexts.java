@@ -29,10 +29,8 @@ public final class TlsContexts {
   private TlsContexts() {}
 
   /**
-   * Creates a context for a server. It also serves for a client if both sides need a certificate.
-   *
-   * @param clientAuthority the authority that signs client certificates; empty if clients need no
-   *     certificate
+   * Creates a TLS context for a server. A client can use the same context if both sides need a certificate.
+   * @param clientAuthority the authority that signs client certificates; empty if clients need no certificate
    * @throws IOException if a file is unusable; the message names the file and the problem
    */
   public static SSLContext server(Path certificates, Path key, Optional<Path> clientAuthority)
@@ -74,8 +72,7 @@ public final class TlsContexts {
   }
 
   /**
-   * Creates a context for either side.
-   *
+   * Creates a TLS context for a client or a server.
    * @param trust the trust managers, or null to use the Java runtime's trusted authorities
    */
   public static SSLContext of(KeyManager[] identity, TrustManager @Nullable [] trust)
@@ -97,9 +94,7 @@ public final class TlsContexts {
   }
 
   /**
-   * Returns when a file stops being usable. A chain expires as soon as any of its certificates
-   * does. A list of authorities may contain retired authorities, so it expires only when all of
-   * them have.
+   * Returns the time at which a certificate file expires. A chain expires as soon as any of its certificates does. A list of authorities may contain retired authorities, so the list expires only when all its certificates have expired.
    */
   public static Instant expiry(Path file) throws IOException {
     List<X509Certificate> all = Pem.certificates(file);

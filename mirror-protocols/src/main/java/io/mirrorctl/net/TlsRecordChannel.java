@@ -6,12 +6,9 @@ import java.nio.channels.ByteChannel;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A buffered channel between TLS and a socket. TLS reads and writes one record at a time, while
- * this channel transfers many records per system call. A read fetches all data that has arrived and
- * returns one record of it. Written data is sent when it is {@link #flush flushed}.
+ * A buffered channel between the TLS layer and a socket. The TLS layer reads and writes one record at a time, while this channel transfers many records per system call. A read buffers all data that has arrived, but returns only one record. Written data is sent when the channel is {@link #flush flushed}.
  *
- * <p>Threading: one thread reads and one thread flushes. TLS ensures that one thread at a time
- * writes.
+ * <p>Threading: one thread reads and one thread flushes. The TLS layer ensures that one thread at a time writes.
  */
 final class TlsRecordChannel implements ByteChannel {
   static final int BUFFER_BYTES = 64 << 10;
@@ -58,7 +55,9 @@ final class TlsRecordChannel implements ByteChannel {
     this.line = line;
   }
 
-  /** Switches to larger buffers. Nothing may have been written since the handshake. */
+  /**
+   * Switches to larger buffers. This method must be called before the first write that follows the handshake.
+   */
   void enlargeBuffers(int bytes) {
     arrived = ByteBuffer.allocateDirect(bytes).put(arrived).flip();
     sending = ByteBuffer.allocateDirect(bytes).limit(0);
@@ -111,7 +110,8 @@ final class TlsRecordChannel implements ByteChannel {
       return 0;
     }
     if (handshakeComplete && arrived.get(arrived.position()) == HANDSHAKE) {
-      // TLS would wait inside a read for the handshake to finish, and writers would wait for TLS.
+      // The TLS layer would block in a read until the handshake finished, and would block all
+      // writers meanwhile.
       throw new ProtocolViolation("TLS: the peer started a second handshake");
     }
     int length = Short.toUnsignedInt(arrived.getShort(arrived.position() + HEADER_BYTES - 2));
@@ -183,7 +183,9 @@ final class TlsRecordChannel implements ByteChannel {
     return taken;
   }
 
-  /** Swaps in the data written since the previous call, and returns whether there is any. */
+  /**
+   * Moves the data written since the previous call into the send buffer, and returns whether there is any data to send.
+   */
   private boolean swapBuffers() {
     lock.lock();
     try {

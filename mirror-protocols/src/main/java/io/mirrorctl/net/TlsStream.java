@@ -29,7 +29,9 @@ public final class TlsStream extends Transport {
   /** The maximum number of bytes that are encrypted before they are sent. */
   private int maxBatchBytes = TlsRecordChannel.BUFFER_BYTES - SPARE_BYTES;
 
-  /** Whether the last read filled its buffer. Only then can TLS be holding the rest of a record. */
+  /**
+   * Whether the last read filled its buffer. The TLS layer can hold the rest of a record only after such a read.
+   */
   private boolean wasFull;
 
   private TlsStream(PeerSocket line, TlsRecordChannel records, TlsChannel tls) {
@@ -187,7 +189,7 @@ public final class TlsStream extends Transport {
     last.limit(limit - excess);
     try {
       if (tls.write(from, first, end - first) < bytes - excess) {
-        // The peer has closed the stream, which up to TLS 1.2 closes this side too.
+        // The peer has closed the stream. In TLS 1.2 and earlier, that also closes the local side.
         throw new ClosedChannelException();
       }
     } finally {

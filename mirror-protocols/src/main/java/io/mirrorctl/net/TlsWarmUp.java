@@ -7,9 +7,7 @@ import javax.net.ssl.SSLEngine;
 import javax.net.ssl.SSLException;
 
 /**
- * A TLS handshake in memory, performed once per process. Java's first handshake spends about a
- * second of CPU time on loading classes. On a busy host, that would use up the handshake timeout of
- * the first real connection.
+ * A TLS handshake that is performed in memory, once per process, to load the TLS classes. Java's first handshake spends about a second of CPU time on loading classes. On a busy host, this class loading would use up the handshake timeout of the first real connection.
  */
 final class TlsWarmUp {
   /** A handshake needs fewer records than this in each direction. */
@@ -20,7 +18,9 @@ final class TlsWarmUp {
 
   private TlsWarmUp() {}
 
-  /** Connects two engines of the context to each other, as far as its certificates allow. */
+  /**
+   * Runs a handshake between two engines of the context, on the first call only. The handshake proceeds as far as the context's certificates allow.
+   */
   static void once(SSLContext context) {
     if (STARTED.getAndSet(true)) {
       return;

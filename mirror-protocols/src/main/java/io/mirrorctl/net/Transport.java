@@ -5,10 +5,9 @@ import java.nio.ByteBuffer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A blocking byte stream to a peer, in plain text unless it is a {@link TlsStream}.
+ * A blocking byte stream to a peer. The stream is unencrypted unless it is a {@link TlsStream}.
  *
- * <p>Threading: one thread may read while another writes. Any thread may call {@link #abort} at any
- * time. That call never blocks, and makes a read or write in progress throw an exception.
+ * <p>Threading: one thread may read while another writes. Any thread may call {@link #abort} at any time. An abort never blocks, and makes a read or write in progress throw an exception.
  */
 public class Transport {
   private final @Nullable PeerSocket line;
@@ -40,8 +39,7 @@ public class Transport {
   }
 
   /**
-   * Reads the available data without waiting. Returns 0 if there is none, or if that cannot be
-   * determined.
+   * Reads the available data without waiting. Returns 0 if no data is available, or if the transport cannot determine whether any is.
    */
   public int readNow(ByteBuffer into) throws IOException {
     return line.readNow(into);

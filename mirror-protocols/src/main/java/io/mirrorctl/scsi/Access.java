@@ -3,8 +3,7 @@ package io.mirrorctl.scsi;
 import io.mirrorctl.scsi.protocol.AccessState;
 
 /**
- * The kind of access that a command needs to its logical unit. It determines which reservations and
- * unit states allow the command.
+ * The kind of access that a SCSI command needs to its logical unit. The access kind determines which reservations and unit states allow the command.
  */
 enum Access {
   /**
@@ -14,27 +13,40 @@ enum Access {
   IDENTITY,
   /** Commands that report on the unit: REPORT SUPPORTED OPERATION CODES, LOG SENSE. */
   NONE,
-  /** Ejects or loads the medium: START STOP UNIT, which checks reservations itself. */
+  /**
+   * Commands that eject or load the medium: START STOP UNIT, which checks reservations itself.
+   */
   REMOVAL,
-  /** Needs a medium, regardless of its content: TEST UNIT READY, READ CAPACITY. */
+  /**
+   * Commands that need a medium, regardless of its content: TEST UNIT READY, READ CAPACITY.
+   */
   MEDIUM,
-  /** Reads settings: MODE SENSE. */
+  /**
+   * Commands that read settings: MODE SENSE.
+   */
   READ_SETTINGS,
   /**
-   * Changes how other initiators see the unit, or restricts their access: MODE SELECT, STOP,
-   * PREVENT.
+   * Commands that change how other initiators see the unit, or restrict their access: MODE SELECT, STOP, PREVENT.
    */
   WRITE_SETTINGS,
-  /** Depends on the content of the medium, and does not change it. */
+  /**
+   * Commands that read the content of the medium without changing it.
+   */
   READ,
-  /** Makes earlier writes durable. */
+  /**
+   * Commands that make earlier writes durable.
+   */
   FLUSH,
-  /** Changes the content of the medium. */
+  /**
+   * Commands that change the content of the medium.
+   */
   WRITE,
-  /** Erases the medium, and is allowed even after a failed sanitize operation. */
+  /**
+   * Commands that erase the medium. Erasing is allowed even after a failed sanitize operation.
+   */
   SANITIZE,
   /**
-   * Reads and writes other units, which check the access against their own records: EXTENDED COPY.
+   * Commands that read and write other logical units: EXTENDED COPY. Each of those units checks the access against its own LUN record.
    */
   COPY,
   /** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6), which have their own rules. */
@@ -52,7 +64,9 @@ enum Access {
     };
   }
 
-  /** Returns whether the command changes state that outlives it. */
+  /**
+   * Returns whether the command makes a lasting change to data or state.
+   */
   boolean changes() {
     return writes()
         || this == REMOVAL
@@ -70,7 +84,9 @@ enum Access {
     return this == MEDIUM || this == READ || this == FLUSH || writes();
   }
 
-  /** Returns whether a reservation that lets other initiators read allows the command. */
+  /**
+   * Returns whether the command only reads, so that it is allowed under a reservation that excludes only writers.
+   */
   boolean onlyReads() {
     return this == READ || this == READ_SETTINGS;
   }

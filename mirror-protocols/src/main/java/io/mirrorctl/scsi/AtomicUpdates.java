@@ -89,7 +89,7 @@ final class AtomicUpdates {
     } catch (ClientLease.ExpiredException e) {
       throw e; // Nothing was written.
     } catch (IOException | OutOfMemoryError e) {
-      // The data may have been written, and a retry would then miscompare against it.
+      // The data may have been written, in which case a retry would report a false miscompare.
       if (difference[0] < 0) {
         throw new CheckCondition(DeviceErrors.FINAL);
       }

@@ -15,7 +15,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.List;
 
-/** READ and WRITE. */
+/**
+ * The SCSI READ and WRITE commands.
+ */
 final class Blocks {
   private static final String CDB_6 = " 1fffff ff 00";
   private static final String CDB_10 = " 18 ffffffff 1f ffff 00";
@@ -51,7 +53,9 @@ final class Blocks {
         .starting(Blocks::startWrite);
   }
 
-  /** Whether a WRITE has FUA. */
+  /**
+   * Returns whether a WRITE command has the FUA bit set.
+   */
   static boolean isDurable(ScsiTask task) {
     return task.opcode().span() != CdbLayout.SIX && task.cdb().has(1, FUA);
   }

@@ -34,7 +34,7 @@ final class Caching {
   }
 
   /**
-   * Returns GOOD, which indicates that the cache has no room for the blocks. A mirror has no cache.
+   * Handles PRE-FETCH by returning GOOD, which for this command means that the cache has no room for the blocks. A mirror has no cache.
    */
   private static ScsiResult fetch(ScsiTask task) {
     return ScsiResult.GOOD;

@@ -12,8 +12,7 @@ import io.mirrorctl.scsi.state.SanitizeState;
 import java.util.Optional;
 
 /**
- * The checks that decide whether a command may run, based on the record of its unit and the pending
- * unit attentions of its nexus.
+ * The checks that decide whether a SCSI command may run, based on the LUN record and the unit attentions pending for the initiator.
  */
 final class CommandAdmission {
   private static final Sense NO_MEDIUM = new Sense(0x2, 0x3a00);
@@ -22,10 +21,7 @@ final class CommandAdmission {
   private CommandAdmission() {}
 
   /**
-   * Returns normally if the command may run. If there are several reasons to refuse it, the first
-   * in this order is reported: a reset, a reservation conflict, another unit attention, the state
-   * of the unit.
-   *
+   * Throws a refusal unless the command may run. If there are several reasons to refuse the command, the first in this order is reported: a reset, a reservation conflict, another unit attention, the state of the unit.
    * @param readOnly whether the unit is write-protected regardless of its record
    */
   static void check(

@@ -11,8 +11,7 @@ import java.io.IOException;
 /** The mapping from block device errors to the status and sense data that initiators receive. */
 final class DeviceErrors {
   /**
-   * Internal target failure, after which initiators do not retry the command on any path. This
-   * matters because a flush that has reported data loss would return GOOD when retried.
+   * The sense INTERNAL TARGET FAILURE, after which initiators do not retry the command on any path. Retries must be prevented because a flush that has reported data loss would return GOOD when retried.
    */
   static final Sense FINAL = Sense.INTERNAL_FAILURE;
 
@@ -23,7 +22,8 @@ final class DeviceErrors {
 
   static Refusal refusal(IOException e, ScsiTask task) {
     if (e instanceof RetryElsewhereException && task.unit().hasHeads()) {
-      return task.unit().notReady(); // Initiators need not wait for this head.
+      // Initiators can use another head instead of waiting for this one.
+      return task.unit().notReady();
     }
     return switch (DeviceException.kindOf(e)) {
       case MEDIUM -> medium(task, -1);
@@ -38,8 +38,7 @@ final class DeviceErrors {
   }
 
   /**
-   * Returns the refusal for a device that currently has no blocks. Any request to the device
-   * reveals the reason.
+   * Returns the refusal for a device whose size is currently 0. This method sends a request to the device to learn why the device is unavailable.
    */
   static Refusal unavailable(ScsiTask task) {
     try {

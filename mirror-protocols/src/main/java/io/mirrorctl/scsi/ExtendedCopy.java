@@ -59,14 +59,12 @@ final class ExtendedCopy {
   private static final int PIECE_BYTES = 1 << 20;
 
   /**
-   * COPY ABORTED, because this initiator cannot see a unit or a block, or this head does not
-   * currently serve the unit.
+   * The COPY ABORTED sense for a unit or block that the initiator cannot see, or for a unit that this head does not currently serve.
    */
   private static final Sense NOT_REACHABLE = new Sense(0xa, 0x0d02);
 
   /**
-   * COPY ABORTED, because a retry from the beginning could read blocks that the copy has already
-   * overwritten.
+   * The COPY ABORTED sense for a copy that must not be retried, because a retry could read blocks that the copy has already overwritten.
    */
   private static final Sense NOT_RETRYABLE = new Sense(0xa, 0x0000);
 
@@ -224,12 +222,12 @@ final class ExtendedCopy {
   }
 
   /**
-   * The source and destination units of a copy, which may be the same unit. Each piece of the copy
-   * enters both units, in the order that all commands follow when they enter several units. It is
-   * checked against their records as a read of the source and a write of the destination.
+   * The source and destination units of a copy, which may be the same unit. Each piece of the copy locks the LUN records of both units against changes. To avoid deadlock, all commands take these locks in the same order. Each piece is checked against the records as a read of the source and a write of the destination.
    */
   private static final class CopyUnits {
-    /** COPY ABORTED, because a unit has refused or failed its part. */
+    /**
+     * The COPY ABORTED sense for a source or destination unit that has refused or failed the read or write.
+     */
     private static final Sense TARGET_FAILED = new Sense(0xa, 0x0d01);
 
     private static final UnitAttentions NO_ATTENTIONS = new UnitAttentions();
@@ -251,8 +249,7 @@ final class ExtendedCopy {
     }
 
     /**
-     * Runs a piece while neither record can change.
-     *
+     * Runs a piece of the copy while the LUN records of both units are locked against changes.
      * @throws CheckCondition if a unit refuses the access
      */
     void run(Piece piece) throws Refusal, IOException {

@@ -49,8 +49,7 @@ class ForwardedTask implements MasterPath.ForwardedCommand {
   }
 
   /**
-   * Returns whether the initiator is still waiting for the command. This check does not start the
-   * command; only the master performs the final check before a modification.
+   * Returns whether the initiator is still waiting for the command. This check does not mark the command as started, because the master performs the final check before it modifies data.
    */
   private boolean isStillAwaited() {
     return !modifies() || (!isAborted() && task.mayForward() && countsFor() > 0);

@@ -53,8 +53,7 @@ final class IdentityCommands {
   private IdentityCommands() {}
 
   /**
-   * Reports the state of the unit. No sense data is ever pending, because it is always returned
-   * with the command that caused it.
+   * Reports the state of the unit. No sense data is ever pending, because sense data is always returned with the command that caused it.
    */
   private static ScsiResult requestSense(ScsiTask task) {
     Sense sense = task.hasUnit() ? state(task) : Sense.NO_UNIT;
@@ -88,10 +87,10 @@ final class IdentityCommands {
     data.put(0, (byte) (task.hasUnit() ? 0 : NO_UNIT));
     data.put(1, (byte) (task.hasUnit() && task.unit().shape().removable() ? 0x80 : 0));
     data.put(2, (byte) 6); // SPC-4
-    data.put(3, (byte) 0x12); // HiSup, this format
+    data.put(3, (byte) 0x12); // HiSup, and response data format 2
     data.put(4, (byte) (data.limit() - 5));
     boolean hasHeads = task.hasUnit() && task.unit().hasHeads();
-    data.put(5, (byte) (hasHeads ? 0x38 : 0x08)); // TPGS of both kinds, 3PC
+    data.put(5, (byte) (hasHeads ? 0x38 : 0x08)); // TPGS (implicit and explicit) and 3PC
     data.put(6, (byte) 0x10); // MultiP
     data.put(7, (byte) 0x02); // CmdQue
     data.put(8, PRODUCT.getBytes(US_ASCII));

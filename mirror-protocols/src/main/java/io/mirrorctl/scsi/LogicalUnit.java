@@ -52,8 +52,7 @@ public final class LogicalUnit {
   private final AtomicLong blocks;
 
   /**
-   * The nexuses that joined while the unit had no size, whose initiators may have created a disk
-   * without a capacity.
+   * The nexuses that logged in while the unit had no size. Their initiators may have registered the disk with a capacity of 0, and must be notified when the size is known.
    */
   private final Set<UnitNexus> withoutSize = ConcurrentHashMap.newKeySet();
 
@@ -61,7 +60,9 @@ public final class LogicalUnit {
   private final UnflushedLosses losses;
   private final LongWrites longWrites;
 
-  /** The last version of the record that may have aborted commands. */
+  /**
+   * The version of the last LUN record change that may have aborted commands.
+   */
   private volatile long lastAbort;
 
   /** Creates a unit that is served by a single head. */
@@ -129,7 +130,7 @@ public final class LogicalUnit {
       lastAbort = now.version();
     }
     masterWish.onChange(now.change());
-    // First report the differences that are unrelated to this change.
+    // First report the port group state changes that this record change did not cause.
     shownGroups.reportChanges(old, Optional.empty());
     shownGroups.reportChanges(now, now.change().by());
     if (now.sanitizing().isPresent()) {
@@ -152,9 +153,7 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether the change is a reset that was requested at another head and has aborted only
-   * the commands there. The head of each session aborts the commands that the session has
-   * forwarded.
+   * Returns whether the change is a reset that another head executed, so that the commands of this nexus still have to be aborted here. Forwarded commands are excluded, because the head that owns their session aborts them.
    */
   private static boolean isResetElsewhere(LunRecord.Change change, TargetNexus nexus) {
     return change.cause() == LunRecord.Cause.RESET
@@ -163,8 +162,7 @@ public final class LogicalUnit {
   }
 
   /**
-   * Returns whether commands may have been aborted since the given version of the record. A version
-   * higher than the current one belongs to a record that was lost.
+   * Returns whether commands may have been aborted since the given version of the LUN record. A version higher than the current version comes from an earlier record that was lost, so the result is then true.
    */
   boolean hasAbortedSince(long version, LunRecord now) {
     return version < now.version() ? version < lastAbort : version > now.version();
@@ -244,8 +242,7 @@ public final class LogicalUnit {
   }
 
   /**
-   * Records the number of blocks that the master reports, which applies while this head cannot
-   * reach the device.
+   * Records the number of blocks that the master reports. This head uses the reported number while it cannot reach the device.
    */
   void onMasterCapacity(long now) {
     if (blocks() == 0) {

@@ -8,17 +8,13 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A READ, WRITE or VERIFY that transfers more than {@code BlockLimits.TRANSFER_BYTES}. Firmware and
- * hypervisors send such commands without checking that limit. An instance executes the first piece
- * as a separate command, and {@link #rest} returns the remainder.
+ * A READ, WRITE or VERIFY that transfers more than {@code BlockLimits.TRANSFER_BYTES}. Firmware and hypervisors send such commands without checking that limit. An instance executes the first piece as a separate command, and {@link #rest} returns the remainder.
  *
- * <p>Each piece is checked against the record that is current at the time, so a reservation made in
- * the meantime ends the command. Only the first piece reports pending unit attentions.
+ * <p>Each piece is checked against the current LUN record, so a conflicting reservation that is made between two pieces ends the command. Only the first piece reports pending unit attentions.
  */
 final class LongCommand implements ScsiCommand {
   /**
-   * The size of a piece, which bounds both the memory used and the time for which a change of the
-   * record has to wait.
+   * The size of a piece. The size bounds both the memory that the command uses and how long a change of the LUN record has to wait.
    */
   static final int PIECE_BYTES = 4 << 20;
 

@@ -10,18 +10,13 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * The ranges of a unit in which writes that are executed in pieces are in progress. Between those
- * pieces, no other write that this head executes may run in the same range.
+ * The block ranges of a unit's long writes, which are writes that are executed in several pieces. Between the pieces of a long write, this head executes no other write in the same range.
  *
- * <p>This does not cover writes by EXTENDED COPY, writes through other heads, or writes by NBD
- * clients.
+ * <p>The exclusion does not apply to EXTENDED COPY, writes through other heads, or writes by NBD clients.
  *
- * <p>The initiator may still have to send the next piece. A command that waits for a long write to
- * end therefore holds nothing that other commands wait for: it is outside the {@code LunState} and
- * holds no range of the array.
+ * <p>A long write can take a long time, because the initiator may still have to send the next piece. A command that waits for a long write therefore must not block other commands. While waiting, the command holds neither the {@code LunState} lock nor a range lock of the array.
  *
- * <p>Threading: safe to call from any thread. While there are no long writes, a check costs almost
- * nothing.
+ * <p>Threading: safe to call from any thread. While there are no long writes, a check costs almost nothing.
  */
 final class LongWrites {
   /** The interval at which a waiting command checks whether it was aborted. */
@@ -35,12 +30,13 @@ final class LongWrites {
   private volatile ImmutableList<Range> places = ImmutableList.of();
 
   /**
-   * Other writes that have been forwarded to the master of the unit. This head does not know when
-   * they start.
+   * The ordinary writes that have been forwarded to the master of the unit. This head does not know when the master starts these writes.
    */
   private final Set<ScsiTask> atMaster = ConcurrentHashMap.newKeySet();
 
-  /** Other writes that have had to wait. They remain here until they have had their turn. */
+  /**
+   * The ordinary writes that had to wait for a long write. Each write stays in this set until {@link #endTurn} is called.
+   */
   private final Set<ScsiTask> queued = ConcurrentHashMap.newKeySet();
 
   LongWrites(Env env) {
@@ -84,10 +80,8 @@ final class LongWrites {
   }
 
   /**
-   * Registers a write that is about to be forwarded to the master. It holds its turn until {@link
-   * #endForward}.
-   *
-   * @return false if another write blocks it
+   * Registers a write that is about to be forwarded to the master. Overlapping long writes wait until {@link #endForward} is called.
+   * @return false if a long write blocks the write
    */
   boolean tryBeginForward(ScsiTask task) {
     // Register before checking, because a long write also registers first and then checks this set.
@@ -121,9 +115,7 @@ final class LongWrites {
   }
 
   /**
-   * Waits until no other write blocks the range, and then excludes other writes from it until
-   * {@link #leave}. See {@link #awaitTurn}.
-   *
+   * Waits until no other write blocks the range, and then excludes other writes from the range until {@link #leave} is called. See {@link #awaitTurn}.
    * @param piece the first piece of the write
    */
   boolean enter(Range place, ScsiTask piece, ScsiCommand.Caller by) {

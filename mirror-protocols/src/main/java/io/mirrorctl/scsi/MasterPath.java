@@ -11,14 +11,12 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The path to the master of a unit. Another head uses it to forward the commands that need the
- * medium, because that head does not access the medium itself.
+ * The path from a head to the master of a unit. A head that does not access the medium itself uses this path to forward the commands that need the medium.
  */
 public interface MasterPath {
 
   /**
-   * A command that this head has admitted. The master checks it again through its {@link
-   * RemoteSession}.
+   * A command that this head has admitted and forwards to the master. The master checks the command again through a {@link RemoteSession}.
    */
   interface ForwardedCommand {
 
@@ -53,8 +51,7 @@ public interface MasterPath {
     long countsFor();
 
     /**
-     * Returns how long the command may wait before it starts; see {@link
-     * ScsiCommand.Caller#mayWaitFor}. Only the master knows when it starts.
+     * Returns how long the command may wait before it starts; see {@link ScsiCommand.Caller#mayWaitFor}. The master enforces this limit, because only the master knows when the command starts.
      */
     long mayWaitFor();
 
@@ -62,17 +59,14 @@ public interface MasterPath {
     boolean isAborted();
 
     /**
-     * Returns whether the command is a visit, which the other head executes only if it holds the
-     * command's {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. If that head does not
-     * hold them, or the command does not succeed, the result is null.
+     * Returns whether the command is a visit, which is a command forwarded to the head that presumably owns its {@linkplain io.mirrorctl.core.block.SharedRanges ranges}. The result of a visit is null if the receiving head does not own the ranges, or if the command does not succeed.
      */
     default boolean isVisit() {
       return false;
     }
 
     /**
-     * Reports that the other head has executed this visit, and should receive no further visits for
-     * that range.
+     * Reports that the receiving head has executed this forwarded command, and that this head should acquire the range instead of forwarding further commands.
      */
     default void takeNext() {}
 
@@ -89,8 +83,7 @@ public interface MasterPath {
     void ended(@Nullable ScsiResult result);
 
     /**
-     * Reports the failure of a command that was started without blocking, in the cases in which
-     * {@link MasterPath#execute} would have thrown the exception.
+     * Reports that a command that was started without blocking has failed. The cause is the exception that {@link MasterPath#execute} would have thrown.
      */
     void failed(DeviceException cause);
   }
@@ -117,8 +110,7 @@ public interface MasterPath {
   void ended(NexusSession session);
 
   /**
-   * Signals that it is unknown whether a command has taken effect. The command can no longer start;
-   * if it already holds its range at the master, newer commands wait for it.
+   * Signals that contact with the master was lost, so that the outcome of a forwarded command is unknown. The command can no longer start. If the command has already locked its range at the master, newer commands wait for the command to finish.
    */
   final class LostException extends DeviceException {
     private static final long serialVersionUID = 1L;

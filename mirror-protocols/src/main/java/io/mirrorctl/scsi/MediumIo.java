@@ -13,8 +13,7 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * The block I/O of one command. It reads and writes the command's blocks and, after a medium error,
- * locates the first bad block.
+ * The block I/O of one command. This class reads and writes the command's blocks and, after a medium error, locates the first bad block.
  */
 final class MediumIo {
   /** The size of each read for callers that do not keep the data. */
@@ -54,9 +53,7 @@ final class MediumIo {
   }
 
   /**
-   * Executes a long command piece by piece. Between the pieces, changes to the unit's record and
-   * aborts can take effect, after which the rest may be refused.
-   *
+   * Executes a long command piece by piece. An abort or a change of the LUN record can take effect between two pieces, and the remaining pieces may then be refused.
    * @param longest the maximum size of a piece, chosen so that a piece completes within a second
    */
   static void inPieces(ScsiTask task, long bytes, int longest, Piece piece)
@@ -127,8 +124,7 @@ final class MediumIo {
   }
 
   /**
-   * Executes the request for the given number of bytes from the buffer's position. After a medium
-   * error, it bisects the range to find the first bad block.
+   * Executes the request for the given number of bytes from the buffer's position. After a medium error, this method bisects the range to find the first bad block.
    */
   private void run(long offset, ByteBuffer buffer, int length, Request request)
       throws Refusal, IOException {

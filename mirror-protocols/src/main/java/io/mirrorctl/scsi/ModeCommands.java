@@ -44,7 +44,9 @@ final class ModeCommands {
 
   private static final int WRITE_PROTECTED = 0x80;
 
-  /** The DPO and FUA bits are supported. */
+  /**
+   * The flag that tells initiators that the DPO and FUA bits are supported.
+   */
   private static final int DPO_FUA = 0x10;
 
   private static final int MAX_BYTES = 256;

@@ -113,7 +113,9 @@ final class Opcode {
     return new Opcode(name, bits, action, access, handler);
   }
 
-  /** Restricts the command to units whose shape matches the predicate. */
+  /**
+   * Restricts the command to units whose properties match the predicate.
+   */
   Opcode where(Predicate<UnitProperties> some) {
     units = unit -> some.test(unit.shape());
     return this;
@@ -168,8 +170,7 @@ final class Opcode {
   }
 
   /**
-   * Declares that the master must execute the command, because it concerns state that the master
-   * holds in memory or can access. This is implied for commands that need the medium.
+   * Declares that the master must execute the command, because the command needs state that only the master has or can access. Commands that need the medium do not require this declaration.
    */
   Opcode atMaster() {
     atMaster = true;
@@ -242,14 +243,15 @@ final class Opcode {
   }
 
   /**
-   * Returns whether initiators must not retry the command when it is unknown whether it has taken
-   * effect.
+   * Returns whether the command is not idempotent, so that initiators must not retry it after an unknown outcome.
    */
   boolean isOnce() {
     return once;
   }
 
-  /** Returns whether the master executes the command if only the master accesses the medium. */
+  /**
+   * Returns whether the command must be forwarded to the master in proxy mode, in which only the master accesses the medium.
+   */
   boolean isForMaster() {
     return atMaster || access.needsMedium();
   }

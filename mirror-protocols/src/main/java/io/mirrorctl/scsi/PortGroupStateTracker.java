@@ -21,16 +21,13 @@ import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Tracks the port group states of a unit that its initiators have been shown. Initiators are
- * notified of every state change, and commands that a group does not accept in its state are
- * refused.
+ * A tracker of the port group states that a unit has reported to its initiators. Initiators are notified of every state change. A command is refused if the state of its port group does not allow the command.
  *
  * <p>Threading: thread-safe.
  */
 final class PortGroupStateTracker {
   /**
-   * How long a transitioning group responds with BUSY, because Linux fails paths that report the
-   * transitioning state.
+   * How long a transitioning group responds with BUSY instead of reporting its state. The delay is needed because Linux fails paths that report the transitioning state.
    */
   private static final long INITIAL_BUSY_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -67,16 +64,15 @@ final class PortGroupStateTracker {
 
   /**
    * Notifies all nexuses of any state changes.
-   *
    * @param record the LUN record, which must not change during the call
-   * @param by the session whose command caused the change, and which therefore knows of it
+   * @param by the session whose command caused the change; this session is not notified
    */
   void reportChanges(LunRecord record, Optional<NexusSession> by) {
     if (groups.by(record).equals(shown.groups)) { // This is usually the same list object.
       return;
     }
     synchronized (settled) {
-      // Read again, because another thread may have been faster.
+      // Read the groups again, because another thread may have reported the change in the meantime.
       List<PortGroup> now = groups.by(record);
       Map<Integer, AccessState> before = states(shown.groups);
       Map<Integer, AccessState> after = states(now);
@@ -98,7 +94,9 @@ final class PortGroupStateTracker {
     return groups.stream().collect(toImmutableMap(PortGroup::tag, PortGroup::state));
   }
 
-  /** Returns the group of a port. While the record is lost, every group is unavailable. */
+  /**
+   * Returns the group of a port. While the LUN record is lost, every group is unavailable.
+   */
   PortGroup of(LunRecord record, TargetPort port) {
     PortGroup group = find(groups.by(record), port);
     return unit.state().isLost()

@@ -38,8 +38,7 @@ final class ProvisioningCommands {
   private static final int ALLOCATION_AT = 10;
 
   /**
-   * The size of one piece, which takes less than a second even if the device has to write the
-   * zeroes.
+   * The number of bytes that UNMAP processes in one step. A step takes less than a second even if the device has to write the zeroes.
    */
   private static final int PIECE_BYTES = 32 << 20;
 

@@ -20,17 +20,14 @@ public final class RemoteSession implements Closeable {
 
   /**
    * Accepts a command; see {@link Nexus#take}.
-   *
    * @param unit the {@link UnitProperties#identity} of the command's unit
-   * @param version the version of the record under which the other head admitted the command, or 0
-   *     if that head runs an earlier release. If commands have been aborted since that version, the
-   *     command changes nothing and its result is null, because only the other head knows whether
-   *     it was among them.
+   * @param version the version of the LUN record under which the other head admitted the command, or 0 if that head runs an earlier release. If any commands have been aborted since that version, this command changes nothing and its result is null. Only the other head knows whether this command was among the aborted ones.
    */
   public ScsiCommand take(UUID unit, byte[] cdb, long version) {
     ScsiCommand taken = nexus.take(unit, cdb, version);
     if (closed) {
-      // Close the nexus again, because it has just been registered with the unit again.
+      // Close the nexus again, because accepting the command has re-registered the nexus with the
+      // unit.
       nexus.close();
     }
     return taken;
@@ -42,9 +39,7 @@ public final class RemoteSession implements Closeable {
   }
 
   /**
-   * Records that the session sends no more commands. Commands that it has already sent may still be
-   * accepted. Its reservations and other holds remain, because the session continues at its own
-   * head.
+   * Records that the session sends no more commands. Commands that the session has already sent may still be accepted. The session's reservations and other state remain, because the session continues at its own head.
    */
   @Override
   public void close() {

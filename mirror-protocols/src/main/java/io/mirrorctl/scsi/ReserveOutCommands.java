@@ -119,8 +119,7 @@ final class ReserveOutCommands {
   }
 
   /**
-   * Returns whether two sessions connect the same ports. An earlier session between these ports has
-   * ended, even if that has not been reported yet.
+   * Returns whether two sessions connect the same initiator port and target port. If they do, the earlier session has ended, even if its end has not been reported yet.
    */
   private static boolean isSame(NexusSession holder, NexusSession session) {
     return holder.registrant().equals(session.registrant());

@@ -13,7 +13,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The SANITIZE commands. They start a wipe of a unit, which the unit's {@link Sanitizer} performs.
+ * The SANITIZE commands, which start a wipe of a unit. The unit's {@link Sanitizer} performs the wipe.
  */
 final class SanitizeCommands {
   static final List<Opcode> COMMANDS =

@@ -26,21 +26,18 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The background worker that wipes a unit as the LUN record specifies. It has its own thread,
- * because the initiator that requested the wipe may be gone. It is the only user of the device
- * during the wipe, because the record excludes all other access and only the master head performs
- * the wipe. Progress is durable before it is stored in the record, so another head, or a later
- * incarnation of this head, can resume from there.
+ * The background worker that wipes a unit as the LUN record specifies. The worker has its own thread, because the initiator that requested the wipe may have disconnected. The worker is the only user of the device during the wipe, because the LUN record excludes all other access and only the master head performs the wipe. Wiped blocks are flushed before the progress is stored in the LUN record, so another head, or a later incarnation of this head, can resume the wipe.
  *
- * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old
- * data. Only an overwrite destroys that data, and not on a disk that never writes in place.
+ * <p>Limits: erased blocks are deallocated and read as zeroes, but the disks may retain the old data. Only an overwrite destroys the old data, and only on disks that write in place.
  *
  * <p>Threading: thread-safe.
  */
 final class Sanitizer {
   private static final System.Logger LOG = System.getLogger(Sanitizer.class.getName());
 
-  /** The failures of a device that this node is not using now, or has not used continuously. */
+  /**
+   * The I/O failures that mean that the device is unavailable on this node, or was unavailable for some time.
+   */
   private static final Set<IoFailure> UNAVAILABLE_FAILURES =
       Sets.immutableEnumSet(
           IoFailure.CLOSED, IoFailure.BUSY, IoFailure.GONE, IoFailure.VOLATILE_LOSS);
@@ -92,15 +89,16 @@ final class Sanitizer {
     return inProgress().isPresent() && unit.groups().isMaster(unit.state().record());
   }
 
-  /** One piece of the wipe, which returns the number of blocks that it has processed. */
+  /**
+   * An operation that wipes one range of blocks and returns the number of blocks that it has processed.
+   */
   @FunctionalInterface
   private interface Piece {
     long run() throws IOException;
   }
 
   /**
-   * Runs a piece inside the unit's gate, so that no other head can take over meanwhile. Does
-   * nothing and returns 0 if another head has taken over.
+   * Wipes one range inside the unit's gate, so that no other head can become the master in the meantime. Does nothing and returns 0 if another head has taken over the wipe.
    */
   private long runInsideGate(SanitizeState now, Piece piece)
       throws IOException, InterruptedException, Refusal {
@@ -137,7 +135,8 @@ final class Sanitizer {
       goesOn = now.isPresent() && step(now.get());
       lock.lock();
       try {
-        // A new wipe is stored in the record before this worker is asked to run it.
+        // Check the record again, because a new wipe is stored there before this worker is asked to
+        // run it.
         goesOn &= shouldRunHere();
         running = goesOn;
         ended.signalAll();
@@ -217,8 +216,7 @@ final class Sanitizer {
   }
 
   /**
-   * Overwrites the copy of the last atomic write, which the device keeps beyond its last block
-   * until the next atomic write.
+   * Overwrites the device's copy of the last atomic write. The device keeps that copy beyond its last block until the next atomic write.
    */
   private void wipeLastAtomicWrite() throws IOException {
     int most = BlockLimits.MAX_ATOMIC_BLOCKS * UnitProperties.LARGEST_BLOCK;

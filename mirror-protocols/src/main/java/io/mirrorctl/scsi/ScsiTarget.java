@@ -19,8 +19,7 @@ import java.util.concurrent.atomic.AtomicLong;
  */
 public final class ScsiTarget {
   /**
-   * The incarnation of a single head. A constant suffices, because a session's holds end with the
-   * head and there is no other head.
+   * The incarnation that is used when a target has only one head. A constant suffices, because whatever a session holds, such as a RESERVE(6) reservation, ends when that head stops.
    */
   private static final long ONLY_HEAD = 0;
 
@@ -91,10 +90,8 @@ public final class ScsiTarget {
 
   /**
    * Starts executing commands on behalf of another head.
-   *
-   * @param session the session of an initiator on that head
-   * @param isKnown whether the session has sent commands here before, through a guest that no
-   *     longer exists
+   * @param session the session of an initiator on the other head
+   * @param isKnown whether the session has sent commands to this head before, through a {@link RemoteSession} that no longer exists
    */
   public RemoteSession acceptGuest(NexusSession session, boolean isKnown) {
     return new RemoteSession(

@@ -22,12 +22,9 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command of one nexus, as seen by its handler: the request, its data, and the check whether the
- * LUN record allows it. {@link TaskRunner} executes it.
+ * A command of one nexus, as seen by its handler: the request, its data, and the check whether the LUN record allows the command. {@link TaskRunner} executes the task.
  *
- * <p>While it runs, the task is counted in its {@link TaskSet}, so that aborts can wait for it, and
- * then in the {@link LunState}, so that changes of the record can wait for it. It leaves both
- * before its result is reported.
+ * <p>A running task is counted first in its {@link TaskSet}, so that aborts can wait for it, and then in the {@link LunState}, so that changes of the LUN record can wait for it. The task is removed from both counts before its result is reported.
  */
 final class ScsiTask extends ScsiRequest {
   private static final byte READ_16 = (byte) 0x88;
@@ -47,13 +44,15 @@ final class ScsiTask extends ScsiRequest {
   private final UnitAttentions attentions;
 
   /**
-   * The position of the long write of which this task is a piece; null if it is not such a piece.
+   * The range of the long write that this task belongs to, or null if the task is not part of a long write.
    */
   private final LongWrites.@Nullable Range place;
 
   private final TaskState state;
 
-  /** The reason why the command is not executed, once that is known. */
+  /**
+   * The reason why the command is refused, or null if it has not been refused.
+   */
   private @Nullable Refusal refusal;
 
   private @Nullable Caller caller;
@@ -160,8 +159,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Sets the record version of the forwarding head; see {@link RemoteSession#take}. Must be called
-   * before the task starts.
+   * Sets the version of the LUN record that the forwarding head had; see {@link RemoteSession#take}. Must be called before the task starts.
    */
   void sentAt(long versionThere) {
     sentAt = versionThere;
@@ -170,8 +168,7 @@ final class ScsiTask extends ScsiRequest {
   // ---- data
 
   /**
-   * Returns the data that the initiator sent, from position 0 to the limit. It may be shorter than
-   * the CDB specifies.
+   * Returns the data that the initiator sent, from position 0 to the limit. The data may be shorter than the CDB specifies.
    */
   ByteBuffer data() {
     return data;
@@ -227,8 +224,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Like {@link #enter()}, but does not wait. Returns the record, or null if the command cannot
-   * start now.
+   * Enters the unit's gate like {@link #enter()}, but does not wait. Returns the LUN record, or null if the command cannot start now.
    */
   @Nullable LunRecord tryEnter() throws Refusal {
     LunRecord record = unit().state().tryEnter();
@@ -282,8 +278,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Checks the command early, so that no data is fetched for a refused command. While the record is
-   * changing, this head's copy may be stale; in that case the command is checked when it starts.
+   * Checks the command against the LUN record early, so that no data is fetched for a refused command. The early check is skipped while the record is changing, because this head's copy may be stale. The command is then checked when it starts.
    */
   private void checkAdmissionEarly() throws Refusal {
     LunRecord record = unit().state().tryEnter();
@@ -347,7 +342,9 @@ final class ScsiTask extends ScsiRequest {
     return version;
   }
 
-  /** Thrown when the caller no longer expects the command to execute, or may not expect it. */
+  /**
+   * Thrown when the caller no longer expects the command to execute, or when it is uncertain whether the caller still does.
+   */
   static final class TooLate extends Refusal {
     private static final long serialVersionUID = 1L;
 
@@ -364,7 +361,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Returns whether the other writes of this head allow the command to be forwarded to the master.
+   * Returns whether the command can be forwarded to the master without conflicting with this head's other writes.
    */
   boolean mayForward() {
     forwarded = place == null && opcode().access() == Access.WRITE;
@@ -386,13 +383,15 @@ final class ScsiTask extends ScsiRequest {
     return state;
   }
 
-  /** Returns the code that started the task. */
+  /**
+   * Returns the caller that started the task.
+   */
   Caller caller() {
     return requireNonNull(caller, "the task has not begun");
   }
 
   /**
-   * Activates the task. Returns whether it may run from now until {@link #pause} or {@link #end}.
+   * Activates the task, and returns whether the task may run. The task stays active until {@link #pause} or {@link #end}.
    */
   boolean begin(@Nullable ByteBuffer given, Caller by) {
     if (!state.begin()) {
@@ -428,8 +427,7 @@ final class ScsiTask extends ScsiRequest {
   }
 
   /**
-   * Pauses the task. Returns null if it can now be executed, or the result of the abort if it was
-   * aborted.
+   * Pauses the task. Returns null if the task can be executed again, or the abort result if the task was aborted.
    */
   @Nullable ScsiResult pausedOrAborted() {
     return pause() ? null : aborted();
@@ -463,7 +461,7 @@ final class ScsiTask extends ScsiRequest {
     if (outcome instanceof Transfer.Failed(DeviceException cause)
         && cause.failure() != IoFailure.MEDIUM) {
       ended(refused(DeviceErrors.refusal(cause, this)));
-    } else { // Executing the command on a thread yields more detail.
+    } else { // Retry the command on a thread, which reports the failure in more detail.
       caller().ended(pausedOrAborted());
     }
   }
@@ -471,7 +469,8 @@ final class ScsiTask extends ScsiRequest {
   /** Returns the result of an aborted command. */
   ScsiResult aborted() {
     if (refusal instanceof CheckCondition unheard && unheard.sense().key() == UNIT_ATTENTION) {
-      attentions.add(unheard.sense().code()); // The next command reports it.
+      // The next command reports the unit attention instead.
+      attentions.add(unheard.sense().code());
     }
     return tasks.isAborted() ? tasks.end() : ScsiResult.UNANSWERED;
   }

@@ -34,7 +34,9 @@ final class TargetNexus implements Nexus {
     OWN,
     /** A session of another head; see {@link RemoteSession}. */
     GUEST,
-    /** A session of another head that has written through a guest that no longer exists. */
+    /**
+     * A session of another head that has written through an earlier {@link RemoteSession}, which no longer exists.
+     */
     KNOWN_GUEST
   }
 
@@ -137,11 +139,12 @@ final class TargetNexus implements Nexus {
     Throwable failure = null;
     for (LogicalUnit unit : List.copyOf(used.keySet())) {
       UnitNexus one = used.remove(unit);
-      if (one != null) { // Otherwise another thread is closing it.
+      if (one != null) { // A null value means that another thread is already closing this unit's nexus.
         try {
           all.add(one.leave());
         } catch (RuntimeException | Error e) {
-          failure = e; // The holds on the other units are still released.
+          // Continue, so that whatever the session holds on the other units is still released.
+          failure = e;
         }
       }
     }

@@ -21,8 +21,7 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The commands that report the heads through which a unit is accessed, and let initiators choose
- * its master.
+ * The REPORT and SET TARGET PORT GROUPS commands. These commands report the heads through which a unit is accessed, and let initiators choose the unit's master.
  */
 final class TargetPortGroupCommands {
   static final List<Opcode> COMMANDS =
@@ -46,8 +45,7 @@ final class TargetPortGroupCommands {
   private static final int EXTENDED = 1;
 
   /**
-   * The implicit transition time in seconds. After this time there is a new master, or initiators
-   * need not wait any longer.
+   * The implicit transition time in seconds. Initiators need not wait longer than this for a new master.
    */
   private static final int TRANSITION_TIME = 60;
 
@@ -155,8 +153,7 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Returns whether the groups that are requested to be optimized are already active. Hosts hold
-   * all requests for the disk until this command has completed.
+   * Returns whether the port groups that the initiator wants to be optimized are already active. This matters because a host holds back all its requests for the disk until SET TARGET PORT GROUPS has completed.
    */
   private static boolean alreadyActive(List<PortGroup> now, List<RequestedState> wanted) {
     return now.stream()
@@ -181,9 +178,7 @@ final class TargetPortGroupCommands {
   }
 
   /**
-   * Records the initiator that last chose the master of a unit. For some time, other initiators
-   * cannot override that choice. Otherwise two hosts that reach different heads would move the unit
-   * back and forth indefinitely.
+   * Records the initiator that last chose the master of a unit. For some time, other initiators cannot override that choice. Without this delay, two hosts that reach different heads would move the unit back and forth indefinitely.
    *
    * <p>Threading: thread-safe.
    */

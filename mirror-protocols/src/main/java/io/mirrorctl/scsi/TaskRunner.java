@@ -18,16 +18,13 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there: in a batch
- * through its starter, on a thread through its handler, at the master ({@link ForwardedTask}), or
- * at the head that holds its ranges ({@link VisitingTask}).
+ * The dispatcher that decides where a {@link ScsiTask} is executed, and runs it there. A task can run asynchronously in a batch (through its starter), on a thread (through its handler), at the master ({@link ForwardedTask}), or at the head that holds its block ranges ({@link VisitingTask}).
  */
 final class TaskRunner implements ScsiCommand {
   private static final System.Logger LOG = System.getLogger(TaskRunner.class.getName());
 
   /**
-   * The maximum size of a command that is started without a thread. Larger commands are rare, and a
-   * thread for each costs little in comparison.
+   * The maximum size of a command that is started without a thread. Larger commands are rare, and the cost of a thread is small compared with their transfer.
    */
   private static final long MAX_ASYNC_BYTES = 128 << 10;
 
@@ -35,8 +32,7 @@ final class TaskRunner implements ScsiCommand {
   private final Opcode opcode;
 
   /**
-   * Whether the command is a visit, which the other head executes itself unless this head can
-   * execute it immediately.
+   * Whether the other head forwarded the command because this head holds its block ranges (a visit). The other head executes such a command itself unless this head can execute it immediately.
    */
   private boolean isVisit;
 
@@ -134,7 +130,7 @@ final class TaskRunner implements ScsiCommand {
               : requireNonNull(opcode.starter()).start(task, batch);
       return started || startAtNeighbour(batch);
     } catch (Refusal e) {
-      task.refuse(e); // The refusal is reported by execute.
+      task.refuse(e); // The execute method reports the refusal.
       return false;
     }
   }
@@ -149,7 +145,9 @@ final class TaskRunner implements ScsiCommand {
     return new ForwardedTask(task).start(masterPath(), batch);
   }
 
-  /** Forwards the command to another head if this head would have to wait for the ranges. */
+  /**
+   * Forwards the command to the other head if that head holds the command's block ranges, so that this head need not wait for them.
+   */
   private boolean startAtNeighbour(Batch batch) {
     MasterPath neighbour = task.unit().groups().neighbour();
     if (neighbour == null || task.nexus().isGuest()) {
@@ -183,9 +181,7 @@ final class TaskRunner implements ScsiCommand {
   }
 
   /**
-   * Returns whether the command comes from a head that may be executing writes for this head. Such
-   * a command must not wait for a long write. That write may be waiting for a write at the other
-   * head, which waits for a long write there, which in turn waits for this command.
+   * Returns whether the command comes from a head that may be executing writes for this head. Such a command must not wait for a long write, because that could deadlock. The long write may be waiting for a write that was forwarded to the other head. The forwarded write may be waiting for a long write on the other head, and that long write may be waiting for this command.
    */
   private boolean isAwaitedElsewhere() {
     LogicalUnit unit = task.unit();
@@ -229,7 +225,8 @@ final class TaskRunner implements ScsiCommand {
     try {
       task.enter();
       if (task.hasUnit() && task.goesToMaster(task.unit().state().record())) {
-        // The master checks the command again, so a change of the record must not wait for it here.
+        // Leave the gate, so that changes of the LUN record do not wait for this command. The
+        // master checks the command again.
         task.leave();
         return new ForwardedTask(task).execute(masterPath());
       }

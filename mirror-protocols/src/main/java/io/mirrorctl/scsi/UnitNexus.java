@@ -37,8 +37,7 @@ final class UnitNexus {
   private final LostWrites lost;
 
   /**
-   * The number of losses of which the initiator is known to have been notified, because it has
-   * flushed again since.
+   * The number of times that unflushed writes were lost and the initiator is known to have been notified. A later flush by the initiator proves that it received the notification.
    */
   private volatile long known;
 
@@ -104,7 +103,7 @@ final class UnitNexus {
       var why = new LunRecord.Change(LunRecord.Cause.HOLD, Optional.of(session));
       var _ = state.change(why, record -> record.without(session));
     } catch (Refusal e) {
-      LOG.log(Level.DEBUG, "{0}: its holds will be released later: {1}", this, e.getMessage());
+      LOG.log(Level.DEBUG, "{0}: the reservations and other resources that this session holds will be" + " released later: {1}", this, e.getMessage());
     }
   }
 
@@ -130,23 +129,21 @@ final class UnitNexus {
   }
 
   /**
-   * A tracker for the losses of unflushed writes to a unit. It remembers how many losses an
-   * initiator knew about when its session ended, because the initiator still relies on its earlier
-   * writes in its next session.
+   * A tracker for the losses of unflushed writes to a unit. The tracker remembers how many losses an initiator knew about when its session ended, because the initiator still relies on its earlier writes in its next session.
    *
    * <p>Threading: safe to call from any thread.
    */
   static final class UnflushedLosses {
     /**
-     * The maximum number of departed initiators that are remembered. Beyond this, the oldest is
-     * forgotten and counts as new when it returns. The limit is many times the number of concurrent
-     * initiators, so an initiator that merely reconnects is not forgotten.
+     * The maximum number of disconnected initiators that are remembered. When the limit is exceeded, the oldest initiator is forgotten and counts as new when it returns. The limit is many times the number of concurrent initiators, so an initiator that merely reconnects is not forgotten.
      */
     static final int MAX_REMEMBERED = 1024;
 
     private final BlockDevice device;
 
-    /** The number of losses before the unit was created. */
+    /**
+     * The number of times that the device had lost unflushed writes before the unit was created.
+     */
     private final long first;
 
     /** The departed initiators, with the most recent departure last. */
@@ -159,7 +156,7 @@ final class UnitNexus {
     }
 
     /**
-     * Records the end of a nexus whose initiator certainly knows about the given number of losses.
+     * Records that a nexus has ended, and how many losses of unflushed writes its initiator certainly knows about.
      */
     synchronized void left(Registrant who, long heard) {
       gone.putLast(who, heard);
@@ -169,10 +166,8 @@ final class UnitNexus {
     }
 
     /**
-     * Returns the number of losses that need not be reported to the initiator of a new nexus.
-     *
-     * @param hasWritten whether the initiator may have written to the unit here, even though it is
-     *     not known here
+     * Returns how many losses of unflushed writes need not be reported to the initiator of a new nexus.
+     * @param hasWritten whether the initiator may have written to the unit through this head, even if this tracker has no entry for it
      */
     long reportedTo(Registrant who, boolean hasWritten) {
       long ifUnknown = hasWritten ? first : device.losses();

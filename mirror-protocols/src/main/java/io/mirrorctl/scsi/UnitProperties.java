@@ -29,10 +29,10 @@ public record UnitProperties(
   static final int LARGEST_BLOCK = 4096;
 
   public UnitProperties {
-    checkArgument(blockSize == 512 || blockSize == LARGEST_BLOCK, "blocks of %s bytes", blockSize);
+    checkArgument(blockSize == 512 || blockSize == LARGEST_BLOCK, "unsupported block size of %s bytes", blockSize);
     checkArgument(
         Integer.bitCount(physicalBlockSize) == 1 && physicalBlockSize >= blockSize,
-        "physical blocks of %s bytes",
+        "invalid physical block size of %s bytes",
         physicalBlockSize);
   }
 

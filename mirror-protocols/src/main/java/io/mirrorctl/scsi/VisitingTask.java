@@ -7,9 +7,7 @@ import io.mirrorctl.scsi.protocol.ScsiResult;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command that is being forwarded to the head that holds its ranges, which is called a visit. If
- * that head does not succeed, this head executes the command itself. Any work that the other head
- * had started has ended by then, or precedes the command in the ranges.
+ * A command that is being forwarded to the head that holds its block ranges, which is called a visit. If the other head does not complete the command, this head executes the command itself. By that time, any work that the other head had started has either ended or is ordered before the command by the range locks.
  */
 final class VisitingTask extends ForwardedTask {
   private final ScsiTask task;
@@ -41,8 +39,7 @@ final class VisitingTask extends ForwardedTask {
   public void onCapacityReported(long blocks) {}
 
   /**
-   * Ends the command. The initiator flushes through this head, which therefore has to record the
-   * write.
+   * Ends the command. This head has to record a completed write as unflushed, because the initiator sends its flushes through this head.
    */
   @Override
   public void ended(@Nullable ScsiResult result) {

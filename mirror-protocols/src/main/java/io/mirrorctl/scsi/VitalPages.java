@@ -55,7 +55,9 @@ final class VitalPages {
   private static final int PORT_GROUP = 5;
   private static final int NAME = 8;
 
-  /** The protocol identifier for iSCSI. The next constant marks that identifier as valid. */
+  /**
+   * The protocol identifier for iSCSI. {@link #PROTOCOL_VALID} marks the identifier as valid.
+   */
   private static final int PROTOCOL = 0x50;
 
   private static final int PROTOCOL_VALID = 0x80;
@@ -187,8 +189,9 @@ final class VitalPages {
 
   private static void provisioning(ByteBuffer page, ScsiTask task) {
     boolean thin = task.unit().shape().thin();
-    page.put((byte) 0); // No threshold
-    // UNMAP, WRITE SAME(16) and WRITE SAME(10) deallocate blocks, which then read as zeroes.
+    // This byte means that there is no threshold. The next byte means that UNMAP, WRITE SAME(16)
+    // and WRITE SAME(10) deallocate blocks, which then read as zeroes.
+    page.put((byte) 0);
     page.put((byte) (thin ? 0xe4 : 0));
     page.put((byte) (thin ? 2 : 0)).put((byte) 0);
   }

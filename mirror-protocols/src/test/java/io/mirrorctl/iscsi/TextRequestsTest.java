@@ -152,6 +152,6 @@ class TextRequestsTest {
     assertThat(ask(discovery, "SendTargets=All\0")).hasSize(5);
     assertThatThrownBy(() -> discovery.answer(true, false, tag, UTF_8.encode("b\0")))
         .isInstanceOf(TextInput.Malformed.class)
-        .hasMessageContaining("no text has tag");
+        .hasMessageContaining("no text exchange is in progress with target transfer tag");
   }
 }

@@ -70,7 +70,7 @@ class ByteBudgetTest {
     var told = new ArrayList<String>();
     large.takeLater(20 * MEBIBYTE, () -> told.add("large"));
     assertThat(second.tryTake(4096))
-        .isTrue(); // one of the small ones always has a request under way
+        .isTrue(); // One of the small connections always has a request in flight.
     assertThat(told).isEmpty();
     first.give(4096);
     assertThat(told).containsExactly("large");
@@ -105,7 +105,7 @@ class ByteBudgetTest {
     small.take(4 * MEBIBYTE);
     Future<?> waiting = take(large, 8 * MEBIBYTE);
     await().until(() -> !small.tryTake(4096) || give(small, 4096));
-    // with one waiting, what would fit now has to wait behind it
+    // While a request is waiting, a later request must queue behind it even if it would fit.
     Future<?> behind = take(small, 4096);
     holder.give(4 * MEBIBYTE);
     waiting.get();

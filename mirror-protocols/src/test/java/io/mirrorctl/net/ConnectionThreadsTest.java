@@ -31,9 +31,13 @@ class ConnectionThreadsTest {
     threads.shutdownNow();
   }
 
-  /** Work comes from a queue; an entry of it runs. */
+  /**
+   * A worker that takes its tasks from a queue and runs them.
+   */
   private static class Work implements ConnectionThreads.Worker<Runnable> {
-    /** Empty for the end. */
+    /**
+     * The queued tasks. An empty entry marks the end.
+     */
     final LinkedBlockingQueue<Optional<Runnable>> coming = new LinkedBlockingQueue<>();
 
     final AtomicInteger readers = new AtomicInteger();
@@ -236,7 +240,7 @@ class ConnectionThreadsTest {
     for (int i = 0; i < pieces; i++) {
       int number = i;
       work.add(() -> {
-        // now and then a piece waits for the one behind it
+        // Occasionally, a task waits for the task that follows it.
         if (number % 100 == 0) {
           var _ = Uninterruptibles.takeUninterruptibly(meeting);
         } else if (number % 100 == 1) {
@@ -270,7 +274,9 @@ class ConnectionThreadsTest {
     assertThat(work.overs).hasValue(1);
   }
 
-  /** A pool whose reader role is lent needs no thread, and does not end before the role is back. */
+  /**
+   * A pool that has lent its reader role needs no thread, and does not end until the role is returned.
+   */
   @Test
   void aLentRoleKeepsAPoolWithoutThreads() throws InterruptedException {
     var lends = new AtomicBoolean(true);

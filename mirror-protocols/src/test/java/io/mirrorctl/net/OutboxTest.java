@@ -75,7 +75,9 @@ class OutboxTest {
     batch.close();
   }
 
-  /** Replies that are bytes, sent as they are. */
+  /**
+   * An encoder that sends each reply's bytes unchanged.
+   */
   private static final class Packed implements Outbox.BatchEncoder<ByteBuffer> {
     private final GatheringWriteBuffer out = new GatheringWriteBuffer(AlignedBuffers.shared());
 
@@ -117,10 +119,12 @@ class OutboxTest {
     return ByteBuffer.allocateDirect(16);
   }
 
-  /** Threads bring further replies as long as it writes: it has other connections to look after. */
+  /**
+   * Other threads keep adding replies while the caller writes. The caller must still return, because it has other connections to serve.
+   */
   @Test
   void whoMustNotWaitIsNotKeptByReplyAfterReply() {
-    int all = 100; // which the socket takes without anybody reading
+    int all = 100; // The socket buffers this many replies even if the peer does not read.
     var brought = new AtomicInteger();
     whenOneIsGone =
         () -> {
@@ -151,7 +155,9 @@ class OutboxTest {
     assertThat(gone).hasSize(1);
   }
 
-  /** No memory, say. A reply that is never sent would keep its session for ever. */
+  /**
+   * Encoding can fail, for example for lack of memory. A reply that is never sent would keep its session open forever.
+   */
   @Test
   void aReplyThatCannotBeEncodedEndsTheConnectionAndNothingIsLeftBehind() {
     outbox.send(TOO_MUCH);

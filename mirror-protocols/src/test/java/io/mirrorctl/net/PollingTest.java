@@ -8,7 +8,9 @@ import org.junit.jupiter.api.Test;
 class PollingTest {
   private final Polling polling = new Polling();
 
-  /** Of so many reads for which nothing comes in time. */
+  /**
+   * Simulates reads for which no data arrives in time, and returns how many of them polled.
+   */
   private int polledInVain(int reads) {
     int polled = 0;
     for (int i = 0; i < reads; i++) {

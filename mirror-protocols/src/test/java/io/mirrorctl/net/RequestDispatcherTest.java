@@ -57,7 +57,9 @@ class RequestDispatcherTest {
     peer.close();
   }
 
-  /** Else a client with many requests would be served by one thread after each ping. */
+  /**
+   * Otherwise, a client with many requests in flight would be served by a single thread after each ping.
+   */
   @Test
   void aMessageThatAnswersNothingEndsNoRequest() {
     while (!exchange.next().lone()) {
@@ -75,7 +77,9 @@ class RequestDispatcherTest {
     assertThat(exchange.isCut()).isTrue();
   }
 
-  /** Requests that begin at once, one after the other without end. */
+  /**
+   * An endless stream of requests, each of which starts immediately.
+   */
   private static final class Requests implements RequestDispatcher.Protocol<String, String> {
     private boolean begin = true;
 
@@ -138,7 +142,9 @@ class RequestDispatcherTest {
     }
   }
 
-  /** Takes all replies, and sends none. */
+  /**
+   * An encoder that accepts all replies and sends none.
+   */
   private static final class Unsent implements Outbox.BatchEncoder<String> {
     @Override
     public boolean hasRoom() {

@@ -29,7 +29,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two ends of a stream through TLS. */
+/**
+ * Tests both ends of a TLS stream.
+ */
 @Timeout(GiveUp.SECONDS)
 class TlsTransportTest {
   @TempDir static Path shared;

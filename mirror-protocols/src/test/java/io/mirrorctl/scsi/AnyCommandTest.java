@@ -18,7 +18,9 @@ import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** What holds for each command, whatever its CDB says and however much data comes with it. */
+/**
+ * Tests the properties that hold for every command, regardless of its CDB and the amount of data that comes with it.
+ */
 class AnyCommandTest {
   private static final int BLOCKS = 64;
   private static final int BLOCK = 512;
@@ -38,7 +40,9 @@ class AnyCommandTest {
     }
   }
 
-  /** Some CDB of a command, mostly one that it takes, and about the first blocks. */
+  /**
+   * Returns a random CDB for a command. Most of the CDBs are valid and address the first blocks.
+   */
   private static byte[] cdb(Opcode row, Random random) {
     byte[] cdb = new byte[16];
     random.nextBytes(cdb);
@@ -50,7 +54,7 @@ class AnyCommandTest {
     if (row.hasAction()) {
       cdb[1] = (byte) (right ? (cdb[1] & ~0x1f) | row.action() : cdb[1]);
     }
-    if (row.length() > 6 && random.nextInt(8) > 0) { // small numbers, where most commands have them
+    if (row.length() > 6 && random.nextInt(8) > 0) { // Use small numbers in the fields where most commands have their address and length.
       Arrays.fill(cdb, 2, row.length() - 2, (byte) 0);
       cdb[row.length() == 16 ? 9 : 5] = (byte) random.nextInt(BLOCKS);
       cdb[row.length() == 10 ? 8 : row.length() - 3] = (byte) random.nextInt(8);
@@ -58,9 +62,11 @@ class AnyCommandTest {
     return cdb;
   }
 
-  /** Sends a command to a unit of 64 blocks, by both ways. */
+  /**
+   * Sends a command to a unit of 64 blocks, both synchronously and asynchronously.
+   */
   static void check(byte[] cdb, int dataBytes) {
-    check(cdb, dataBytes, false); // fills the pool
+    check(cdb, dataBytes, false); // The first run fills the buffer pool.
     long idle = AlignedBuffers.shared().idleBytes();
     check(cdb, dataBytes, false);
     assertThat(AlignedBuffers.shared().idleBytes()).isEqualTo(idle);
@@ -132,12 +138,12 @@ class AnyCommandTest {
       ScsiTask task, byte[] content, @Nullable ByteBuffer data, ScsiResult result) {
     boolean changed = task.opcode().access().writes() && result.status() == ScsiStatus.GOOD;
     if (changed && task.opcode().span() == CdbLayout.NONE) {
-      return; // its parameters say where
+      return; // The parameter list determines which blocks the command changes.
     }
     int from = changed ? (int) task.first() * BLOCK : 0;
     int to = changed ? from + (int) task.blocks() * BLOCK : 0;
     if (changed && task.blocks() == 0 && WriteSame.COMMANDS.contains(task.opcode())) {
-      to = content.length; // it writes all up to the last block
+      to = content.length; // The command writes everything up to the last block.
     }
     for (int i = 0; i < content.length; i++) {
       if (content[i] != 0 && (i < from || i >= to)) {

@@ -56,7 +56,9 @@ class AtomicUpdatesTest {
     assertThat(held(0, 2)).containsOnly(0);
   }
 
-  /** Told BUSY, an initiator would repeat it, and find its own data in place of what it expects. */
+  /**
+   * After a BUSY status, an initiator would retry the command and find its own data instead of the expected data.
+   */
   @ParameterizedTest
   @EnumSource(names = {"CLOSED", "BUSY", "GONE", "MEDIUM"})
   void whatMayHaveBeenReplacedIsNotToBeRepeated(IoFailure failure) {

@@ -67,7 +67,8 @@ class BlocksTest {
   @Test
   void onlyForceUnitAccessMakesAWriteDurableAtOnce() {
     initiator.run("2a 10 00000000 00 0001 00", new byte[512]);
-    initiator.run("0a 080000 01 00", new byte[512]); // the same bit, in an address that is too high
+    // In WRITE(6), the FUA bit's position is part of the address, which is then out of range.
+    initiator.run("0a 080000 01 00", new byte[512]);
     initiator.run("0a 000800 01 00", new byte[512]);
 
     assertThat(disk.takeCalls()).noneMatch(call -> call.contains("durable"));

@@ -26,7 +26,9 @@ class CachingTest {
   private final Initiator two = new Initiator(target, 2);
   private final Initiator three = new Initiator(target, 3);
 
-  /** The device tells it once, and the writes of each may be among what was lost. */
+  /**
+   * The device reports a loss only once, but the lost writes may belong to any initiator.
+   */
   @ParameterizedTest
   @EnumSource(names = {"VOLATILE_LOSS", "MEDIUM", "OTHER"})
   void everyInitiatorHearsOnceThatWritesMayBeLost(IoFailure told) {
@@ -42,7 +44,9 @@ class CachingTest {
     assertThat(three.outcome(STOP)).isEqualTo("GOOD");
   }
 
-  /** As NBD clients have that write to the same array. */
+  /**
+   * The loss may have been reported to an NBD client that writes to the same array.
+   */
   @Test
   void whatSomebodyElseWasToldEveryInitiatorHearsToo() {
     disk.lose(IoFailure.VOLATILE_LOSS);
@@ -54,7 +58,9 @@ class CachingTest {
     }
   }
 
-  /** A new session of the same initiator goes on with what it has written by the one before. */
+  /**
+   * An initiator's new session relies on the writes of its previous session.
+   */
   @Test
   void whoWasAwayHearsOfTheLossWhenItIsBack() {
     one.run("2a 00 00000000 00 0001 00", new byte[512]);
@@ -70,7 +76,9 @@ class CachingTest {
     assertThat(new Initiator(target, 1).outcome(FLUSH)).as("heard it before").isEqualTo("GOOD");
   }
 
-  /** The answer that told it may have gone with the session. */
+  /**
+   * The response that reported the loss may have been lost with the session.
+   */
   @Test
   void whoWasLostBehindTheNewsHearsItAgain() {
     disk.lose(IoFailure.VOLATILE_LOSS);

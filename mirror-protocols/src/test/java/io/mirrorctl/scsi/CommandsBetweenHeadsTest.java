@@ -31,15 +31,16 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
 /**
- * Single schedules of commands that head A sends to head B, in simulated time. B is the master, and
- * has the range of block 5.
+ * Tests specific schedules of commands that head A forwards to head B, in simulated time. B is the master, and holds the range lock for block 5.
  */
 @ExtendWith(SuppressLogging.class)
 class CommandsBetweenHeadsTest {
   private static final int BLOCK = MemoryDisk.BLOCK;
   private static final String WRITE = "2a 00 00000005 00 0001 00";
 
-  /** A link that is silent for so long stays up. */
+  /**
+   * A delay that is short enough for the link to stay up.
+   */
   private static final Duration DELAY = Duration.ofMillis(100);
 
   private final Simulation simulation = new Simulation(1);
@@ -58,20 +59,26 @@ class CommandsBetweenHeadsTest {
   private int hosts;
 
   CommandsBetweenHeadsTest() {
-    simulation.run(Duration.ofSeconds(2)); // until the heads have heard each other's pings
+    simulation.run(Duration.ofSeconds(2)); // Run until the heads have received each other's pings.
   }
 
-  /** A head, and the disk as it uses it. */
+  /**
+   * A head, and its view of the disk.
+   */
   private final class Head extends ForwardingDevice implements SharedRanges {
     private final String name;
     private final int number;
     private final ScsiTarget target;
     private final CommandProxy proxy;
 
-    /** The blocks whose ranges it has. */
+    /**
+     * The blocks whose range locks this head holds.
+     */
     private final Set<Long> has = new HashSet<>();
 
-    /** A write waits for this before it begins. */
+    /**
+     * A write waits for this future before it starts.
+     */
     private CompletableFuture<Void> way = CompletableFuture.completedFuture(null);
 
     private boolean adopts = true;
@@ -146,7 +153,9 @@ class CommandsBetweenHeadsTest {
     }
   }
 
-  /** Runs something on a simulated thread, until it has to wait. */
+  /**
+   * Runs a task on a simulated thread until the task blocks.
+   */
   private <T> CompletableFuture<T> begin(Callable<T> work) {
     var end = new CompletableFuture<T>();
     env.io()
@@ -166,7 +175,9 @@ class CommandsBetweenHeadsTest {
     return of.join();
   }
 
-  /** Sends a write of one block as a portal does: without a thread if that can be. */
+  /**
+   * Sends a write of one block as a portal does, without a thread if possible.
+   */
   private CompletableFuture<String> write(Initiator host, String cdb, int value) {
     return begin(() -> {
       ScsiCommand command = host.take(cdb);
@@ -288,12 +299,14 @@ class CommandsBetweenHeadsTest {
 
     assertThat(outcome(write)).isEqualTo("TASK_ABORTED");
     assertThat(writers).as("writers").isEmpty();
-    var _ = outcome(write(host, WRITE, 2)); // hears of it
+    var _ = outcome(write(host, WRITE, 2)); // This command receives the unit attention.
     assertThat(outcome(write(host, WRITE, 2))).isEqualTo("GOOD");
     assertThat(writers).containsExactly("B");
   }
 
-  /** B has not heard yet that the link is down, and begins the write late. */
+  /**
+   * B has not yet noticed that the link is down, and starts the write late.
+   */
   @Test
   void aLostVisitIsRepeatedOnlyWhenItCannotBeginAnyMore() {
     Initiator host = a.host();
@@ -342,7 +355,9 @@ class CommandsBetweenHeadsTest {
     assertThat(writers).containsExactly("A", "B", "B");
   }
 
-  /** Each long write waits for the visit that its head has sent. */
+  /**
+   * Each long write waits for the command that its head has forwarded.
+   */
   @Test
   void visitsThatCrossWaitForNoLongWrite() {
     List<Initiator> all = List.of(a.host(), b.host(), a.host(), b.host());
@@ -368,11 +383,13 @@ class CommandsBetweenHeadsTest {
     goesBackDuringALongWrite(visit, b.host());
   }
 
-  /** Since the master has changed, writes can be on their way in both directions. */
+  /**
+   * After a change of the master, forwarded writes can be in flight in both directions.
+   */
   @Test
   void aWriteForAFormerMasterWaitsForNoLongWrite() {
     ScsiCommand write = writeOfGuest(a, b.host());
-    isProxyMode = true; // from now on only B uses the disk
+    isProxyMode = true; // From now on, only B uses the disk.
 
     goesBackDuringALongWrite(write, a.host());
   }
@@ -393,7 +410,9 @@ class CommandsBetweenHeadsTest {
         .isNull();
   }
 
-  /** A does not know the size of the unit. */
+  /**
+   * Head A does not know the size of the unit.
+   */
   @Test
   void theMasterGetsNoPieceOfAWriteThatEndsOutside() {
     isProxyMode = true;

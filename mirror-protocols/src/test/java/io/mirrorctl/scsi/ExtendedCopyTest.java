@@ -62,7 +62,9 @@ class ExtendedCopyTest {
     }
   }
 
-  /** Of units and segments. */
+  /**
+   * Builds a parameter list from the given units and segment descriptors.
+   */
   static byte[] list(int id, long[] units, String... segments) {
     ByteBuffer list = ByteBuffer.allocate(16 + units.length * 32 + segments.length * 28);
     list.put((byte) id).put((byte) 0).putShort((short) (units.length * 32));
@@ -136,7 +138,9 @@ class ExtendedCopyTest {
     assertThat(expected(64)).isEqualTo(before);
   }
 
-  /** Its other head may be writing. */
+  /**
+   * The unit's other head may be writing to it.
+   */
   @Test
   void nothingIsCopiedToAUnitThatThisHeadDoesNotServe() {
     var heads = new TwoHeads(AccessState.STANDBY);
@@ -158,7 +162,9 @@ class ExtendedCopyTest {
     assertThat(copy(list(0, new long[] {ONE}, segment(0, 0, 8, -1, 0)))).isEqualTo("a/0d02");
   }
 
-  /** Of a unit whose own commands would be refused. */
+  /**
+   * A copy must not access a unit on which the initiator's own commands would be refused.
+   */
   @Test
   void reservationsOfBothUnitsCount() throws Exception {
     byte[] there = list(0, new long[] {ONE, OTHER}, segment(0, 1, 8, 0, 0));
@@ -185,7 +191,9 @@ class ExtendedCopyTest {
                         Optional.of(new Held(type, Optional.of(who))))));
   }
 
-  /** Begun anew it would copy what it has copied. */
+  /**
+   * A restarted copy would copy data that the first attempt has already overwritten.
+   */
   @Test
   void aCopyThatItsInitiatorGivesUpIsNotBegunAnew() {
     var asked = new AtomicInteger();
@@ -218,7 +226,9 @@ class ExtendedCopyTest {
     assertThat(details(result)).isEqualTo("a/0000");
   }
 
-  /** Told BUSY, the initiator would copy again what the first part of the copy has changed. */
+  /**
+   * After a BUSY status, the initiator would retry and copy data that the first part of the copy has changed.
+   */
   @Test
   void aCopyThatHasBegunIsNotToBeRepeated() {
     byte[] list = list(0, new long[] {ONE}, segment(0, 0, 1000, 0, 8));

@@ -6,8 +6,7 @@ import java.util.Map;
 import java.util.TreeMap;
 
 /**
- * Asymmetric logical unit access of two heads as SPC-4 describes it, in numbers of the wire: the
- * tables read line by line, and nothing of the product.
+ * A reference model of asymmetric logical unit access (ALUA) for two heads, using the codes on the wire. The model follows the tables of SPC-4 line by line, and uses no production code.
  */
 final class GroupsModel {
   private static final int OPTIMIZED = 0;
@@ -15,12 +14,14 @@ final class GroupsModel {
   private static final int UNAVAILABLE = 3;
   private static final int TRANSITIONING = 0xf;
 
-  /** Opcodes and service actions that these states take, of all there are. */
+  /**
+   * The opcodes and service actions that each access state accepts.
+   */
   private static final Map<Integer, List<String>> TAKEN =
       Map.of(
           STANDBY,
           List.of(
-              "12", "a0", "03", // who is there
+              "12", "a0", "03", // identification
               "1a", "5a", "15", "55", "4d", "1d", // settings and diagnostics
               "5e/0", "5e/1", "5e/2", "5e/3", "16", "17", // reservations
               "5f/0", "5f/1", "5f/2", "5f/3", "5f/4", "5f/5", "5f/6", "a3/a", "a3/c", "a4/a"),
@@ -31,20 +32,24 @@ final class GroupsModel {
 
   private final int behind;
 
-  /** What keeps a head, 1 or 2, from its state. */
+  /**
+   * The access state that is forced on head 1 or 2, overriding its normal state.
+   */
   private final Map<Integer, Integer> forced = new TreeMap<>();
 
   private int master = 1;
   private int preferred;
 
   /**
-   * The last state of each head that initiators heard of, and the last that was none of passage.
+   * The last state of each head that was reported to initiators. The next field holds the last state other than transitioning.
    */
   private final int[] told = new int[3];
 
   private final int[] settled = new int[3];
 
-  /** What the initiators at heads 1 and 2 have yet to hear. */
+  /**
+   * The pending unit attentions of the initiators at heads 1 and 2.
+   */
   final Map<Integer, List<String>> attentions =
       new TreeMap<>(Map.of(1, new ArrayList<>(), 2, new ArrayList<>()));
 
@@ -72,7 +77,9 @@ final class GroupsModel {
     forced.remove(head);
   }
 
-  /** A command that got as far as the unit: from now on all know how the heads are. */
+  /**
+   * Records that a command has reached the unit, and queues a unit attention for each head whose state has changed.
+   */
   private void look(int by) {
     for (int head = 1; head <= 2; head++) {
       int now = state(head);
@@ -89,7 +96,9 @@ final class GroupsModel {
     }
   }
 
-  /** What the initiator at a head is answered to a command that says or does nothing else. */
+  /**
+   * Returns the outcome of a command that has no other effect, for the initiator at the given head.
+   */
   String ask(int head, String command) {
     look(0);
     boolean taken = takes(state(head), command);
@@ -101,7 +110,9 @@ final class GroupsModel {
         : "2/04" + Map.of(TRANSITIONING, "0a", STANDBY, "0b", UNAVAILABLE, "0c").get(state(head));
   }
 
-  /** The answer to REPORT TARGET PORT GROUPS, in hexadecimal. */
+  /**
+   * Returns the response to REPORT TARGET PORT GROUPS, in hexadecimal.
+   */
   String report(boolean extended) {
     String groups = "";
     for (int head = 1; head <= 2; head++) {
@@ -111,12 +122,14 @@ final class GroupsModel {
     return extended ? "0000001c103c0000" + groups : "00000018" + groups;
   }
 
-  /** SET TARGET PORT GROUPS for one group, of an initiator that has nothing to hear. */
+  /**
+   * Executes SET TARGET PORT GROUPS for one group, from an initiator that has no pending unit attention.
+   */
   String set(int by, int head, int state) {
     if (state > UNAVAILABLE) {
       return "5/2600";
     }
-    // the head itself first if it is to be optimized, else the master as it is
+    // Try the head itself first if it is to become optimized, and otherwise the current master.
     int first = state == OPTIMIZED ? head : state(1) <= state(2) ? 1 : 2;
     for (int wish : new int[] {first, 3 - first}) {
       int then = forced.getOrDefault(head, head == wish ? OPTIMIZED : behind);

@@ -19,9 +19,13 @@ import java.util.HexFormat;
 import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
-/** Sends commands by one nexus, as a transport does. */
+/**
+ * A test initiator that sends commands through one nexus, as a transport does.
+ */
 final class Initiator {
-  /** Counts on every command until it has ended. */
+  /**
+   * A caller that waits for every command until it has ended.
+   */
   static final ScsiCommand.Caller PATIENT =
       new ScsiCommand.Caller() {
         @Override
@@ -51,32 +55,42 @@ final class Initiator {
     this(target, number, 1);
   }
 
-  /** The same by another of our ports. */
+  /**
+   * Creates an initiator that connects through the given target port.
+   */
   Initiator(ScsiTarget target, int number, int port) {
     this.nexus = target.connect(new InitiatorPort("iqn.2026-01.test:host" + number, number), port);
     hearOut(target);
   }
 
-  /** Asks all units until none has anything to tell. */
+  /**
+   * Sends commands to all units until none has a pending unit attention.
+   */
   void hearOut(ScsiTarget target) {
     for (int lun : target.units().keySet()) {
       while (outcome(run(lun, "00 00000000 00", new byte[0])).startsWith("6/")) {}
     }
   }
 
-  /** A target with one unit, of number 0. */
+  /**
+   * Returns a target with one unit, LUN 0.
+   */
   static ScsiTarget targetOf(MemoryDisk disk, int blockSize) {
     return targetOf(disk, shape(blockSize));
   }
 
-  /** The same with a unit of another shape. */
+  /**
+   * Returns a target with one unit that has the given properties.
+   */
   static ScsiTarget targetOf(MemoryDisk disk, UnitProperties shape) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(0, new LogicalUnit(disk, shape, newState(), Env.system()));
     return target;
   }
 
-  /** A target with a unit that has several heads. */
+  /**
+   * Returns a target with a unit that has several heads.
+   */
   static ScsiTarget targetOf(BlockDevice disk, PortGroups heads, Env env) {
     var target = new ScsiTarget("iqn.2026-01.test:disks");
     target.map(0, new LogicalUnit(disk, shape(512), newState(), heads, env));
@@ -87,7 +101,9 @@ final class Initiator {
     return newState(1);
   }
 
-  /** The state of a unit that is new, and kept nowhere. */
+  /**
+   * Returns the state of a new unit, which is not persisted.
+   */
   static LunState newState(long identity) {
     return newState(identity, Env.system());
   }
@@ -104,7 +120,9 @@ final class Initiator {
     return new UnitProperties(new UUID(1, 2), "data", blockSize, 4096, true, false, false);
   }
 
-  /** All blocks of such a unit have storage. */
+  /**
+   * Returns the properties of a thick unit, whose blocks are all allocated.
+   */
   static UnitProperties thick(int blockSize) {
     return new UnitProperties(new UUID(1, 2), "data", blockSize, 4096, false, false, false);
   }
@@ -113,12 +131,16 @@ final class Initiator {
     return nexus;
   }
 
-  /** Takes a command for LUN 0, given in hexadecimal. */
+  /**
+   * Creates a command for LUN 0 from a CDB in hexadecimal.
+   */
   ScsiCommand take(String cdb) {
     return nexus.take(0, HexFormat.of().parseHex(cdb.replace(" ", "")));
   }
 
-  /** Runs a command without data for the unit. */
+  /**
+   * Runs a command that sends no data to the unit.
+   */
   ScsiResult run(String cdb) {
     return execute(take(cdb), null);
   }
@@ -127,26 +149,34 @@ final class Initiator {
     return requireNonNull(command.execute(data, PATIENT));
   }
 
-  /** The outcome of a command without data for the unit. */
+  /**
+   * Runs a command that sends no data to the unit, and returns its outcome.
+   */
   String outcome(String cdb) {
     ScsiResult result = run(cdb);
     byte[] _ = bytes(result);
     return outcome(result);
   }
 
-  /** The same in detail. */
+  /**
+   * Runs a command that sends no data to the unit, and returns its outcome with the sense details.
+   */
   String details(String cdb) {
     ScsiResult result = run(cdb);
     byte[] _ = bytes(result);
     return details(result);
   }
 
-  /** Runs a command with data for the unit. */
+  /**
+   * Runs a command that sends data to the unit.
+   */
   ScsiResult run(String cdb, byte[] data) {
     return run(0, cdb, data);
   }
 
-  /** The same for another unit. */
+  /**
+   * Runs a command that sends data to the given LUN.
+   */
   ScsiResult run(int lun, String cdb, byte[] data) {
     ScsiCommand command =
         nexus.take(Lun.encode(lun), HexFormat.of().parseHex(cdb.replace(" ", "")));
@@ -170,7 +200,9 @@ final class Initiator {
     return result;
   }
 
-  /** What a command returns that ends well, in however many pieces. */
+  /**
+   * Runs a command that must succeed, and returns the data of all its pieces.
+   */
   byte[] read(String cdb) {
     var all = new ByteArrayOutputStream();
     for (ScsiCommand command = take(cdb); command != null; command = command.rest()) {
@@ -181,7 +213,9 @@ final class Initiator {
     return all.toByteArray();
   }
 
-  /** What a result brings, given back to the pool; empty if nothing. */
+  /**
+   * Returns a result's data, or an empty array if there is none, and releases the buffer to the pool.
+   */
   static byte[] bytes(ScsiResult result) {
     ByteBuffer data = result.data();
     if (data == null) {
@@ -195,7 +229,9 @@ final class Initiator {
     return bytes;
   }
 
-  /** How a result reads: {@code GOOD}, or sense such as {@code 5/2400}. */
+  /**
+   * Formats a result as {@code GOOD}, or as a sense code such as {@code 5/2400}.
+   */
   static String outcome(ScsiResult result) {
     @Nullable ByteBuffer sense = result.sense();
     return sense == null
@@ -204,8 +240,7 @@ final class Initiator {
   }
 
   /**
-   * The same with what lies behind it: {@code 3/1100 at 7}, {@code 5/2400 in byte 2 bit 4}, {@code
-   * 2/041b done 32768}.
+   * Formats a result with its sense details: {@code 3/1100 at 7}, {@code 5/2400 in byte 2 bit 4}, {@code 2/041b done 32768}.
    */
   static String details(ScsiResult result) {
     @Nullable ByteBuffer sense = result.sense();

@@ -33,7 +33,7 @@ class InquiryTest {
     byte[] data = bytes(initiator.run("12 00 00 00ff 00"));
     assertThat(HexFormat.of().formatHex(data))
         .isEqualTo(
-            "00000612" // a disk by SPC-4
+            "00000612" // an SPC-4 disk
                 + "3d081002"
                 + "4d4952524f524354" // MIRRORCT
                 + "4d6972726f726564206469736b202020" // Mirrored disk
@@ -110,7 +110,7 @@ class InquiryTest {
   void limitsDependOnTheShape() {
     assertThat(page("b0"))
         .isEqualTo(
-            "00ff" // WRITE SAME may leave out how many; COMPARE AND WRITE
+            "00ff" // WRITE SAME may omit the block count; COMPARE AND WRITE
                 + "0008" // physical block
                 + "00008000" // 16 MiB
                 + "0000000000000000"
@@ -147,7 +147,7 @@ class InquiryTest {
                 + "0202e400"
                 + "000c0004" // no identifiers of units
                 + "00000000"
-                + "80010020" // at once
+                + "80010020" // concurrent copies
                 + "00000010"
                 + "00000010"
                 + "01fffe00"

@@ -22,7 +22,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** What initiators at a head hear of the last changes that another one made before it died. */
+/**
+ * Tests which unit attentions the initiators at one head receive for the last changes that another head made before it died.
+ */
 @Timeout(GiveUp.SECONDS)
 class LastChangesTest {
   private static final String READY = "00 00000000 00";
@@ -31,7 +33,9 @@ class LastChangesTest {
   private static final int CLEAR = 3;
   private static final int PREEMPT = 4;
 
-  /** LUNs by what the dead head has done last with them; the same again, with an answer. */
+  /**
+   * The last change that the dead head made to each LUN. Further LUNs get the same changes, but with a response.
+   */
   private static final List<Cause> LAST = List.of(Cause.PREEMPT, Cause.CLEAR, Cause.MODES);
 
   private final ScsiTarget[] targets = new ScsiTarget[2];
@@ -46,7 +50,9 @@ class LastChangesTest {
             HexFormat.of().parseHex("%016x%016x0000000000000000".formatted(key, actionKey))));
   }
 
-  /** As alice, whose key is 1; bob's is 2. */
+  /**
+   * Makes the LUN's last change as alice, whose key is 1. Bob's key is 2.
+   */
   private static String changeLast(Initiator alice, int lun) {
     return switch (LAST.get(lun % LAST.size())) {
       case PREEMPT -> out(alice, lun, PREEMPT, 1, 2);
@@ -58,7 +64,9 @@ class LastChangesTest {
     };
   }
 
-  /** All that the next commands of an initiator end with, until one is good. */
+  /**
+   * Returns the outcomes of an initiator's next commands, until one succeeds.
+   */
   private static List<String> news(Initiator who, int lun) {
     var news = new ArrayList<String>();
     while (true) {
@@ -66,13 +74,15 @@ class LastChangesTest {
       if (outcome.equals("GOOD")) {
         return news;
       }
-      if (!outcome.equals("BUSY")) { // while the death is not sure
+      if (!outcome.equals("BUSY")) { // Commands are busy until the head has been declared dead.
         news.add(outcome);
       }
     }
   }
 
-  /** Has a head serve all LUNs. */
+  /**
+   * Makes a head serve all LUNs.
+   */
   private void serve(RealHead head, int number) throws IOException {
     var target = new ScsiTarget("iqn.2026-01.test:disks", head.incarnation());
     for (int lun = 0; lun < 2 * LAST.size(); lun++) {
@@ -87,7 +97,9 @@ class LastChangesTest {
     targets[number] = target;
   }
 
-  /** The record is durable, and the other head has not heard of it. */
+  /**
+   * Stops the head when the changed record is durable but the other head has not been notified.
+   */
   private void stopIn(Cause change) {
     if (LAST.contains(change)) {
       inChanges.countDown();

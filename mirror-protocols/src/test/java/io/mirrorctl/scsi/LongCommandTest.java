@@ -28,14 +28,18 @@ import org.junit.jupiter.params.provider.CsvSource;
 class LongCommandTest {
   private static final int PIECE = LongCommand.PIECE_BYTES;
 
-  /** Of 17 MiB. */
+  /**
+   * The number of blocks in 17 MiB.
+   */
   private static final int BLOCKS = 17 << 11;
 
   private static final String RANGE = "0000000000000003 00008800 00 00";
 
   private static final String OVERLAPPING = "2a 00 00008802 00 0001 00";
 
-  /** Has no time to wait for others. */
+  /**
+   * A caller that has no time to wait for other commands.
+   */
   private static final ScsiCommand.Caller HASTY =
       new ScsiCommand.Caller() {
         @Override
@@ -106,7 +110,9 @@ class LongCommandTest {
     assertThat(isKeptOut(OVERLAPPING)).isFalse();
   }
 
-  /** The master of a unit, which does nothing but note what it gets. */
+  /**
+   * A master that only records the commands that it receives.
+   */
   private static final class Master implements MasterPath {
     private final List<String> commands = new ArrayList<>();
     private Runnable next = () -> {};
@@ -143,7 +149,9 @@ class LongCommandTest {
     return Initiator.targetOf(new MemoryDisk(18 << 20), heads, Env.system());
   }
 
-  /** That of an earlier release refuses more than 16 MiB. */
+  /**
+   * A master of an earlier release refuses more than 16 MiB.
+   */
   @Test
   void theMasterGetsPiecesAlone() {
     var master = new Master();
@@ -168,7 +176,9 @@ class LongCommandTest {
             "88000000000000008003000008000000 1");
   }
 
-  /** Nobody here knows when the master begins it. */
+  /**
+   * This head cannot know when the master starts a forwarded write.
+   */
   @Test
   void aLongWriteWaitsForThoseThatTheMasterHas() {
     var master = new Master();
@@ -184,7 +194,9 @@ class LongCommandTest {
     assertThat(by.take(OVERLAPPING).execute(ByteBuffer.allocate(512), HASTY)).isNull();
   }
 
-  /** Begins a write, and returns what is left of it. */
+  /**
+   * Starts a long write, and returns its remainder.
+   */
   private ScsiCommand begin() {
     ScsiCommand write = initiator.take("8a 00 " + RANGE);
     assertThat(outcome(write)).isEqualTo("GOOD");
@@ -200,21 +212,27 @@ class LongCommandTest {
     }
   }
 
-  /** Whether a command of the other initiator would have to wait. */
+  /**
+   * Returns whether a command of the other initiator would have to wait.
+   */
   private boolean isKeptOut(String cdb) {
     ScsiCommand command = other.take(cdb);
     ByteBuffer data = ByteBuffer.allocate((int) command.takes());
     return command.execute(data, HASTY) == null;
   }
 
-  /** The same for an UNMAP whose second descriptor names these blocks. */
+  /**
+   * Returns whether an UNMAP whose second descriptor names the given blocks would have to wait.
+   */
   private boolean isUnmapKeptOut(long first, int blocks) {
     ByteBuffer list = ByteBuffer.allocate(40).putShort(0, (short) 38).putShort(2, (short) 32);
     list.putLong(8, 0x8900).putInt(16, 1).putLong(24, first).putInt(32, blocks);
     return other.take("42 00 00000000 00 0028 00").execute(list, HASTY) == null;
   }
 
-  /** Else long writes that follow each other could keep it out for ever. */
+  /**
+   * Otherwise, consecutive long writes could starve the waiting write.
+   */
   @Test
   void aWriteThatWaitsComesBeforeTheNextLongOne() throws Exception {
     ScsiCommand rest = begin();
@@ -223,7 +241,7 @@ class LongCommandTest {
     await().until(() -> LockSupport.getBlocker(thread) instanceof Condition);
     ScsiCommand next = initiator.take("8a 00 " + RANGE);
 
-    synchronized (disk) { // the write that has waited does not end meanwhile
+    synchronized (disk) { // Holding the lock keeps the waiting write from completing in the meantime.
       assertThat(rest.abort()).isTrue();
       assertThat(next.execute(ByteBuffer.allocate(PIECE), HASTY)).isNull();
     }

@@ -21,25 +21,32 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A thin disk in memory, which notes its changes, and fails where it is told to. Requests that a
- * {@link BlockDevice} must not get are errors of the test.
+ * A thin in-memory disk that records its changes and fails on demand. A request that violates the {@link BlockDevice} contract fails the test.
  */
 final class MemoryDisk implements BlockDevice {
   static final int BLOCK = 512;
   private static final int LONGEST = 64 << 10;
 
-  /** What has been asked of it, such as {@code write 512+1024 durable}. */
+  /**
+   * The requests that the disk has received, such as {@code write 512+1024 durable}.
+   */
   final List<String> calls = new ArrayList<>();
 
   private final List<Runnable> underWay = new ArrayList<>();
 
-  /** Whether it begins requests together; they end by {@link #finish}. */
+  /**
+   * Whether the disk accepts asynchronous requests, which {@link #finish} completes.
+   */
   boolean starts;
 
-  /** Why it has no size now, as an array that its node does not use; null if it is there. */
+  /**
+   * The reason why the disk is unavailable and has no size, like an array that is not running; null if the disk is available.
+   */
   volatile @Nullable IoFailure away;
 
-  /** So much of it is not there yet. */
+  /**
+   * The number of bytes at the end of the disk that are not visible yet.
+   */
   volatile int hidden;
 
   private volatile long losses;
@@ -66,17 +73,23 @@ final class MemoryDisk implements BlockDevice {
     failure = with;
   }
 
-  /** One request finds no memory: the next, or one of those behind it. */
+  /**
+   * Makes one request fail for lack of memory: the next request, or a later one.
+   */
   synchronized void failWithoutMemory(int which) {
     untilMemoryIsShort = which;
   }
 
-  /** The next update or flush is done, and fails. */
+  /**
+   * Makes the next update or flush take effect and then report a failure.
+   */
   synchronized void failAfterwards(IoFailure with) {
     afterwards = Optional.of(with);
   }
 
-  /** Something is lost, of which one flush tells. */
+  /**
+   * Simulates a loss of unflushed writes, which one flush reports.
+   */
   synchronized void lose(IoFailure with) {
     losses = losses + 1;
     failAfterwards(with);
@@ -90,7 +103,9 @@ final class MemoryDisk implements BlockDevice {
     }
   }
 
-  /** No request fails any more. */
+  /**
+   * Clears all injected failures.
+   */
   synchronized void heal() {
     broken.clear();
   }
@@ -208,7 +223,9 @@ final class MemoryDisk implements BlockDevice {
     }
   }
 
-  /** Does what was started and submitted; returns how many requests that were. */
+  /**
+   * Executes the submitted asynchronous requests, and returns their number.
+   */
   int finish() {
     List<Runnable> all = List.copyOf(underWay);
     underWay.clear();

@@ -23,7 +23,8 @@ class NotReadyTest {
   @Test
   void aUnitWhoseDeviceIsAwayTellsOnlyWhatItIs() {
     disk.away = IoFailure.GONE;
-    ScsiResult _ = initiator.run("00 00000000 00"); // may have something to tell first
+    // The first command may receive a unit attention.
+    ScsiResult _ = initiator.run("00 00000000 00");
 
     assertThat(Initiator.outcome(initiator.run("00 00000000 00"))).isEqualTo("2/0400");
     assertThat(Initiator.outcome(initiator.run("25 00 00000000 0000 00 00"))).isEqualTo("2/0400");
@@ -32,10 +33,13 @@ class NotReadyTest {
     assertThat(Initiator.outcome(initiator.run("12 00 00 0024 00"))).isEqualTo("GOOD");
   }
 
-  /** Initiators send a command again that finds a disk busy, and fail what is not ready. */
+  /**
+   * Initiators retry a command if the disk is busy, but fail it if the disk is not ready.
+   */
   @Test
   void aUnitWhoseDeviceIsAboutToComeIsBusy() {
-    ScsiResult _ = initiator.run("00 00000000 00"); // may have something to tell first
+    // The first command may receive a unit attention.
+    ScsiResult _ = initiator.run("00 00000000 00");
     disk.away = IoFailure.BUSY;
 
     assertThat(Initiator.outcome(initiator.run("00 00000000 00"))).isEqualTo("BUSY");
@@ -44,7 +48,9 @@ class NotReadyTest {
     assertThat(Initiator.outcome(initiator.run("28 00 00000000 00 0001 00"))).isEqualTo("GOOD");
   }
 
-  /** Its disks were away for a moment; where there is another path, nobody has to wait. */
+  /**
+   * The device's disks were briefly unreachable. If there is another path, the initiator need not wait.
+   */
   @Test
   void whatADeviceCanDoSoonIsRepeatedOrGoesByAnotherHead() {
     var flapping =
@@ -68,7 +74,9 @@ class NotReadyTest {
     return Initiator.outcome(new Initiator(target, 1).run(cdb));
   }
 
-  /** 2^55 blocks are as many bytes as a number can tell, and so would begin at 0 again. */
+  /**
+   * The byte offset of block 2^55 overflows 64 bits, and would wrap around to 0.
+   */
   @ParameterizedTest
   @CsvSource({
     "88 00 0080000000000000 00000001 00 00, 5/2100",

@@ -13,7 +13,9 @@ class OpcodeTableTest {
   private final ScsiTarget target = Initiator.targetOf(new MemoryDisk(1 << 20), 512);
   private final Initiator initiator = new Initiator(target, 1);
 
-  /** Lengths are fixed by the group of an opcode, its upper three bits. */
+  /**
+   * The length of a CDB is determined by the opcode's group, which is its upper three bits.
+   */
   @Test
   void eachCommandHasTheLengthOfItsGroup() {
     int[] lengths = {6, 10, 10, 0, 16, 12};
@@ -95,7 +97,7 @@ class OpcodeTableTest {
     assertThat(outcome(nexus.take(other, new byte[] {0x12, 0, 0, 0, 36}))).isEqualTo("GOOD");
     ScsiResult luns = nexus.take(other, cdb(0xa0, 9, 64)).execute(null, Initiator.PATIENT);
     assertThat(Initiator.bytes(luns)).hasSize(16).startsWith(0, 0, 0, 8);
-    // addresses that no unit can have
+    // These LUN addresses are invalid.
     assertThat(outcome(nexus.take(1, new byte[6]))).isEqualTo("5/2500");
     assertThat(outcome(nexus.take(0xc101L << 48, new byte[6]))).isEqualTo("5/2500");
   }

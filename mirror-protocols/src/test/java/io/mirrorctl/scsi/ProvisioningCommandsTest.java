@@ -15,7 +15,9 @@ class ProvisioningCommandsTest {
   private final MemoryDisk disk = new MemoryDisk(BLOCKS * 512);
   private final Initiator initiator = new Initiator(Initiator.targetOf(disk, 512), 1);
 
-  /** Pairs of first block and count. */
+  /**
+   * Builds a parameter list from pairs of first block and block count.
+   */
   private static byte[] list(long... ranges) {
     ByteBuffer list = ByteBuffer.allocate(8 + ranges.length * 8);
     list.putShort((short) (list.limit() - 2)).putShort((short) (list.limit() - 8)).putInt(0);
@@ -37,7 +39,9 @@ class ProvisioningCommandsTest {
     disk.takeCalls();
   }
 
-  /** Runs of blocks such as {@code 0+5 mapped}. */
+  /**
+   * Returns the provisioning status as runs of blocks, such as {@code 0+5 mapped}.
+   */
   private List<String> status(Initiator who, long first, int allocation) {
     ByteBuffer data =
         ByteBuffer.wrap(
@@ -107,7 +111,9 @@ class ProvisioningCommandsTest {
     assertThat(outcome(thick.run("42 00 00000000 00 0018 00", list(0, 5)))).isEqualTo("5/2000");
   }
 
-  /** There is room for as many descriptors as blocks have to be told of. */
+  /**
+   * The response must have room for as many descriptors as the blocks require.
+   */
   @Test
   void moreBlocksThanADescriptorHoldsTakeSeveral() {
     var runs = new BlockRuns(1, 512, 100);

@@ -42,7 +42,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Two heads of a unit: what comes to the second one the first one carries out. */
+/**
+ * Tests a unit with two heads, where the first head executes the commands that the second head receives.
+ */
 class ProxiedCommandsTest {
   private static final int BLOCK = 512;
   private static final String WRITE_ONE = "2a 00 00000005 00 0001 00";
@@ -53,10 +55,14 @@ class ProxiedCommandsTest {
 
   private final MemoryDisk disk = new MemoryDisk(4 << 20);
 
-  /** The second head does not reach the disk at all. */
+  /**
+   * The second head's disk, which is unused because that head cannot reach the real disk.
+   */
   private final MemoryDisk nothing = new MemoryDisk(4 << 20);
 
-  /** One for both heads, as it is in a cluster. */
+  /**
+   * The state that both heads share, as in a cluster.
+   */
   private final LunState state = Initiator.newState();
 
   private TestHead first;
@@ -133,7 +139,9 @@ class ProxiedCommandsTest {
     }
   }
 
-  /** A head with 2 GiB of memory takes 2048 sessions. */
+  /**
+   * A head with 2 GiB of memory accepts 2048 sessions.
+   */
   @Test
   void theLinkStaysUpForManySessions() {
     List<Initiator> all =
@@ -151,7 +159,7 @@ class ProxiedCommandsTest {
             "25 00 00000000 0000 00 00", // READ CAPACITY
             "9e 10 0000000000000000 00000020 00 00",
             "9e 12 0000000000000000 00001000 00 00", // GET LBA STATUS
-            "28 00 ffffffff 00 0001 00", // outside
+            "28 00 ffffffff 00 0001 00", // out of range
             "35 00 00000000 00 0000 00", // SYNCHRONIZE CACHE
             "1b 00 00 00 00 00", // START STOP UNIT
             "89 00 0000000000000020 000000 01 00 00", // COMPARE AND WRITE
@@ -164,7 +172,7 @@ class ProxiedCommandsTest {
       ScsiResult here = atMaster.run(cdb, filled(compares ? 2 * BLOCK : BLOCK, compares ? 9 : 4));
 
       assertThat(Initiator.outcome(there)).as(cdb).isEqualTo(Initiator.outcome(here));
-      if (!cdb.startsWith("12")) { // which names the port
+      if (!cdb.startsWith("12")) { // The INQUIRY response differs, because it names the port.
         assertThat(Initiator.bytes(there)).as(cdb).isEqualTo(Initiator.bytes(here));
       }
     }
@@ -214,7 +222,9 @@ class ProxiedCommandsTest {
     assertThat(behind.outcome(READ_ONE)).isEqualTo("GOOD");
   }
 
-  /** Counts on its commands for some time from the moment on when that is first asked. */
+  /**
+   * A caller that waits for its commands only for a limited time, measured from the first query.
+   */
   private static final class Hasty implements ScsiCommand.Caller {
     private final Duration time;
     private Long asked;
@@ -230,7 +240,7 @@ class ProxiedCommandsTest {
 
     @Override
     public synchronized long countsFor() {
-      long now = StallTolerantClock.env().ticker().read(); // the time of the link
+      long now = StallTolerantClock.env().ticker().read(); // Use the same clock as the link.
       if (asked == null) {
         asked = now;
       }
@@ -268,7 +278,9 @@ class ProxiedCommandsTest {
     return begin(() -> command.execute(buffer, by));
   }
 
-  /** Hears of the end of a command that was started. */
+  /**
+   * A caller that is notified when an asynchronous command ends.
+   */
   private record Started(ScsiCommand.Caller by, CompletableFuture<@Nullable ScsiResult> end)
       implements ScsiCommand.Caller {
     Started(ScsiCommand.Caller by) {
@@ -357,7 +369,9 @@ class ProxiedCommandsTest {
     assertThat(Initiator.bytes(atMaster.run(READ_ONE))).isEqualTo(filled(BLOCK, 2));
   }
 
-  /** Its initiator is still there, but may have given it up and sent newer data by the master. */
+  /**
+   * The initiator is still connected, but may have abandoned the write and sent newer data through the master.
+   */
   @Test
   void aWriteThatHasWaitedForItsPlaceForTooLongDoesNotBegin() {
     int places = 128;
@@ -407,7 +421,7 @@ class ProxiedCommandsTest {
   @Tag("slow")
   @Test
   void aBrokenLinkIsTriedAgainExceptForWhatMustNotBeRepeated() {
-    wire.hold(); // nobody knows what becomes of them
+    wire.hold(); // The outcome of the following commands is unknown.
     var write = begin(WRITE_ONE, filled(BLOCK, 1), new Hasty(Duration.ofSeconds(3)));
     var compare =
         begin(
@@ -443,7 +457,9 @@ class ProxiedCommandsTest {
     return ByteBuffer.wrap(Initiator.bytes(by.run("25 00 00000000 0000 00 00"))).getInt();
   }
 
-  /** From now on the second head may use the medium, and the first one must not. */
+  /**
+   * After the change of the master, the second head may use the medium, and the first head must not.
+   */
   @Test
   void aLongCommandDoesNotGoOnAtAMasterThatIsNoneAnyMore() {
     byte[] secondIsMaster = {0, 0, 0, 0, 0, 0, 0, 2};
@@ -478,7 +494,9 @@ class ProxiedCommandsTest {
     return !entered;
   }
 
-  /** Another head is about to be the master: initiators that have only this path must not fail. */
+  /**
+   * Another head is about to become the master, so initiators that have only this path must not fail.
+   */
   @Test
   void aMasterThatHasJustLostTheArrayIsBusy() {
     disk.away = IoFailure.GONE;

@@ -29,12 +29,16 @@ import org.junit.jupiter.api.Test;
 import org.slf4j.LoggerFactory;
 
 class RegistrationRequestTest {
-  /** The last one is the first initiator by another port. */
+  /**
+   * The nexuses. The last is the first initiator connected through another port.
+   */
   private static final List<NexusSession> NEXUSES = List.of(ALICE, BOB, CAROL, atPort(2, ALICE));
 
   private static final int COMMANDS = 60;
 
-  /** Enough for each line of the tables to have its turn: {@link #everyOutcomeIsDrawn}. */
+  /**
+   * The number of tries, which is enough to reach each row of the standard's tables; see {@link #everyOutcomeIsDrawn}.
+   */
   private static final int TRIES = 400;
 
   private static NexusSession atPort(int port, NexusSession one) {

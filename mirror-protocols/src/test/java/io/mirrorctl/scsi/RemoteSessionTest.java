@@ -25,7 +25,9 @@ class RemoteSessionTest {
     return to.acceptGuest(new NexusSession(new Registrant(host, port), 12, 1), false);
   }
 
-  /** A reset ends the commands of all nexuses that the unit knows. */
+  /**
+   * Returns whether the unit knows the command's nexus. A reset aborts the commands of all known nexuses.
+   */
   private boolean isKnown(ScsiCommand taken) throws Exception {
     other.nexus().reset(0).orElseThrow().await();
     return taken.execute(null, Initiator.PATIENT).status() == ScsiStatus.TASK_ABORTED;
@@ -42,7 +44,9 @@ class RemoteSessionTest {
     assertThat(isKnown(guest.take(unit, READY, 0))).isFalse();
   }
 
-  /** A head sends the other one pieces of what initiators send as one command. */
+  /**
+   * A head splits an initiator's long command into pieces before it forwards them.
+   */
   @Test
   void aLongCommandIsRefused() {
     ScsiTarget large = Initiator.targetOf(new MemoryDisk(17 << 20), 512);

@@ -71,7 +71,9 @@ class RemovableMediumCommandsTest {
     assertThat(outcome(alice.run(READY))).isEqualTo("GOOD");
   }
 
-  /** An old one, sent again by another path, could come behind the next load. */
+  /**
+   * An old eject command that is resent on another path could arrive after the next load.
+   */
   @Test
   void anEjectionTakesEffectOnlyWhileItsInitiatorCountsOnIt() {
     assertThat(alice.take(EJECT).modifies()).isTrue();

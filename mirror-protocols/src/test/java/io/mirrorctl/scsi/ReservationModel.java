@@ -7,8 +7,7 @@ import java.util.TreeMap;
 import java.util.TreeSet;
 
 /**
- * Persistent reservations as SPC-4 describes them, for nexuses that are numbers: the tables read
- * line by line, and nothing of the product.
+ * A reference model of persistent reservations, in which nexuses are numbers. The model follows the tables of SPC-4 line by line, and uses no production code.
  */
 final class ReservationModel {
   private static final int REGISTER = 0;
@@ -22,21 +21,26 @@ final class ReservationModel {
 
   final Map<Integer, Long> keys = new TreeMap<>();
 
-  /** Unit attentions that wait for a nexus. */
+  /**
+   * The pending unit attentions of each nexus.
+   */
   final Map<Integer, List<String>> attentions = new TreeMap<>();
 
-  /** 0 if there is no reservation. */
+  /**
+   * The reservation type, or 0 if there is no reservation.
+   */
   int type;
 
-  /** Of types 1 to 6. */
+  /**
+   * The holder of a reservation of types 1 to 6.
+   */
   int holder;
 
   int generation;
 
   /**
-   * A command.
-   *
-   * @param others nexuses of the same initiator that it registers too (ALL_TG_PT)
+   * Executes a command and returns its outcome.
+   * @param others the other nexuses of the same initiator that the command also registers (ALL_TG_PT)
    */
   String ask(int who, List<Integer> others, int action, int wantedType, long key, long actionKey) {
     boolean registered = keys.containsKey(who);

@@ -25,7 +25,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.Test;
 
-/** PERSISTENT RESERVE, RESERVE(6) and RELEASE(6) as initiators use them. */
+/**
+ * Tests PERSISTENT RESERVE, RESERVE(6) and RELEASE(6) as initiators use them.
+ */
 class ReserveTest {
   private static final String READY = "00 00000000 00";
   private static final String READ = "28 00 00000000 00 0001 00";

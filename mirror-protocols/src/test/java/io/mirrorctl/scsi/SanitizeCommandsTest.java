@@ -122,7 +122,9 @@ class SanitizeCommandsTest {
     assertThat(details(initiator.run("48 1f 0000000000 0000 00"))).isEqualTo("GOOD");
   }
 
-  /** Runs the work when a test says so. */
+  /**
+   * An executor that runs its tasks only when the test requests it.
+   */
   private static final class Later implements Executor {
     private final LinkedBlockingQueue<Runnable> work = new LinkedBlockingQueue<>();
     private final Ticker ticker;
@@ -169,7 +171,9 @@ class SanitizeCommandsTest {
     assertThat(state.record().sanitizing()).isEmpty();
   }
 
-  /** What initiators had written may be lost; what is wiped since the last flush is wiped again. */
+  /**
+   * Losing the initiators' earlier writes is harmless. Blocks that were wiped since the last flush are wiped again.
+   */
   @Test
   void aLossOfWritesIsNoFailure() {
     Initiator initiator = initiator(Env.system());
@@ -179,7 +183,9 @@ class SanitizeCommandsTest {
         .containsExactly("zero 0+1048576", "flush", "zero 0+1048576", "flush");
   }
 
-  /** A command that waits ends when it is aborted, and what it began does not. */
+  /**
+   * Aborting a waiting SANITIZE command ends the command, but not the wipe that it started.
+   */
   @Test
   void whoWaitsCanBeAborted() throws Exception {
     var later = new Later();
@@ -226,7 +232,9 @@ class SanitizeCommandsTest {
     assertThat(details(initiator.run(READ))).isEqualTo("GOOD");
   }
 
-  /** The node may have stopped using the array, and soon use it again. */
+  /**
+   * The node may have stopped the array and may soon start it again.
+   */
   @Test
   void aDeviceThatIsAwayIsWipedWhenItIsBack() throws Exception {
     var later = new Later();
@@ -243,8 +251,7 @@ class SanitizeCommandsTest {
   }
 
   /**
-   * The head that wipes dies, the other one goes on, and then the power fails, both just when the
-   * record has counted what was done.
+   * The wiping head dies, the other head continues, and then the power fails. Both failures occur just after the progress has been recorded.
    */
   @Test
   void whatTheRecordCountsAsWipedIsSoAfterADeathAndAPowerCut() throws Exception {
@@ -261,7 +268,8 @@ class SanitizeCommandsTest {
     var first = new SimDisk("data", blocks * 512L);
     first.hook(operation -> {
       if (operation.kind() == SimOperation.Kind.WRITE) {
-        time.addAndGet(TimeUnit.SECONDS.toNanos(1)); // so it is done in many steps
+        // Advancing the time makes the wipe take many steps.
+        time.addAndGet(TimeUnit.SECONDS.toNanos(1));
       }
     });
     var atFirst = new Later(ticker);
@@ -275,7 +283,7 @@ class SanitizeCommandsTest {
         Optional.ofNullable(ends.poll()).ifPresent(Runnable::run);
       }
     });
-    ends.add(() -> {}); // goes on after the first step
+    ends.add(() -> {}); // Continue after the first step.
     ends.add(() -> first.crashProgram(random));
     atFirst.work.take().run();
 
@@ -303,7 +311,9 @@ class SanitizeCommandsTest {
     assertThat(third.peek(0, blocks * 512)).containsOnly(0x5a);
   }
 
-  /** The heads have the array as one disk; here each has its own, which shows who writes. */
+  /**
+   * Real heads share the array as one disk. Here each head has its own disk, which shows which head writes.
+   */
   @Test
   void ofTwoHeadsTheMasterWipes() throws Exception {
     var otherDisk = new MemoryDisk(BLOCKS * 512);
@@ -333,7 +343,9 @@ class SanitizeCommandsTest {
     return new Initiator(target, number, number);
   }
 
-  /** That the wipe is over stands in the record, and the other head has not heard of it. */
+  /**
+   * The record says that the wipe has finished, but the other head has not been notified.
+   */
   @Test
   @Timeout(GiveUp.SECONDS)
   void whoHearsOfTheEndCanWriteByTheOtherHead(@TempDir Path directory) throws Exception {
@@ -362,7 +374,9 @@ class SanitizeCommandsTest {
     }
   }
 
-  /** What the last master had begun when it lost the unit does not take effect any more. */
+  /**
+   * Writes that the previous master had started when it lost the unit must no longer take effect.
+   */
   @Test
   void whoIsNoMasterAnyMoreWipesNothing() throws Exception {
     var later = new Later();

@@ -22,7 +22,9 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 
-/** What initiators send, and what stores return. */
+/**
+ * Fuzzes the data that initiators send and that stores return.
+ */
 class ScsiFuzzTest {
 
   @TestFactory
@@ -30,7 +32,9 @@ class ScsiFuzzTest {
     return FuzzTests.of(ScsiFuzzTest.class);
   }
 
-  /** The first two bytes are the number of blocks of the unit. */
+  /**
+   * Fuzzes an UNMAP parameter list. The first two bytes are the unit's number of blocks.
+   */
   static void unmapList(byte[] input) {
     if (input.length < 2) {
       return;
@@ -50,7 +54,9 @@ class ScsiFuzzTest {
     }
   }
 
-  /** A CDB, and two bytes that say how much data comes with it. */
+  /**
+   * Fuzzes a command. The input is a CDB, and two bytes that give the length of its data.
+   */
   static void command(byte[] input) {
     if (input.length > 2) {
       int at = input.length - 2;
@@ -59,7 +65,9 @@ class ScsiFuzzTest {
     }
   }
 
-  /** What an initiator has copied on its only unit, which has 2048 blocks. */
+  /**
+   * Fuzzes an EXTENDED COPY parameter list on a target whose only unit has 2048 blocks.
+   */
   static void extendedCopy(byte[] input) {
     var disk = new MemoryDisk(1 << 20);
     var initiator = new Initiator(Initiator.targetOf(disk, 512), 1);
@@ -71,7 +79,9 @@ class ScsiFuzzTest {
     }
   }
 
-  /** The first byte says whether the list has the long header and is to be saved. */
+  /**
+   * Fuzzes MODE SELECT. The first byte says whether the list has the long header and is to be saved.
+   */
   static void modeSelect(byte[] input) {
     if (input.length < 2 || input.length > 256) {
       return;
@@ -93,7 +103,9 @@ class ScsiFuzzTest {
     assertThat(record.savedModes()).isEqualTo(save == 1 ? record.modes() : ModeSettings.DEFAULT);
   }
 
-  /** Lists of initiators at two heads; the first byte says at which. */
+  /**
+   * Fuzzes SET TARGET PORT GROUPS lists from initiators at two heads. The first byte selects the head.
+   */
   static void setTargetPortGroups(byte[] input) {
     if (input.length < 2 || input.length > 2000) {
       return;
@@ -112,7 +124,9 @@ class ScsiFuzzTest {
     }
   }
 
-  /** Commands of two nexuses: which, action, type, and the parameter list. */
+  /**
+   * Fuzzes PERSISTENT RESERVE OUT from two nexuses. Each command has a nexus, an action, a type and a parameter list.
+   */
   static void persistentReserveOut(byte[] input) throws IOException {
     var unit = Initiator.targetOf(new MemoryDisk(1 << 20), 512);
     List<Initiator> initiators = List.of(new Initiator(unit, 1), new Initiator(unit, 2));

@@ -30,7 +30,9 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The way of a command: through its task set, the record of its unit, and the device. */
+/**
+ * Tests the path of a command through its task set, the record of its unit, and the device.
+ */
 @Timeout(GiveUp.SECONDS)
 class ScsiTaskTest {
   private static final String READ = "28 00 00000004 00 0002 00";
@@ -61,7 +63,9 @@ class ScsiTaskTest {
       told.add(Optional.ofNullable(result));
     }
 
-    /** What the one command has ended with. */
+    /**
+     * Returns the result of the only command.
+     */
     ScsiResult result() {
       assertThat(told).hasSize(1);
       return told.get(0).orElseThrow();
@@ -79,11 +83,14 @@ class ScsiTaskTest {
 
   @BeforeEach
   void startsRequests() {
-    data.put(0, new byte[data.limit()]); // else it has what the last user left
+    // Clear the buffer, which would otherwise hold its previous user's data.
+    data.put(0, new byte[data.limit()]);
     disk.starts = true;
   }
 
-  /** Runs something that has to wait, and returns when it does. */
+  /**
+   * Starts a task that must block, and returns once it is blocked.
+   */
   private static <T> FutureTask<T> waiting(Callable<T> what) {
     var task = new FutureTask<>(what);
     Thread thread = Thread.ofPlatform().daemon().start(task);
@@ -143,7 +150,7 @@ class ScsiTaskTest {
                 new LunRecord.Change(MODES, Optional.empty()),
                 record -> record.with(new ModeSettings(false, true), record.savedModes())));
     ScsiCommand later = initiator.take(WRITE);
-    assertThat(later.start(batch, data, caller)).isFalse(); // it would have to wait
+    assertThat(later.start(batch, data, caller)).isFalse(); // The command would have to wait.
     disk.finish();
 
     assertThat(change.get().modes().writeProtected()).isTrue();
@@ -192,7 +199,9 @@ class ScsiTaskTest {
     assertThat(Initiator.outcome(caller.result())).isEqualTo("7/2707");
   }
 
-  /** As {@link AlignedBuffers} says when too many commands need some at once. */
+  /**
+   * {@link AlignedBuffers} reports a lack of memory when too many commands need buffers concurrently.
+   */
   @Test
   void withoutMemoryACommandIsToComeAgain() {
     disk.starts = false;
@@ -212,7 +221,9 @@ class ScsiTaskTest {
     assertThat(disk.takeCalls()).isEmpty();
   }
 
-  /** It goes from a thread back to its transport all the time, and is executed once more or not. */
+  /**
+   * The command keeps moving from a thread back to its transport, which may or may not execute it again.
+   */
   @Test
   void anAbortFindsACommandThatIsBeingHandedOn() throws Exception {
     disk.starts = false;
@@ -267,7 +278,8 @@ class ScsiTaskTest {
 
     Nexus.PendingAbort ending = initiator.nexus().abortTasks(0).orElseThrow();
     FutureTask<Boolean> abort = waiting(() -> isOver(ending));
-    assertThat(Initiator.outcome(initiator.run(READ))).isEqualTo("GOOD"); // it came later
+    // This command arrived after the abort.
+    assertThat(Initiator.outcome(initiator.run(READ))).isEqualTo("GOOD");
     disk.finish();
 
     assertThat(abort.get()).isTrue();

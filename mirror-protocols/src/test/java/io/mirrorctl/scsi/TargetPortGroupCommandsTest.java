@@ -23,7 +23,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.EnumSource;
 
-/** A unit that initiators reach by two heads, as it looks from one of them. */
+/**
+ * Tests a unit that initiators reach through two heads, as seen from one of the heads.
+ */
 class TargetPortGroupCommandsTest {
   private static final String READY = "00 00000000 00";
   private static final String REPORT = "a3 0a 00000000 000000ff 00 00";
@@ -36,7 +38,9 @@ class TargetPortGroupCommandsTest {
   private Initiator first;
   private Initiator second;
 
-  /** An initiator at each head. */
+  /**
+   * Connects an initiator to each head.
+   */
   private void connect(AccessState behind) {
     heads = new TwoHeads(behind);
     target = Initiator.targetOf(disk, heads, env());
@@ -131,7 +135,7 @@ class TargetPortGroupCommandsTest {
         case 5 -> seen.add(compare(one, head, "28 00 00000000 00 0001 00", "28", model, story));
         default -> seen.add(compare(one, head, READY, "00", model, story));
       }
-      pass(Duration.ofMinutes(1)); // so that nothing is busy
+      pass(Duration.ofMinutes(1)); // Let enough time pass that no command is busy.
     }
   }
 
@@ -147,7 +151,7 @@ class TargetPortGroupCommandsTest {
       Initiator one, int head, String cdb, String name, GroupsModel model, StringBuilder story) {
     story.append("%d sends %s%n".formatted(head, name));
     String outcome = one.outcome(cdb);
-    if (outcome.equals("BUSY")) { // has just begun to change
+    if (outcome.equals("BUSY")) { // The state has just begun to change.
       pass(Duration.ofSeconds(3));
       outcome = one.outcome(cdb);
     }
@@ -181,7 +185,8 @@ class TargetPortGroupCommandsTest {
   void aStateGoesBeforeAReservation() {
     connect(STANDBY);
     assertThat(first.outcome("16 00000000 00")).isEqualTo("GOOD");
-    assertThat(second.outcome(READY)).isEqualTo("2/040b"); // by the other path it hears of the rest
+    // The reservation conflict is reported on the other path.
+    assertThat(second.outcome(READY)).isEqualTo("2/040b");
     assertThat(second.outcome("1a 08 3f 00 ff 00")).isEqualTo("RESERVATION_CONFLICT");
   }
 
@@ -194,7 +199,9 @@ class TargetPortGroupCommandsTest {
     assertThat(bytes(first.run("03 00 0000 ff 00"))[2]).isZero();
   }
 
-  /** Else two hosts that each reach another head move the unit for ever. */
+  /**
+   * Otherwise, two hosts that each reach a different head would move the unit back and forth forever.
+   */
   @Test
   void aMasterThatAnInitiatorHasChosenStaysForAWhile() {
     connect(STANDBY);
@@ -211,7 +218,9 @@ class TargetPortGroupCommandsTest {
     assertThat(first.outcome(READY)).isEqualTo("GOOD");
   }
 
-  /** It would hold back all requests for the disk until then, for nothing. */
+  /**
+   * A waiting host would needlessly hold back all its requests for the disk.
+   */
   @Test
   void aHostWhosePathServesAlreadyDoesNotWaitForAnothersChoice() {
     connect(NON_OPTIMIZED);
@@ -290,7 +299,9 @@ class TargetPortGroupCommandsTest {
     assertThat(outcome(second.run(write, new byte[512]))).isEqualTo("RESERVATION_CONFLICT");
   }
 
-  /** Initiators ask for TPGS once, so it cannot wait for the second head. */
+  /**
+   * Initiators query TPGS only once, so the unit must report it before the second head has joined.
+   */
   @Test
   void aHeadThatComesLaterIsTold() {
     connect(STANDBY);

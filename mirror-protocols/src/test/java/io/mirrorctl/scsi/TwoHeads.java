@@ -13,8 +13,7 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * Two heads of a unit, with ports 1 and 2: the master shows it optimized, the other one as the test
- * wants it.
+ * A test double for the two heads of a unit, with ports 1 and 2. The master's state is optimized, and the test chooses the other head's state.
  */
 public class TwoHeads implements PortGroups {
   private final AccessState behind;
@@ -24,31 +23,39 @@ public class TwoHeads implements PortGroups {
   private List<PortGroup> last = List.of();
 
   /**
-   * @param behind how the head shows the unit that is not the master
+   * Creates the two heads.
+   * @param behind the access state of the head that is not the master
    */
   public TwoHeads(AccessState behind) {
     this(behind, 1);
   }
 
   /**
-   * @param own which head this is
+   * Creates the two heads as seen from one of them.
+   * @param own the number of the local head
    */
   public TwoHeads(AccessState behind, int own) {
     this.behind = behind;
     this.own = own;
   }
 
-  /** Something keeps a head from what the record says. */
+  /**
+   * Forces an access state on a head, regardless of the record.
+   */
   public synchronized void force(int group, AccessState state) {
     forced.put(group, state);
   }
 
-  /** It does not any more. */
+  /**
+   * Removes the forced access state of a head.
+   */
   public synchronized void free(int group) {
     forced.remove(group);
   }
 
-  /** Only these groups are known; both again if there are none. */
+  /**
+   * Limits the known groups to the given groups. Without arguments, both groups are known again.
+   */
   synchronized void only(PortGroup... groups) {
     only = List.of(groups);
   }

@@ -18,7 +18,7 @@ class UnflushedLossesTest {
 
   @Test
   void remembersThoseWhoLeftLast() {
-    disk.lose(IoFailure.OTHER); // before there was the unit
+    disk.lose(IoFailure.OTHER); // This loss occurs before the unit exists.
     var losses = new UnflushedLosses(disk);
     for (int number = 0; number <= UnflushedLosses.MAX_REMEMBERED; number++) {
       losses.left(host(number), 1);

@@ -8,7 +8,9 @@ import io.mirrorctl.core.env.Env;
 import io.mirrorctl.scsi.protocol.InitiatorPort;
 import org.junit.jupiter.api.Test;
 
-/** What initiators hear that was not their doing. */
+/**
+ * Tests the unit attentions that initiators receive for changes that they did not cause.
+ */
 class UnitAttentionsTest {
   private static final String READY = "00 00000000 00";
   private static final String CAPACITY = "25 00 00000000 0000 00 00";
@@ -65,7 +67,9 @@ class UnitAttentionsTest {
     assertThat(outcome(bob.run(READY))).isEqualTo("6/2a09");
   }
 
-  /** Linux makes a disk of no size of it, and looks again only when it is told. */
+  /**
+   * Linux creates a disk of size zero in this case, and rereads the size only after a unit attention.
+   */
   @Test
   void whoCameBeforeTheDeviceHearsOfItsSize() {
     size = 0;
@@ -80,7 +84,7 @@ class UnitAttentionsTest {
     size = 0;
     Initiator late = new Initiator(target, 2);
     assertThat(outcome(late.run(CAPACITY))).isEqualTo("BUSY");
-    size = before; // which is news to who has come meanwhile
+    size = before; // The restored size is new to an initiator that has connected in the meantime.
     late.run(CAPACITY);
     assertThat(outcome(late.run(READY))).isEqualTo("6/2a09");
     assertThat(outcome(early.run(READY))).isEqualTo("GOOD");

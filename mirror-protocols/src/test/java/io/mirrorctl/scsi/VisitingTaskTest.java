@@ -19,7 +19,9 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 import org.junit.jupiter.api.Test;
 
-/** A head that would have to wait for ranges lets the other one carry out what is small. */
+/**
+ * Tests that a head forwards small commands to the other head instead of waiting for range locks.
+ */
 class VisitingTaskTest {
   private static final String READ = "28 00 00000004 00 0002 00";
 
@@ -45,7 +47,9 @@ class VisitingTaskTest {
         public void ended(NexusSession session) {}
       };
 
-  /** A disk whose ranges another node has until this one is to take them. */
+  /**
+   * A disk whose range locks another node holds until this node is told to acquire them.
+   */
   private final class Shared extends ForwardingDevice implements SharedRanges {
     private Shared() {
       super(disk);

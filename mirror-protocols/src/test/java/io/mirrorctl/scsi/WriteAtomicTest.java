@@ -54,7 +54,9 @@ class WriteAtomicTest {
     return ByteBuffer.wrap(Initiator.bytes(initiator.run("12 01 b0 00ff 00"))).getInt(44);
   }
 
-  /** The array keeps a copy of the last one behind the unit's blocks. */
+  /**
+   * The array keeps a copy of the last atomic write after the unit's last block.
+   */
   @Test
   void sanitizeWipesWhatWasWrittenToo() {
     assertThat(details(initiator.run("48 02 0000000000 0000 00"))).isEqualTo("GOOD");

@@ -37,7 +37,9 @@ class WriteSameTest {
     assertThat(disk.isAllocated(1)).isTrue();
   }
 
-  /** But not if the blocks would then read as something else than was sent. */
+  /**
+   * Blocks are not deallocated if they would then read differently from the data that was sent.
+   */
   @Test
   void blocksAreGivenBackByZeroes() {
     Arrays.fill(block, (byte) 7);

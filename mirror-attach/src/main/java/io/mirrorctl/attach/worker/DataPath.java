@@ -19,11 +19,9 @@ import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Moves requests from the kernel to the current node, and decides what happens when they fail.
+ * The I/O path of an attached device, which forwards the kernel's requests to the current node and handles their failures.
  *
- * <p>Requests wait while there is no connection. Each new connection receives all unflushed changes
- * again. That is safe because a node admits this client only if its earlier connections have
- * nothing in flight and no other client has written since ({@link io.mirrorctl.nbd.AttachLock}).
+ * <p>Requests wait while there is no connection. All unflushed writes, discards and zeroing requests are replayed on each new connection. The replay is safe because of two conditions under which a node admits this client: the client's earlier connections have nothing in flight, and no other client has written since ({@link io.mirrorctl.nbd.AttachLock}).
  *
  * <p>Threading: one thread. No method blocks.
  */
@@ -33,15 +31,21 @@ final class DataPath {
   private static final int MAX_IN_FLIGHT = 128;
   private static final int MAX_BYTES_IN_FLIGHT = 8 << 20;
 
-  /** A batch is sent when it reaches this size, so that the node can start on it. */
+  /**
+   * The size at which a batch of requests is sent, so that the node can start to execute it while more requests arrive.
+   */
   private static final int BATCH_BYTES = 1 << 20;
 
   private static final long RETRY_MILLIS = 500;
 
-  /** How long a refused replay, or a request that stalls every connection, is retried. */
+  /**
+   * How long to keep retrying a replayed write that the array refuses, or a request that stalls every connection.
+   */
   private static final long GIVE_UP_MILLIS = 60_000;
 
-  /** A request is not blamed for a connection that is lost sooner than this after it was sent. */
+  /**
+   * How long a request must have been in flight to count as a possible cause of a lost connection.
+   */
   private static final long STALL_MILLIS = 5_000;
 
   private static final int MAX_STALLS = 3;
@@ -65,7 +69,9 @@ final class DataPath {
   private long reclaimAtMillis = Long.MIN_VALUE;
   private long arrayBytes;
 
-  /** Continues from the state in which the previous worker, if any, has left the log. */
+  /**
+   * Creates the data path and recovers any requests that the previous worker left in the request log.
+   */
   DataPath(RequestLog log, KernelChannel kernel, int nodes, Env env) {
     this.log = log;
     this.kernel = kernel;
@@ -92,8 +98,7 @@ final class DataPath {
   }
 
   /**
-   * Does the work that is possible now.
-   *
+   * Sends pending replies, receives new requests from the kernel, and starts as many requests as the limits allow.
    * @param readable whether the kernel may have new requests
    * @throws DeviceException if the caller must close the connection and call {@link #disconnected}
    */
@@ -159,7 +164,9 @@ final class DataPath {
     }
   }
 
-  /** Flushes a log that is less than half full but has no gap for the next request. */
+  /**
+   * Requests a flush to free space in the request log. This is needed when the log is less than half full but too fragmented for the next request.
+   */
   private void reclaimRoom() {
     boolean idle = inFlight.isEmpty() && queued.isEmpty() && !flushes.isRequested();
     if (idle && !changes.isEmpty() && env.millis() >= reclaimAtMillis) {
@@ -205,7 +212,9 @@ final class DataPath {
     }
   }
 
-  /** Advances a read over data that the log supplies, and returns where its next part must end. */
+  /**
+   * Skips the part of a read that logged writes already supply, and returns the end offset of the next part to read from the node.
+   */
   private long skipLoggedData(KernelRequest read) {
     List<KernelRequest> writes = changes.overlay(read);
     if (writes.size() > 1) {
@@ -295,7 +304,9 @@ final class DataPath {
     node = connection;
   }
 
-  /** Prepares to repeat all requests. The old connection must not complete any more of them. */
+  /**
+   * Queues all requests to be resent after a lost connection. The old connection must not complete any more requests.
+   */
   void disconnected(IOException cause) {
     node = null;
     for (KernelRequest request : List.copyOf(inFlight)) {
@@ -308,7 +319,8 @@ final class DataPath {
     }
     boolean timedOut = DeviceException.kindOf(cause) == IoFailure.TIMEOUT;
     if (timedOut && !flushes.isRequested()) {
-      changes.deferReplay(); // It could make the next connection time out as well.
+      // Replaying the writes now could make the next connection time out as well.
+      changes.deferReplay();
     }
     flushes.disconnected(timedOut);
     queued.addAll(delayed);
@@ -318,7 +330,9 @@ final class DataPath {
     changes.replay();
   }
 
-  /** Returns whether the request itself appears to end the connections, as a bad sector can. */
+  /**
+   * Records that a connection was lost while the request was in flight. Returns whether the request itself appears to cause the connection losses, as a request for a bad sector can.
+   */
   private boolean recordStall(KernelRequest request) {
     long waited = env.millis() - request.sentMillis;
     if (waited < STALL_MILLIS) {
@@ -329,7 +343,9 @@ final class DataPath {
     return request.stalls >= MAX_STALLS && request.stalledMillis >= GIVE_UP_MILLIS;
   }
 
-  /** Records the array's current size. The device grows with it but never shrinks. */
+  /**
+   * Records the array's current size. The attached device grows with the array but never shrinks.
+   */
   void resized(long bytes) {
     arrayBytes = bytes;
     log.growTo(bytes);

@@ -18,8 +18,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The worker's I/O thread. It drives the {@link DataPath}, replaces lost connections and reports to
- * the supervisor. Blocking work runs on other threads, which pass their results back as tasks.
+ * The worker's I/O thread. The loop drives the {@link DataPath}, replaces lost connections and reports to the supervisor. Blocking work runs on other threads, which pass their results back as tasks.
  */
 final class EventLoop {
   private static final int TICK_MILLIS = 250;
@@ -125,7 +124,7 @@ final class EventLoop {
           }
         });
       } catch (IOException e) {
-        // The query is repeated.
+        // Ignore the failure, because the size query is repeated periodically.
       } finally {
         post(() -> nextSizeMillis = env.millis() + SIZE_INTERVAL_MILLIS);
       }
@@ -190,7 +189,9 @@ final class EventLoop {
     attempted.complete(true);
   }
 
-  /** Flushes the array, releases it and stops. Any thread may call this. */
+  /**
+   * Flushes the array, releases it and stops the loop. Any thread may call this method.
+   */
   void detach() {
     Background.onSuccess(
         attempted, _ -> post(() -> path.flush(success -> post(() -> release(success)))));
@@ -206,7 +207,9 @@ final class EventLoop {
     stopped = true;
   }
 
-  /** Makes {@link #run} return. Any thread may call this. */
+  /**
+   * Makes {@link #run} return. Any thread may call this method.
+   */
   void stop() {
     post(() -> stopped = true);
   }

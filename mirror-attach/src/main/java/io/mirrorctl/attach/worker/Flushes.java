@@ -13,11 +13,9 @@ import java.util.List;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Flushes the array on request, and in the background when the log is half full.
+ * Flushes the array on request, and in the background when the request log is half full.
  *
- * <p>Each node reports lost writes in one failed flush, and its next flush succeeds. Therefore only
- * one flush is in flight at a time, every failure is followed by a replay, and a flush is reported
- * as failed only after it has failed more often than there are nodes.
+ * <p>A node that may have lost writes fails one flush, and its next flush succeeds. Therefore only one flush is in flight at a time, and the unflushed writes are replayed after every failed flush. A flush is reported as failed only after its number of failures exceeds the number of nodes.
  */
 final class Flushes {
   private static final Duration MAX_TIMEOUT = Duration.ofHours(12);
@@ -31,7 +29,9 @@ final class Flushes {
   private final int nodes;
   private final Env env;
 
-  /** Requests that arrived too late to share the current flush. */
+  /**
+   * The flush requests that arrived after the current flush had started, and that must wait for the next flush.
+   */
   private final List<Waiter> next = new ArrayList<>();
 
   private final List<Waiter> current = new ArrayList<>();
@@ -74,7 +74,7 @@ final class Flushes {
         return;
       }
       List<KernelRequest> covered = changes.flushable();
-      if (covered.isEmpty()) { // This is always the case without a connection.
+      if (covered.isEmpty()) { // Without a connection, there is never anything to flush.
         finish(!changes.hasRefused());
       } else {
         send(requireNonNull(node), covered);

@@ -8,11 +8,9 @@ import java.nio.ByteBuffer;
 import java.nio.file.Path;
 
 /**
- * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel
- * ignores a second reply to a request.
+ * Serves the device as a FUSE file. Each system call transfers one whole message, and the kernel ignores a second reply to a request.
  *
- * <p>No process that holds the FUSE descriptor may open the file or query its attributes. If it
- * were killed during that call, the kernel would keep the descriptor open and wait for a reply.
+ * <p>No process that holds the FUSE descriptor may open the file or query its attributes. If such a process were killed during that system call, the kernel would keep the descriptor open and wait for a reply.
  */
 public final class FuseChannel implements KernelChannel {
   public static final Path DEVICE = Path.of("/dev/fuse");
@@ -78,7 +76,9 @@ public final class FuseChannel implements KernelChannel {
     this.geometry = geometry;
   }
 
-  /** Mounts a FUSE file over an existing file and returns the source of its requests. */
+  /**
+   * Mounts a FUSE file over an existing file, and returns the descriptor from which the FUSE requests are read.
+   */
   public static KernelFile mount(Path file) throws IOException {
     KernelFile kernel = KernelFile.open(DEVICE);
     String options =
@@ -130,7 +130,9 @@ public final class FuseChannel implements KernelChannel {
     }
   }
 
-  /** Returns false if the message needs no I/O on the array. */
+  /**
+   * Parses a FUSE message into the request. Returns false if the message needs no I/O on the array.
+   */
   private boolean parse(KernelRequest request, int message) {
     request.offset = memory.getLong(message + OFFSET);
     request.length = memory.getInt(message + LENGTH);
@@ -138,7 +140,8 @@ public final class FuseChannel implements KernelChannel {
       case READ -> {
         request.kind = KernelRequest.Kind.READ;
         request.length = Math.clamp(log.deviceBytes() - request.offset, 0, request.length);
-        boolean _ = log.place(request, request.dataBytes()); // A smaller gap may be enough.
+        // The read's size is now known, so it may fit into a smaller gap in the log.
+        boolean _ = log.place(request, request.dataBytes());
       }
       case WRITE -> request.kind = KernelRequest.Kind.WRITE;
       case FSYNC -> request.kind = KernelRequest.Kind.FLUSH;
@@ -212,7 +215,9 @@ public final class FuseChannel implements KernelChannel {
     padTo(64);
   }
 
-  /** The attributes are not cached, so that the file can grow. Direct I/O does not query them. */
+  /**
+   * Writes the file's attributes into the reply. The kernel must not cache the attributes, so that the file can grow. Direct I/O does not query them.
+   */
   private void putAttributes() {
     padTo(16);
     reply.putLong(ROOT).putLong(log.deviceBytes()).putLong(log.deviceBytes() / 512);
@@ -223,7 +228,9 @@ public final class FuseChannel implements KernelChannel {
     padTo(104);
   }
 
-  /** A loop device uses this block size as its discard granularity. */
+  /**
+   * Writes the file system statistics into the reply. A loop device uses the reported block size as its discard granularity.
+   */
   private void putStatistics() {
     padTo(40);
     reply.putInt(geometry.sectorBytes()).putInt(255).putInt(geometry.sectorBytes());

@@ -1,8 +1,7 @@
 package io.mirrorctl.attach.worker;
 
 /**
- * The protocol in which the kernel sends a device's requests. No method blocks. All progress is
- * stored in the request's slot, so that another process can repeat an interrupted call.
+ * A channel over which the kernel sends a device's requests and receives the replies. No method blocks. All progress is stored in the request's slot in the {@link RequestLog}, so that a new worker can repeat an interrupted call.
  */
 interface KernelChannel {
   /** The result of an attempt to receive a request. */
@@ -23,6 +22,8 @@ interface KernelChannel {
   /** Starts or continues to send a reply. Returns false if the channel is full. */
   boolean reply(KernelRequest request);
 
-  /** Returns whether part of a reply has been sent, so that no other reply may precede the rest. */
+  /**
+   * Returns whether the request's reply has been partly sent. A partly sent reply must be completed before any other reply is sent.
+   */
   boolean isReplyStarted(KernelRequest request);
 }

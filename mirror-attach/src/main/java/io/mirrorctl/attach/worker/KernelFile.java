@@ -12,7 +12,9 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 
-/** A file descriptor of a kind that Java's channels do not support. It must be closed only once. */
+/**
+ * A file descriptor of a kind that Java's channels do not support. The descriptor must be closed only once.
+ */
 public record KernelFile(int descriptor) implements Closeable {
   /** The descriptor through which a worker inherits the kernel's requests. */
   public static final KernelFile STANDARD_INPUT = new KernelFile(0);
@@ -73,7 +75,9 @@ public record KernelFile(int descriptor) implements Closeable {
     }
   }
 
-  /** Borrows the descriptor of a socket. This needs {@link Worker#JAVA_OPTIONS}. */
+  /**
+   * Borrows the descriptor of a socket. The JVM must have been started with {@link Worker#JAVA_OPTIONS}.
+   */
   static KernelFile of(SocketChannel socket) {
     try {
       return new KernelFile(
@@ -88,7 +92,9 @@ public record KernelFile(int descriptor) implements Closeable {
     return Path.of("/proc/self/fd").toRealPath().resolve(Integer.toString(descriptor));
   }
 
-  /** Lets a Unix socket hold several large requests, if this process is privileged. */
+  /**
+   * Enlarges the send buffer of a Unix socket to hold several large requests. Has no effect unless this process is privileged.
+   */
   void enlargeSendBuffer() {
     try (Arena arena = Arena.ofConfined()) {
       long value = arena.allocateFrom(ValueLayout.JAVA_INT, SEND_BUFFER_BYTES).address();

@@ -3,9 +3,13 @@ package io.mirrorctl.attach.worker;
 import java.util.ArrayList;
 import java.util.List;
 
-/** A request of the kernel, which occupies one slot of the {@link RequestLog}. */
+/**
+ * An I/O request from the kernel. Each request occupies one slot of the {@link RequestLog}.
+ */
 final class KernelRequest {
-  /** The operation. Its ordinal is stored in the log. */
+  /**
+   * The type of a request. The ordinal is stored in the request log.
+   */
   enum Kind {
     READ,
     WRITE,
@@ -14,7 +18,9 @@ final class KernelRequest {
     DISCARD
   }
 
-  /** What a new worker must do with a slot. Its ordinal is stored in the log. */
+  /**
+   * The state of a slot, which determines what a new worker must do with it. The ordinal is stored in the request log.
+   */
   enum State {
     /** The slot is unused. */
     FREE,
@@ -30,12 +36,16 @@ final class KernelRequest {
     REPLYING
   }
 
-  /** The progress on the current connection. */
+  /**
+   * The progress of a request on the current connection.
+   */
   enum Progress {
     QUEUED,
     IN_FLIGHT,
     APPLIED,
-    /** The array rejects the replay of this acknowledged write. Each flush retries it. */
+    /**
+     * The array has rejected the replay of this acknowledged write. Each flush retries the write.
+     */
     REFUSED
   }
 
@@ -51,20 +61,26 @@ final class KernelRequest {
   int page;
   int errno;
 
-  // The remaining fields are lost with the worker.
+  // The remaining fields are not stored, and are lost when the worker exits.
   Progress progress = Progress.QUEUED;
   long completedBytes;
   long sentMillis;
 
-  /** The changes that overlap this one and wait for it. */
+  /**
+   * The overlapping writes, discards and zeroing requests that are waiting for this request.
+   */
   final List<KernelRequest> waiters = new ArrayList<>();
 
-  /** Whether the array may have lacked this write after it was acknowledged. */
+  /**
+   * Whether this acknowledged write has been queued for replay, which means that the array may have been missing it.
+   */
   boolean replayed;
 
   long firstRefusalMillis = NEVER;
 
-  /** The number of connections that were lost after this request had been in flight for long. */
+  /**
+   * The number of connections that were lost after this request had been in flight for several seconds.
+   */
   int stalls;
 
   long stalledMillis;

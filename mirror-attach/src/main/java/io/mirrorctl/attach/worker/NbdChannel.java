@@ -9,10 +9,7 @@ import java.nio.ByteOrder;
 /**
  * Serves the kernel's NBD client over a stream socket that outlives the worker.
  *
- * <p>A new worker must know exactly how many bytes its predecessor transferred, but the return
- * value of a system call is lost with the process. {@code recvmmsg} and {@code sendmmsg} also store
- * the count in their {@code mmsghdr} argument, so each slot contains that structure. Its padding
- * holds the sum of all earlier counts for the slot, and one store updates both numbers.
+ * <p>A new worker must know exactly how many bytes its predecessor transferred, but the return value of a system call is lost with the process. {@code recvmmsg} and {@code sendmmsg} also store the byte count in their {@code mmsghdr} argument, so each slot of the request log contains an {@code mmsghdr}. The structure's padding holds the sum of all earlier byte counts for the slot. A single memory store updates both the count and the sum.
  */
 final class NbdChannel implements KernelChannel {
   // Offsets in the slot's message area.

@@ -3,7 +3,9 @@ package io.mirrorctl.attach.worker;
 import io.mirrorctl.nbd.client.NbdPipeline;
 import java.nio.ByteBuffer;
 
-/** The operations that the {@link DataPath} starts on a node. They complete later, in any order. */
+/**
+ * A connection on which the {@link DataPath} sends requests to a node. The requests complete asynchronously, in any order.
+ */
 interface NodeConnection {
   int maxRequestBytes();
 

@@ -11,18 +11,21 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Probes all nodes concurrently, so that a dead host does not delay the search for a live one.
+ * Probes all nodes concurrently, so that a dead host does not delay the search for a live node.
  *
- * <p>Only the probes are concurrent. Concurrent attempts to attach would compete for the array's
- * attach lock.
+ * <p>Only the probes are concurrent. Concurrent attempts to attach would compete for the array's attach lock.
  *
  * <p>Threading: one thread.
  */
 final class NodeProbes {
-  /** A node that responds within this time keeps its place in the order of preference. */
+  /**
+   * How long to wait for a preferred node's probe before trying the next node.
+   */
   private static final Duration HEAD_START = Duration.ofMillis(500);
 
-  /** A check that the node with an index serves the array. */
+  /**
+   * A check that the node with the given index serves the array.
+   */
   interface Probe {
     void run(int node) throws IOException;
   }
@@ -35,7 +38,9 @@ final class NodeProbes {
           && e.failure() == IoFailure.TIMEOUT;
     }
 
-    /** Throws the reason why the probe failed, if it did. */
+    /**
+     * Throws the probe's exception if the probe failed.
+     */
     void check() throws IOException {
       boolean _ = Await.joined(outcome);
     }
@@ -53,7 +58,9 @@ final class NodeProbes {
     this.env = env;
   }
 
-  /** Returns the next completed probe in round-robin order, skipping nodes that are silent. */
+  /**
+   * Returns the next completed probe in round-robin order, skipping nodes that have not responded yet.
+   */
   Result next() throws InterruptedException {
     Arrays.setAll(pending, node -> pending[node] == null ? start(node) : pending[node]);
     while (true) {

@@ -29,7 +29,9 @@ import java.util.function.Consumer;
 public final class NodeSearch {
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofMillis(500));
 
-  /** The backoff continues across connections that are lost sooner than this. */
+  /**
+   * How long a connection must last before the reconnect backoff is reset.
+   */
   private static final long STABLE_MILLIS = 5_000;
 
   /** A connection and the index of its node. */
@@ -75,7 +77,7 @@ public final class NodeSearch {
       try {
         if (probe.timedOut()) {
           probe.check();
-        } // After other failures, the attempt gives a more precise error.
+        } // If the probe failed for any other reason, try to attach anyway, because that gives a more precise error.
         return new Found<>(
             probe.node(), NbdDevice.attach(nodes.get(probe.node()), client, self, false, env));
       } catch (IOException e) {
@@ -88,10 +90,9 @@ public final class NodeSearch {
   }
 
   /**
-   * Searches until a node admits the returning client.
-   *
+   * Tries the nodes until one of them admits this client again.
    * @param first the index of the preferred node
-   * @param deviceBytes the size that the array must have at least
+   * @param deviceBytes the minimum size that the array must have
    * @param obstacles receives the reason for each failed attempt
    * @throws IOException if the client is refused permanently
    */
@@ -120,7 +121,9 @@ public final class NodeSearch {
     }
   }
 
-  /** Queries the array's size on a node. Any thread may call this. */
+  /**
+   * Queries the array's size on a node. Any thread may call this method.
+   */
   long sizeAt(int node) throws IOException {
     return ExportProbe.sizeBytes(config.nodes().get(node), client, env);
   }
@@ -140,7 +143,8 @@ public final class NodeSearch {
             "the array has %d bytes now, and had %d; detach it and attach it again"
                 .formatted(pipeline.sizeBytes(), deviceBytes));
       }
-      // A node without disks ends the connection here. The sector varies, because one may be slow.
+      // Test the node with a read, because a node that cannot reach the disks then closes the
+      // connection. The sector is random, because a particular sector may be slow.
       int sector = pipeline.blockSizes().minimum();
       pipeline.read(
           env.random().nextLong(deviceBytes / sector) * sector,

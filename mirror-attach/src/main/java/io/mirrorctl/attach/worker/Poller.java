@@ -3,7 +3,9 @@ package io.mirrorctl.attach.worker;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
-/** Waits for the kernel, the node and other threads in one {@code poll} call. */
+/**
+ * Waits in a single {@code poll} call for the kernel's descriptor, the node's socket and wakeups from other threads.
+ */
 final class Poller {
   // The offsets of the pollfd structures.
   static final int KERNEL = 0;
@@ -43,7 +45,9 @@ final class Poller {
     return (entries.getShort(entry + RETURNED_EVENTS) & ~POLLOUT) != 0;
   }
 
-  /** Ends the current or the next wait. Any thread may call this. */
+  /**
+   * Interrupts the current or the next call of {@link #await}. Any thread may call this method.
+   */
   void wakeUp() {
     int _ = SystemCall.WRITE.call(wakeup, SystemCall.address(one), Long.BYTES);
   }

@@ -4,11 +4,15 @@ import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
 
-/** A hash table of requests by device region, which finds those that overlap another request. */
+/**
+ * A hash table that indexes requests by device region, so that overlapping requests can be found quickly.
+ */
 final class RangeIndex {
   private static final int REGION_SHIFT = 16;
 
-  /** A prime spreads the regular strides of file system metadata over all buckets. */
+  /**
+   * The number of buckets. A prime number spreads the regular strides of file system metadata over all buckets.
+   */
   private static final int BUCKETS = 8191;
 
   private static final Comparator<KernelRequest> OLDEST_FIRST =
@@ -34,13 +38,16 @@ final class RangeIndex {
     }
   }
 
-  /** Returns the other requests that overlap this one, oldest first. */
+  /**
+   * Returns the other requests that overlap the given request, oldest first.
+   */
   List<KernelRequest> overlapping(KernelRequest request) {
     List<KernelRequest> found = new ArrayList<>();
     for (int i = span(request) - 1; i >= 0; i--) {
       int bucket = bucket(request.offset, i);
       for (KernelRequest other : buckets.get(bucket)) {
-        // A pair can share many buckets. It counts only in the one where the overlap starts.
+        // Two requests can share many buckets. Count the overlap only in the bucket where it
+        // starts.
         if (other != request
             && other.overlaps(request)
             && bucket(Math.max(other.offset, request.offset), 0) == bucket) {

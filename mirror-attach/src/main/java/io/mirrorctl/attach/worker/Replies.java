@@ -4,8 +4,7 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 
 /**
- * The replies that the kernel has yet to receive. A result is stored in the log before it is sent,
- * so a new worker never contradicts a reply of its predecessor.
+ * The queue of replies that have not been sent to the kernel yet. A request's result is stored in the request log before the reply is sent, so a new worker never contradicts a reply of its predecessor.
  */
 final class Replies {
   private final RequestLog log;
@@ -17,7 +16,9 @@ final class Replies {
     this.kernel = kernel;
   }
 
-  /** Queues a reply that an earlier worker had decided on. */
+  /**
+   * Queues a reply whose result an earlier worker has already stored in the request log.
+   */
   void recover(KernelRequest request) {
     if (kernel.isReplyStarted(request)) {
       unsent.addFirst(request);
@@ -26,14 +27,18 @@ final class Replies {
     }
   }
 
-  /** Answers a write that must stay in the log. */
+  /**
+   * Acknowledges a write to the kernel. The write stays in the request log until it is durable.
+   */
   void acknowledge(KernelRequest write) {
     write.errno = 0;
     log.transition(write, KernelRequest.State.ACKNOWLEDGING);
     unsent.add(write);
   }
 
-  /** Ensures that a request is never executed again, and answers it unless that has been done. */
+  /**
+   * Marks a request as finished, so that it is never executed again, and queues its reply if there has been none.
+   */
   void finish(KernelRequest request, boolean success) {
     if (request.state == KernelRequest.State.PENDING) {
       request.errno = success ? 0 : SystemCall.EIO;

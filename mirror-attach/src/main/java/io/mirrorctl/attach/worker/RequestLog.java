@@ -19,12 +19,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * The shared memory that holds every unanswered request and every unflushed write of a device.
  *
- * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies a
- * request directly into it, so no request is ever known only to the worker. Each transition takes
- * effect with a single store of the slot's state, which follows the stores that it depends on.
+ * <p>The memory consists of a header page, a table of slots, and data pages. The kernel copies each request directly into the shared memory, so a request is never lost when the worker dies. A slot changes its state with a single memory store, which is ordered after all the stores that the new state depends on.
  *
- * <p>The last slots and pages are a reserve that never holds acknowledged writes. The device
- * therefore keeps working even if the rest is full of writes that the array refuses.
+ * <p>The last slots and pages are a reserve that never holds acknowledged writes. The device therefore keeps working even if the rest of the log is full of writes that the array refuses.
  *
  * <p>Threading: one thread of one process at a time.
  */
@@ -65,8 +62,7 @@ public final class RequestLog {
   private long lastSequence;
 
   /**
-   * Uses memory that already has a header.
-   *
+   * Creates a log on memory that already has a header.
    * @param afterTransition lets a simulation kill the worker after any change of a slot's state
    */
   RequestLog(ByteBuffer memory, Runnable afterTransition) throws IOException {
@@ -96,7 +92,9 @@ public final class RequestLog {
     return SystemCall.struct(PAGE_BYTES).putLong(0, LAYOUT).putLong(DEVICE_BYTES, deviceBytes);
   }
 
-  /** Maps a log without changing it. Another worker may still be using it. */
+  /**
+   * Maps a request log into memory without changing it. Another worker may still be using the log.
+   */
   static RequestLog open(Path path) throws IOException {
     try (var file = FileChannel.open(path, StandardOpenOption.READ, StandardOpenOption.WRITE)) {
       var log = new RequestLog(file.map(FileChannel.MapMode.READ_WRITE, 0, file.size()), () -> {});
@@ -107,7 +105,9 @@ public final class RequestLog {
     }
   }
 
-  /** The kernel fails a request if SIGKILL interrupts a page fault while it copies that request. */
+  /**
+   * Locks the log in memory and touches every page, to prevent later page faults. The kernel fails a request if SIGKILL interrupts a page fault while the kernel is copying that request.
+   */
   private void populate() {
     if (SystemCall.MLOCK.call(address, BYTES, 0) < 0) {
       System.getLogger(RequestLog.class.getName())
@@ -167,7 +167,9 @@ public final class RequestLog {
     return request;
   }
 
-  /** Finds free pages for the one request that is being received. Returns false if it cannot. */
+  /**
+   * Finds free data pages for the request that is being received. Returns false if no gap is large enough.
+   */
   boolean place(KernelRequest request, int bytes) {
     int pages = Math.ceilDiv(bytes, PAGE_BYTES);
     int first = usedPages.nextClearBit(0);
@@ -183,7 +185,9 @@ public final class RequestLog {
     return false;
   }
 
-  /** Gives a completely received request its sequence number and its pages. */
+  /**
+   * Assigns a sequence number to a completely received request, and marks its data pages as used.
+   */
   void commit(KernelRequest request) {
     int at = start(request.slot);
     request.sequence = ++lastSequence;
@@ -216,7 +220,9 @@ public final class RequestLog {
     return memory.slice(dataStart(request) + (int) (offset - request.offset), length);
   }
 
-  /** Copies the effect of a change into the overlapping part of another request's data. */
+  /**
+   * Applies a write, discard or zeroing request to the overlapping part of another request's data.
+   */
   void copyOverlap(KernelRequest change, KernelRequest target) {
     long from = Math.max(change.offset, target.offset);
     int length = (int) (Math.min(change.end(), target.end()) - from);
@@ -235,7 +241,9 @@ public final class RequestLog {
     return address + index;
   }
 
-  /** Returns the index of the 120 bytes of a slot that belong to the {@link KernelChannel}. */
+  /**
+   * Returns the offset of the slot's message area, whose 120 bytes belong to the {@link KernelChannel}.
+   */
   int messageStart(KernelRequest request) {
     return start(request.slot) + MESSAGE;
   }
@@ -257,7 +265,9 @@ public final class RequestLog {
     memory.putLong(DEVICE_BYTES, Math.max(bytes, deviceBytes()));
   }
 
-  /** Returns whether a node has refused this client permanently. Nodes may forget that later. */
+  /**
+   * Returns whether a node has refused this client permanently. The refusal is stored in the log because the nodes may forget it later.
+   */
   boolean isRevoked() {
     return memory.getInt(REVOKED) != 0;
   }

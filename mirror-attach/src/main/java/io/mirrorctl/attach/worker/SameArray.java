@@ -25,7 +25,7 @@ final class SameArray {
     if (known != null && !now.equals(known)) {
       throw new DeviceException(
           IoFailure.GONE,
-          "another array has the name there now, with UUID %s, not %s; bring that one back, or detach this one and attach the other"
+          ("another array now has this name on the node, with UUID %s, not %s; bring the" + " original array back, or detach the device and attach the new array")
               .formatted(now, known));
     }
     known = now;

@@ -46,7 +46,9 @@ enum SystemCall {
 
   private static final ValueLayout WORD = ValueLayout.JAVA_LONG;
 
-  /** All arguments are passed in registers, so one signature serves every function. */
+  /**
+   * The method handle for all functions. One signature is enough, because all arguments are passed in registers.
+   */
   private static final MethodHandle CALL =
       Linker.nativeLinker()
           .downcallHandle(

@@ -7,17 +7,9 @@ import java.util.Set;
 import java.util.function.Consumer;
 
 /**
- * The writes, discards and zeroing requests that are not durable yet.
+ * The changes to an attached device that are not durable yet. A change is a write, a discard or a zeroing request.
  *
- * <p>Replaying these changes in order never replaces newer data, wherever a worker is killed:
- *
- * <ol>
- *   <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change
- *       therefore also covers the older changes that it overlaps.
- *   <li>Changes leave the log oldest first, unless a newer one in the log hides them completely.
- *   <li>A write that the array refuses is the exception to both rules. Every change that overtakes
- *       it is copied into its data.
- * </ol>
+ * <p>Replaying the unflushed changes in order never overwrites newer data, no matter when a worker is killed. Three rules ensure this: <ol> <li>Overlapping changes are applied one at a time, oldest first. A flush that covers a change therefore also covers the older changes that it overlaps. <li>Changes leave the request log oldest first, unless a newer change in the log overwrites them completely. <li>A write that the array refuses is the exception to the first two rules. Every newer change that overtakes a refused write is copied into that write's data. </ol>
  */
 final class UnflushedChanges {
   private final RequestLog log;
@@ -31,7 +23,9 @@ final class UnflushedChanges {
 
   private final Set<KernelRequest> refused = new LinkedHashSet<>();
 
-  /** Applied changes that are answered only when they are durable. */
+  /**
+   * Changes that the node has applied, and whose replies are sent only when the changes are durable.
+   */
   private final Set<KernelRequest> writeThrough = new LinkedHashSet<>();
 
   private int appliedPages;
@@ -60,7 +54,7 @@ final class UnflushedChanges {
   }
 
   /**
-   * Returns whether a change may be sent. If not, it is queued again when its turn may have come.
+   * Returns whether a change may be sent now. Otherwise the change waits for an overlapping change, and is queued again when that change has ended.
    */
   boolean takeTurn(KernelRequest change) {
     List<KernelRequest> others = index.overlapping(change);
@@ -110,7 +104,9 @@ final class UnflushedChanges {
     }
   }
 
-  /** Fails a change. An acknowledged write is kept, because the log may have its only copy. */
+  /**
+   * Fails a change. An acknowledged write stays in the request log, because the log may hold the only copy of its data.
+   */
   void failed(KernelRequest change) {
     if (change.isAcknowledged()) {
       change.progress = KernelRequest.Progress.REFUSED;
@@ -162,7 +158,9 @@ final class UnflushedChanges {
     }
   }
 
-  /** Leaves the rest of a replay to the next flush. */
+  /**
+   * Postpones the replay of the remaining writes until the next flush.
+   */
   void deferReplay() {
     List.copyOf(replaying).forEach(this::failed);
   }
@@ -177,8 +175,7 @@ final class UnflushedChanges {
   }
 
   /**
-   * Copies acknowledged writes into a read's data and returns them. The disks may have lost these
-   * writes, which only the next flush would reveal.
+   * Copies the overlapping acknowledged writes into a read's data, and returns those writes. The copy is needed because the disks may have lost unflushed writes, which only the next flush would reveal.
    */
   List<KernelRequest> overlay(KernelRequest read) {
     List<KernelRequest> writes = all.isEmpty() ? List.of() : index.overlapping(read);
@@ -190,8 +187,7 @@ final class UnflushedChanges {
   }
 
   /**
-   * Returns a number that changes when a replayed write leaves the log. A read that was in flight
-   * then must be repeated, because it may have missed that write both on the disks and in the log.
+   * Returns a counter that increases whenever a replayed write leaves the request log. A read must be repeated if the counter changed while it was in flight, because the read may have missed that write both on the disks and in the log.
    */
   long generation() {
     return generation;

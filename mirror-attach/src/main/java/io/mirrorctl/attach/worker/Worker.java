@@ -15,14 +15,17 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The entry point of the worker process. It exits on any unexpected error, including a lack of
- * memory, because its supervisor then starts a new worker and no request is lost.
+ * The entry point of the worker process. The worker exits on any unexpected error, including a lack of memory. No request is lost, because the supervisor then starts a new worker.
  */
 public final class Worker {
-  /** The internal subcommand. Its argument is the path of the supervisor's socket. */
+  /**
+   * The name of the internal subcommand that runs a worker. The subcommand's argument is the path of the supervisor's socket.
+   */
   public static final String COMMAND = "attach-worker";
 
-  /** The JVM options of a worker. The launcher script uses the same ones. */
+  /**
+   * The JVM options of a worker. The launcher script uses the same options.
+   */
   public static final ImmutableList<String> JAVA_OPTIONS =
       ImmutableList.of(
           "--add-exports=java.base/sun.nio.ch=ALL-UNNAMED",
@@ -39,7 +42,8 @@ public final class Worker {
   /** Runs the worker and ends the process. */
   public static void run(Path socket) {
     Thread.setDefaultUncaughtExceptionHandler((_, error) -> crash(error));
-    // These signals may be sent to a whole session, but the supervisor needs a worker to unmount.
+    // Ignore these signals. They may be sent to a whole login session, but the supervisor still
+    // needs the worker in order to unmount.
     for (int signal : new int[] {SIGHUP, SIGINT, SIGTERM}) {
       int _ = SystemCall.SIGNAL.call(signal, SIG_IGN, 0);
     }
@@ -61,7 +65,8 @@ public final class Worker {
     WorkerConfig config = WorkerConfig.decode(supervisor.receive().text());
     RequestLog log = RequestLog.open(config.log());
     try (SocketChannel trial = SocketChannel.open(StandardProtocolFamily.UNIX)) {
-      KernelFile _ = KernelFile.of(trial); // An unsuitable runtime must fail before it takes over.
+      // An unsuitable Java runtime must fail here, before this worker takes over the device.
+      KernelFile _ = KernelFile.of(trial);
     }
     supervisor.send(ControlChannel.Type.READY, String.join("\n", ownFiles(config.tls())));
     ControlChannel.Message order = supervisor.receive();
@@ -73,7 +78,8 @@ public final class Worker {
   }
 
   private static List<String> ownFiles(NbdClientTls tls) throws IOException {
-    // This search opens every jar, so that an upgrade cannot remove one that is needed later.
+    // This lookup opens every jar, so that an upgrade cannot remove a jar that the worker needs
+    // later.
     long _ = Worker.class.getClassLoader().resources("no such resource").count();
     List<String> files =
         new ArrayList<>(List.of(System.getProperty("java.class.path").split(":", -1)));

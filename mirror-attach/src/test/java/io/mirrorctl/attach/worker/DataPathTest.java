@@ -13,7 +13,9 @@ class DataPathTest {
   private static final int BLOCK = ForgetfulNodes.BLOCK;
   private static final int MIB = (1 << 20) / BLOCK;
 
-  /** This many idle steps take five simulated minutes. */
+  /**
+   * The number of idle steps that take five simulated minutes.
+   */
   private static final int LONG_TIME = 3000;
 
   private final ForgetfulNodes nodes = new ForgetfulNodes(32 * BLOCK);

@@ -54,7 +54,7 @@ final class ForgetfulNodes {
   }
 
   /**
-   * Drops the unflushed writes without ending the connection. Some flushes then report the loss.
+   * Drops the unflushed writes without ending the connection. The given number of flushes then report the loss.
    */
   synchronized void loseWrites(int reports) {
     failingFlushes = reports;
@@ -66,7 +66,9 @@ final class ForgetfulNodes {
     refusedBytes = offset;
   }
 
-  /** Returns what would survive a power cut. */
+  /**
+   * Returns the data that would survive a power cut.
+   */
   synchronized byte[] durable() {
     return durable.clone();
   }

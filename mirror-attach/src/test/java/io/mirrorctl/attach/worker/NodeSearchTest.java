@@ -109,7 +109,9 @@ class NodeSearchTest {
     Awaitility.await().atMost(GiveUp.AFTER).until(() -> server.exports.attachedBy("vol").isEmpty());
   }
 
-  /** The reset of the old connection may never reach the node. */
+  /**
+   * The node must end the old connection itself, because the TCP reset for that connection may never arrive.
+   */
   @Test
   void aNewConnectionEndsThePreviousOne() throws Exception {
     try (NbdPipeline old = connect();

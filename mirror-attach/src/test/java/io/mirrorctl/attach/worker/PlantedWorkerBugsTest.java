@@ -7,7 +7,9 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Removes each rule that lets an attached device survive the loss of its worker and its node. */
+/**
+ * Plants bugs that each remove one rule that lets an attached device survive the loss of its worker and its node.
+ */
 @Tag("slow")
 class PlantedWorkerBugsTest {
   private static final String KILLS =

@@ -33,7 +33,9 @@ class RequestLogTest {
     }
   }
 
-  /** A reload hands this layout to every later version. */
+  /**
+   * Every later version must read this layout, because a reload passes the request log to the new version.
+   */
   @Test
   void theFirstLayoutIsStillRead() throws IOException {
     ByteBuffer memory =

@@ -18,7 +18,7 @@ class SameArrayTest {
     array.check(ONE.replace("vol", "other"));
     assertThatCode(() -> array.check("mirrorctl array vol")).doesNotThrowAnyException();
     assertThatThrownBy(() -> array.check(ONE.replace("2,", "3,").replace("00000002", "00000003")))
-        .hasMessageContaining("another array has the name there now")
+        .hasMessageContaining("another array now has this name on the node")
         .hasMessageContaining(MdUuid.format(new UUID(1, 3)));
   }
 }

@@ -13,7 +13,9 @@ import java.util.Queue;
 import java.util.Random;
 import java.util.function.IntSupplier;
 
-/** Plays the kernel's NBD client on a real socket. Offsets and lengths are in blocks. */
+/**
+ * Simulates the kernel's NBD client on a real socket. Offsets and lengths are in blocks.
+ */
 final class SimulatedDevice implements AutoCloseable {
   private static final int BLOCK = ForgetfulNodes.BLOCK;
   private static final int AF_UNIX = 1;

@@ -44,7 +44,9 @@ final class SimulatedWorker {
   boolean holdReadReplies;
   int maxRequestBytes = 1 << 20;
 
-  /** If positive, the inverse probability of a kill after each transition and system call. */
+  /**
+   * If positive, the worker is killed with a probability of one in this number after each transition and system call.
+   */
   int killOneIn;
 
   int kills;

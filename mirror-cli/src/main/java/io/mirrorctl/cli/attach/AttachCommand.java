@@ -167,7 +167,8 @@ public final class AttachCommand extends DiskSubcommand {
       ServerLifecycle.serve(attachment.readyLine(), console);
       return ExitCode.DONE;
     }
-    // With --at-boot this is a trial, which reports errors that the service would retry forever.
+    // With --at-boot, this attachment is a trial run. The trial reports errors that the service
+    // would retry forever.
     AttachmentProcess.start(request, notes);
     boolean keep = false;
     try {
@@ -213,7 +214,7 @@ public final class AttachCommand extends DiskSubcommand {
   private static void end(Attachment attachment, Console console) {
     attachment.announceDetach();
     var _ = ServerLifecycle.extendStopTimeout(attachment.watchProgress());
-    // Otherwise the attachment failed, and the process exits with the status of that failure.
+    // A closed attachment has failed, and the process then exits with the status of that failure.
     if (!attachment.isClosed()) {
       ServerLifecycle.end(attachment, console);
     }
@@ -259,7 +260,7 @@ public final class AttachCommand extends DiskSubcommand {
   }
 
   /**
-   * Returns the given options that the service needs in order to attach the array in the same way.
+   * Returns the options from this command line that the systemd service needs in order to attach the array in the same way.
    */
   private List<String> serviceOptions() {
     List<String> options = new ArrayList<>();

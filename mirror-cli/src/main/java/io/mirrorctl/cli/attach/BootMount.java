@@ -20,11 +20,9 @@ import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
- * The systemd configuration that attaches and mounts an array at boot: the options of {@code
- * mirrorctl-attach@NAME}, and a mount unit that starts with that service.
+ * The systemd configuration that attaches and mounts an array at boot. The configuration consists of the options of {@code mirrorctl-attach@NAME}, and a mount unit that starts with that service.
  *
- * <p>The empty mount point is made immutable, so that programs cannot write to the directory
- * underneath while the array is not mounted. Unlike an automount, this needs no kernel module.
+ * <p>The empty mount point is made immutable, so that programs cannot write to the underlying directory while the array is not mounted. Unlike an automount, an immutable directory needs no kernel module.
  */
 record BootMount(HostSystem host, String array) {
   private static final String UNITS = "/etc/systemd/system/";
@@ -81,8 +79,7 @@ record BootMount(HostSystem host, String array) {
 
   /**
    * Checks that a plan replaces no existing configuration.
-   *
-   * @return whether its files are installed already
+   * @return whether the plan's files are already installed
    */
   boolean check(Plan plan) throws IOException {
     if (!host.runsSystemd()) {

@@ -16,9 +16,7 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * Implements {@code attach --mkfs}. A device is formatted only if reading it shows that it is
- * blank. The absence of a known signature is not sufficient, because a damaged file system has none
- * either.
+ * The implementation of {@code attach --mkfs}. A device is formatted only if a read confirms that the device is blank. The absence of a known signature is not sufficient, because a damaged file system may also lack a signature.
  */
 record FileSystemCreation(String type) {
   FileSystemCreation {

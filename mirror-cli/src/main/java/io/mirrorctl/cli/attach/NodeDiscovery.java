@@ -78,8 +78,7 @@ record NodeDiscovery(List<NbdUri> nodes, NbdClientTls tls) {
   }
 
   /**
-   * Returns nothing if the node runs an earlier release, or has lost a cluster that the array does
-   * not need.
+   * Returns the cluster topology that the node reports. Returns empty if the node runs an earlier release, or if the node is out of its cluster and the array is not clustered.
    */
   private static Optional<Topology> topology(NodeClient node, String array)
       throws IOException, InterruptedException {

@@ -20,9 +20,7 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.Model.PositionalParamSpec;
 
 /**
- * The generator of the shell completion script. The script consists of picocli's completion for
- * commands and options, followed by code that queries the node for names. The label of a parameter
- * determines which kind of name it takes.
+ * The generator of the shell completion script. The script consists of picocli's completion for commands and options, followed by code that queries the node for names. A parameter's label determines whether array, disk or node names are completed for it.
  */
 final class CompletionScript {
   private static final ImmutableSet<String> ARRAYS = ImmutableSet.of("NAME", "ARRAY");
@@ -33,7 +31,9 @@ final class CompletionScript {
   private static final ImmutableSet<String> NEW_DISK_COMMANDS =
       ImmutableSet.of("add", "assemble", "confirm");
 
-  /** The command whose array is not running yet. */
+  /**
+   * The command whose array argument names an array that is not running yet.
+   */
   private static final String NEW_ARRAY_COMMAND = "assemble";
 
   private final CommandLine all;

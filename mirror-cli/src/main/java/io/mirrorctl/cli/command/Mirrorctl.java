@@ -69,10 +69,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
   }
 
   /**
-   * Returns a command line that is only sufficient for these arguments, because loading the options
-   * of all commands takes longer than most commands do. If the arguments begin with a command, the
-   * result contains only that command. Otherwise it contains the commands that the arguments name,
-   * and only as much of the others as help and error messages need.
+   * Returns a minimal command line that suffices for the given arguments, because loading the options of all commands takes longer than running most commands. If the arguments begin with a command, the result contains only that command. Otherwise the result contains the commands that the arguments name, and only the names of the other commands, which help and error messages need.
    */
   public static CommandLine commandLineFor(String... arguments) {
     List<String> words = List.of(arguments);
@@ -120,7 +117,7 @@ public final class Mirrorctl implements Callable<Integer>, Subcommand.Root {
     commandLine.setExecutionExceptionHandler((e, failed, _) -> root.failed(e, failed));
     commandLine.setExecutionStrategy(parsed -> {
       if (root.debug) {
-        // This must be set before the first logger is created.
+        // The log level must be set before the first logger is created.
         System.setProperty("mirrorctl.log", "debug");
       }
       GroupCommand.propagateSocket(parsed);

@@ -90,8 +90,7 @@ final class UsageErrors {
   }
 
   /**
-   * Guesses the intended command or option. mdadm's commands are options, so an option may be meant
-   * as a command.
+   * Guesses the intended command or option. A user who types an option may mean a command, because mdadm's commands are options.
    */
   private static Optional<String> guess(UnmatchedArgumentException e) {
     String typed = e.getUnmatched().getFirst();

@@ -13,16 +13,19 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The system that a command configures.
- *
- * @param root the directory below which its files are stored
- * @param programs runs its programs
+ * The host system that a command configures.
+ * @param root the root directory of the host's files
+ * @param programs runs programs on the host
  */
 public record HostSystem(Path root, Programs programs) {
-  /** The record of what {@code mirrorctl setup} has installed. */
+  /**
+   * The path of the file that records what {@code mirrorctl setup} has installed.
+   */
   public static final String SETUP_STATE = "/etc/mirrorctl/setup.json";
 
-  /** Runs programs. */
+  /**
+   * A runner for external programs.
+   */
   @FunctionalInterface
   public interface Programs {
     /**
@@ -38,7 +41,9 @@ public record HostSystem(Path root, Programs programs) {
     return new HostSystem(Path.of("/"), HostSystem::execute);
   }
 
-  /** Returns the location of one of the host's absolute paths. */
+  /**
+   * Resolves an absolute path of the host against the root directory.
+   */
   public Path path(String absolute) {
     return root.resolve(absolute.substring(1));
   }
@@ -70,7 +75,9 @@ public record HostSystem(Path root, Programs programs) {
     }
   }
 
-  /** Replaces a file atomically and durably. Only its owner can read it at any time. */
+  /**
+   * Replaces a file atomically and durably. The file is readable only by its owner, even while it is being written.
+   */
   public void write(String file, String text) throws IOException {
     Path target = path(file);
     Files.createDirectories(target.getParent());
@@ -82,7 +89,8 @@ public record HostSystem(Path root, Programs programs) {
   }
 
   private static void execute(List<String> command) throws IOException {
-    // env searches the extended PATH, whereas Java would search the original one.
+    // Run the program through env, which searches the extended PATH. Java would search the original
+    // PATH.
     var builder = new ProcessBuilder(Stream.concat(Stream.of("env"), command.stream()).toList());
     builder
         .environment()

@@ -8,9 +8,13 @@ import java.nio.file.Path;
 import java.util.HexFormat;
 import java.util.List;
 
-/** Encodes text for systemd, so that no character in it has a special meaning. */
+/**
+ * An encoder that escapes text for systemd, so that no character has a special meaning.
+ */
 public final class UnitText {
-  /** The limit of 255 characters also applies to the temporary file, which ends in ".new". */
+  /**
+   * The maximum length of a unit name. The limit of 255 characters also applies to the temporary file, whose name ends in ".new".
+   */
   private static final int MAX_UNIT_NAME = 251;
 
   private UnitText() {}

@@ -25,9 +25,8 @@ import java.util.stream.IntStream;
 
 /**
  * The contents of the cluster file, which the operator copies to each joining host.
- *
  * @param revision increases with each change of the host list
- * @param tls whether NBD connections use TLS. The cluster's own ZooKeeper always does.
+ * @param tls whether NBD connections use TLS. The cluster's own ZooKeeper ensemble always uses TLS.
  * @param zookeeper the servers of an existing ensemble, if the cluster does not run its own
  */
 record ClusterDefinition(
@@ -90,7 +89,9 @@ record ClusterDefinition(
     return hosts.stream().filter(host -> host.name().equals(hostName)).findFirst();
   }
 
-  /** Returns whether another definition of this cluster is older, or has the same settings. */
+  /**
+   * Returns whether this definition may replace another definition of the same cluster, because the other one is older or has the same settings.
+   */
   boolean supersedes(ClusterDefinition other) {
     return name.equals(other.name)
         && tls == other.tls
@@ -104,9 +105,7 @@ record ClusterDefinition(
   }
 
   /**
-   * Replaces the host list. Remaining hosts keep their ZooKeeper IDs, and each free ID goes to the
-   * first host that has none. The set of IDs never changes, so old and new majorities always
-   * overlap.
+   * Returns a copy with a new host list. Remaining hosts keep their ZooKeeper IDs, and each free ID goes to the first host without an ID. The set of IDs never changes, so old and new majorities always overlap.
    */
   ClusterDefinition withHosts(List<ClusterHost> wanted) {
     List<ClusterHost> next = new ArrayList<>(wanted);

@@ -16,7 +16,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.stream.Stream;
 
-/** Generates the configuration files of a host, and lists the units that use them. */
+/**
+ * A generator for the configuration files of a host and the list of systemd units that use those files.
+ */
 final class ConfigurationFiles {
   static final String NODE_UNIT = "mirrorctl@node.service";
 
@@ -77,7 +79,8 @@ final class ConfigurationFiles {
   }
 
   private void addZooKeeper(ClusterDefinition cluster) {
-    // A later cluster of the same name must not inherit this one's data.
+    // The directory name is derived from the CA's key, so that a later cluster of the same name
+    // does not inherit this cluster's data.
     String data =
         "/var/lib/mirrorctl/zookeeper-" + cluster.authority().derive("directory").substring(0, 8);
     files.put(data + "/myid", settings.self().serverId() + "\n");
@@ -123,7 +126,7 @@ final class ConfigurationFiles {
     List<String> options = new ArrayList<>();
     Collections.addAll(
         options, "--name=" + disk.name(), "--nbd=" + settings.self().endpoint(disk.port()));
-    // Lets create and zero-superblock reuse a disk that no node has open.
+    // This option lets the create and zero-superblock commands reuse a disk that no node has open.
     options.add("--allow-anonymous");
     cluster.hosts().forEach(host -> options.add("--allow=" + host.address()));
     if (cluster.tls()) {

@@ -11,8 +11,7 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * Everything from which the configuration files of a host are generated.
- *
+ * The settings from which the configuration files of a host are generated.
  * @param name the name of the node
  * @param identity the host's private key and certificate, or an empty string outside a cluster
  * @param witness whether the host runs only ZooKeeper

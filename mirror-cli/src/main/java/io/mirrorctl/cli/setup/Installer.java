@@ -25,17 +25,14 @@ import java.util.TreeSet;
 import java.util.function.Consumer;
 
 /**
- * Brings the files and units of a host to the desired state. All conflicts are detected before the
- * first change. The state is recorded before any service starts, so that repeating the command
- * completes an interrupted run.
+ * The installer that brings the files and systemd units of a host to the desired state. All conflicts are detected before the first change. The state is recorded before any service starts, so that repeating the command completes an interrupted run.
  */
 final class Installer {
   private static final String ENABLED_UNITS = "/etc/systemd/system/multi-user.target.wants";
   private static final String START_TIMEOUT = "5m";
 
   /**
-   * A step that is performed, or that a dry run would perform. The action "run" is left to the
-   * operator.
+   * An installation step that is performed, or that a dry run would perform. A step with the action "run" is a command that the operator must run manually.
    */
   record Step(String action, String target) {}
 
@@ -138,7 +135,9 @@ final class Installer {
     return false;
   }
 
-  /** The operator may have copied the file to join directly to its final location. */
+  /**
+   * Returns whether the file is a copy of the cluster file that setup may overwrite. The operator may have copied the file for {@code --join} directly to its final location.
+   */
   private boolean isCopyOfClusterFile(String file, HostSettings settings) throws IOException {
     Optional<ClusterDefinition> cluster = settings.cluster().filter(own -> own.file().equals(file));
     if (cluster.isEmpty()) {
@@ -196,7 +195,9 @@ final class Installer {
         .collect(joining("' and '"));
   }
 
-  /** Writes all files and the state, or restores the earlier files. */
+  /**
+   * Writes all files and the setup state. If a write fails, this method restores the earlier files.
+   */
   private void write(Map<String, String> files, SetupState state) throws IOException {
     Map<String, Optional<String>> replaced = new HashMap<>();
     try {

@@ -15,7 +15,9 @@ import java.util.Optional;
 import java.util.function.Predicate;
 import java.util.stream.Stream;
 
-/** Refuses to remove services on which an array or a mount depends. */
+/**
+ * A guard that refuses to remove services on which an array or a mount depends.
+ */
 record RemovalGuard(HostSystem host, Network network, NodeClient node) {
   void checkNoAttachments() throws IOException {
     Optional<String> attached =
@@ -67,7 +69,9 @@ record RemovalGuard(HostSystem host, Network network, NodeClient node) {
     }
   }
 
-  /** Without the local node, a disk is known to be unused only if no other node can use it. */
+  /**
+   * Checks that no other node can be using the disks. This check applies when the local node is not running and so cannot report which disks are in use.
+   */
   private void checkUnreachable(HostSettings settings, List<HostSettings.Export> disks)
       throws CommandException {
     ClusterHost self = settings.self();

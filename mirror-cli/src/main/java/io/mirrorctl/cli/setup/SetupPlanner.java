@@ -20,9 +20,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Validates the options of {@code setup} against the host, and computes the desired settings. It
- * changes nothing. Invalid options cause an {@link IllegalArgumentException}.
- *
+ * The planner that validates the options of {@code setup} against the host and computes the desired settings. The planner does not modify the host. Invalid options cause an {@link IllegalArgumentException}.
  * @param previous the settings of the last run
  */
 record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, Network network) {
@@ -75,7 +73,9 @@ record SetupPlanner(SetupOptions options, Optional<HostSettings> previous, Netwo
     return settings;
   }
 
-  /** Returns the later of this host's definition and the one in the file to join. */
+  /**
+   * Returns the newer of two cluster definitions: this host's own, and the one in the file given with {@code --join}.
+   */
   private Optional<ClusterDefinition> knownCluster() throws IOException {
     Optional<ClusterDefinition> own = previous.flatMap(HostSettings::cluster);
     if (options.join.isEmpty()) {

@@ -32,7 +32,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Disks that return to a node without a cluster, or are replaced at the same address. */
+/**
+ * Tests disks that return to a standalone node, or are replaced at the same address.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class AutomaticReAddCommandsTest {
   @TempDir Path directory;

@@ -50,8 +50,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 
 /**
- * The client is the oracle: if it has received an error or has waited 10 seconds, health is
- * critical and names the cause.
+ * Tests the health report against what a client experiences. If the client has received an error or has waited 10 seconds, the health must be critical and must name the cause.
  */
 @Tag("slow")
 class HealthOracleTest {
@@ -208,7 +207,9 @@ class HealthOracleTest {
     assertThat(write(node)).isTrue();
   }
 
-  /** The median tolerates a pause of the machine, but not a status that waits for a timeout. */
+  /**
+   * Asserts that the status command responds promptly. The median tolerates a pause of the machine, but not a status command that waits for a timeout.
+   */
   private static void assertStatusIsPrompt(HealthRig node) {
     long[] millis = new long[5];
     for (int i = 0; i < millis.length; i++) {

@@ -31,7 +31,9 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Each command that a problem prints is run as printed, and must resolve the problem. */
+/**
+ * Tests the remedies of problems. Each command that a problem prints is run as printed, and must resolve the problem.
+ */
 class HealthRemediesTest {
   @TempDir Path directory;
   private NodeRig rig;

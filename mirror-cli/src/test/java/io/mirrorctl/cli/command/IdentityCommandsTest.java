@@ -201,7 +201,7 @@ class IdentityCommandsTest {
       assertThat(served("one")).isEqualTo("one");
     } else {
       assertThat(run("detail", "one").err())
-          .contains("belong to array stranger", "the array that was one here is on")
+          .contains("belong to array stranger", "the array that was named one on this node is now on")
           .contains(at("c").toString());
     }
   }
@@ -394,7 +394,7 @@ class IdentityCommandsTest {
 
     assertThat(run("status").out()).contains("v : clean");
     assertThat(run("detail", "v").out())
-        .contains("%s is a copy of %s, and not used".formatted(at("0"), at("b")));
+        .contains("%s is a copy of %s, and is not used".formatted(at("0"), at("b")));
     assertThat(Files.readAllBytes(at("0"))).isEqualTo(copy);
   }
 

@@ -284,7 +284,7 @@ class ScanTest {
     Cli.Run scan = run("assemble", "--scan");
 
     assertThat(scan.code()).isEqualTo(1);
-    assertThat(scan.err()).contains("n1 is not told where to look", "--config");
+    assertThat(scan.err()).contains("n1 has no disk locations configured", "--config");
     assertThat(run("assemble", "--scan", "--run").code()).isEqualTo(2);
     assertThat(run("assemble", "vol").err()).contains("Missing required parameter");
   }

@@ -12,7 +12,9 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.stream.Stream;
 
-/** A host in a directory, whose programs are only recorded. It tracks the states of units. */
+/**
+ * A simulated systemd host in a directory. Program invocations are recorded instead of executed, and the states of units are tracked.
+ */
 public final class FakeSystemd {
   public final HostSystem host;
   public final List<String> commands = new ArrayList<>();

@@ -82,7 +82,9 @@ public record Console(
     return format == Format.TEXT;
   }
 
-  /** Returns a progress display for a long operation. Close it when the operation ends. */
+  /**
+   * Returns a progress display for a long operation. The caller must close the display when the operation ends.
+   */
   public Progress progress(Env env) {
     return new Progress(err, terminal, env.ticker());
   }

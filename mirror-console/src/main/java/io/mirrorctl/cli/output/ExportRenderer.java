@@ -7,8 +7,7 @@ import java.util.Locale;
 import java.util.regex.Pattern;
 
 /**
- * Prints reports as shell variables. Keys are joined by underscores, and list elements are
- * numbered: {@code MD_MEMBERS_0_PATH=/dev/sda}. An unknown value becomes an empty variable.
+ * A renderer that prints reports as shell variables. Keys are joined by underscores, and list elements are numbered: {@code MD_MEMBERS_0_PATH=/dev/sda}. An unknown value becomes an empty variable.
  */
 final class ExportRenderer {
   private static final Pattern NEEDS_NO_QUOTES = Pattern.compile("[A-Za-z0-9_./:@%+,=-]*");

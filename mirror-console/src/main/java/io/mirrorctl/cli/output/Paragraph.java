@@ -2,7 +2,9 @@ package io.mirrorctl.cli.output;
 
 import com.google.common.base.Splitter;
 
-/** Wraps human-readable text that is longer than one line. */
+/**
+ * A helper that wraps human-readable text that is longer than one line.
+ */
 public final class Paragraph {
   /** The width that fits every terminal. */
   private static final int COLUMNS = 79;

@@ -6,8 +6,7 @@ import java.io.PrintWriter;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Shows the progress of a long operation. On a terminal it redraws a bar on one line; elsewhere it
- * prints one line for every ten percent. Operations that take less than 2 s show nothing.
+ * A display of the progress of a long operation. On a terminal, the display redraws a bar on one line; otherwise it prints one line for every ten percent. Operations that take less than 2 s show nothing.
  *
  * <p>Threading: one thread at a time.
  */

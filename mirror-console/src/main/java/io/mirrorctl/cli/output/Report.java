@@ -12,12 +12,9 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The result of a command, independent of its output format. Each part has a key for
- * machine-readable output, a label for human-readable output, or both, and is omitted from the
- * output for which it has neither.
+ * The result of a command, independent of its output format. Each part has a key for machine-readable output, a label for human-readable output, or both. A part without a key is omitted from machine-readable output, and a part without a label is omitted from human-readable output.
  *
  * <p>Threading: immutable.
- *
  * @param parts the parts in the order in which they are printed
  */
 public record Report(ImmutableList<Part> parts) {
@@ -81,8 +78,7 @@ public record Report(ImmutableList<Part> parts) {
   }
 
   /**
-   * Collects the parts of a {@link Report}. A value may be an optional, which becomes null if it is
-   * empty.
+   * A builder that collects the parts of a {@link Report}. A field's value may be an {@code Optional}, which becomes null if it is empty.
    */
   public static final class Builder {
     private final ImmutableList.Builder<Part> parts = ImmutableList.builder();
@@ -150,7 +146,9 @@ public record Report(ImmutableList<Part> parts) {
       return group(key, "", report);
     }
 
-    /** Adds a nested report for machine-readable output only, or null if there is none. */
+    /**
+     * Adds a nested report for machine-readable output only. If the report is absent, the key gets the value null.
+     */
     @CanIgnoreReturnValue
     public Builder group(String key, Optional<Report> report) {
       return report.isPresent() ? group(key, report.get()) : data(key, null);

@@ -4,7 +4,9 @@ import io.mirrorctl.node.answer.PlainText;
 import java.util.ArrayList;
 import java.util.List;
 
-/** Prints reports as human-readable text, with labels right-aligned before a colon as in mdadm. */
+/**
+ * A renderer that prints reports as human-readable text, with labels right-aligned before a colon as in mdadm.
+ */
 final class TextRenderer {
   private static final String INDENT = "  ";
   private static final String GAP = "   ";

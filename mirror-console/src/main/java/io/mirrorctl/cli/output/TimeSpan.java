@@ -2,7 +2,9 @@ package io.mirrorctl.cli.output;
 
 import java.util.Locale;
 
-/** Formats durations in human-readable form. */
+/**
+ * A formatter for durations in human-readable form.
+ */
 public final class TimeSpan {
   private static final long SECOND = 1000;
   private static final long MINUTE = 60 * SECOND;

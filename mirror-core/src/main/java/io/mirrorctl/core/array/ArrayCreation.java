@@ -120,8 +120,7 @@ public final class ArrayCreation {
     }
 
     /**
-     * Returns a copy of this request with checksums enabled. The array reserves a thousandth of
-     * each disk for them.
+     * Returns a copy of this request with checksums enabled. The checksums occupy a thousandth of each disk.
      */
     public Request withChecksums(Checksums.Verify reads) {
       return new Request(
@@ -290,8 +289,7 @@ public final class ArrayCreation {
   }
 
   /**
-   * Returns the largest sector size of all disks, in units of 512 bytes. The size of the array is a
-   * multiple of it.
+   * Returns the largest sector size of all disks, in units of 512 bytes. The size of the array is a multiple of that sector size.
    */
   private static long unitSectors(List<BlockDevice> disks) {
     return disks.stream()
@@ -410,8 +408,7 @@ public final class ArrayCreation {
   }
 
   /**
-   * Writes the checksum label. Nothing else needs to be written, because all pages count as marked
-   * when there are no valid marks.
+   * Writes the checksum label. The checksum pages need no initialization, because on a new array they are all treated as not yet computed.
    */
   private void writeChecksumLabel(BlockDevice disk, MemberLayout layout, Checksums.Verify reads)
       throws IOException {

@@ -29,15 +29,11 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * A short text that the array's user stores on the member disks, so that the text moves with them.
- * Disks that are added later also receive it. Linux and earlier releases do not modify it.
+ * A short text, such as a LUN label, that the array's user stores on the member disks so that it moves with them. The note is also copied to disks that are added later. Linux and earlier releases do not modify the note.
  *
- * <p>A program that does not maintain the note can make it obsolete. To detect that, a clean stop
- * seals the note with the array's event count. If the count differs at the next assembly, such a
- * program has used the array in between.
+ * <p>The note can become obsolete if a program that does not maintain it uses the array. To detect such use, a clean stop seals the note by recording the array's event count in it. A different event count at the next assembly shows that such a program has used the array.
  *
- * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on
- * which of them writes the note.
+ * <p>Threading: may be used from any thread. If several nodes use the array, they must agree on which of them writes the note.
  */
 public final class ArrayNote {
   private static final System.Logger LOG = System.getLogger(ArrayNote.class.getName());
@@ -52,7 +48,9 @@ public final class ArrayNote {
   private final Env env;
   private final ReentrantLock writing = new ReentrantLock();
 
-  /** Whether the note has been used on this node. Until then, no disk is accessed for it. */
+  /**
+   * Whether the note has been used on this node. Until the first use, the note causes no disk I/O.
+   */
   private volatile boolean used;
 
   private final long eventsAtAssembly;
@@ -86,9 +84,7 @@ public final class ArrayNote {
   }
 
   /**
-   * Takes over the maintenance of an existing note after assembly. An intact seal is removed, so
-   * that the note remains valid if this node crashes. A stale note stays stale until it is
-   * replaced.
+   * Starts maintaining an existing note after assembly. If the note's seal matches the event count, the seal is removed, so that the note remains valid if this node crashes. A stale note stays stale until it is replaced.
    */
   public void maintain() throws IOException {
     if (access.isReadOnly()) {
@@ -177,12 +173,9 @@ public final class ArrayNote {
   }
 
   /**
-   * Stores a text in place of the previous one. The text is durable on all disks when this method
-   * returns.
-   *
+   * Replaces the text of the note. The text is durable on all disks when this method returns.
    * @param text the new text, or an empty string to clear the note
-   * @return the number of the note, or 0 if a disk has no room for it, in which case the previous
-   *     note is cleared
+   * @return the sequence number of the note, or 0 if a disk has no room for the text, in which case the previous note is cleared
    */
   public long write(String text) throws IOException {
     return write(text, 0);
@@ -250,8 +243,7 @@ public final class ArrayNote {
   }
 
   /**
-   * Returns the member's note area, if it has one. Writes call this inside the I/O gate, because
-   * the size of the bitmap may change.
+   * Returns the member's note area, if it has one. A write must call this method inside the I/O gate, because the area's location depends on the size of the bitmap, which may change.
    */
   private Optional<NoteArea> area(Member member) {
     Superblock own = member.superblock();

@@ -30,8 +30,7 @@ public final class ArrayRedo {
   }
 
   /**
-   * Returns the end of the array to clients, filled with zeros.
-   *
+   * Releases the reserved space at the end of the array, which clients then see filled with zeros.
    * @throws IOException if other nodes are using the array, in which case nothing has changed
    */
   public void erase() throws IOException {

@@ -21,10 +21,9 @@ public sealed interface ArrayWait {
 
   /**
    * Writes are waiting because another node is copying their range.
-   *
-   * @param slot the slot of that node
+   * @param slot the slot of the copying node
    * @param requests the number of waiting requests
-   * @param millis the time since the first of them arrived
+   * @param millis the time since the first waiting request arrived
    */
   record Suspended(int slot, int requests, long millis) implements ArrayWait {}
 
@@ -37,8 +36,7 @@ public sealed interface ArrayWait {
   record Unrecorded(ImmutableList<String> disks, long millis) implements ArrayWait {}
 
   /**
-   * A member's disk is unreachable, and a different disk responds in its place.
-   *
+   * A member's disk is unreachable, and a different disk responds at the member's address.
    * @param found a human-readable description of the other disk's content
    */
   record OtherDisk(String disk, String found, long millis) implements ArrayWait {}

@@ -5,7 +5,7 @@ import java.util.BitSet;
 import java.util.OptionalInt;
 
 /**
- * The requests of other nodes that concern the checksums of a shared array.
+ * The interface that serves other nodes' requests about the checksums of a shared array.
  *
  * <p>Threading: any thread. No method waits for the cluster.
  */
@@ -17,17 +17,14 @@ public interface ChecksumControl {
   boolean isEnabled();
 
   /**
-   * Returns the blocks that this node may have written, or is writing, since their values were
-   * stored.
-   *
-   * @param first the number of the 4 KiB block for which bit 0 stands
+   * Returns the blocks that this node may have written, or is writing, since their checksums were stored.
+   * @param first the number of the 4 KiB block that bit 0 of the result represents
    */
   BitSet writtenBlocks(long first, int count);
 
   /**
-   * Prepares for a change of the checksums, which the next superblocks will show.
-   *
-   * @param neededSectors the room that each member needs afterwards, from the start of its data
+   * Prepares for a change of the checksum settings. The change takes effect with the next superblock update.
+   * @param neededSectors the space that each member needs after the change, counted from the start of its data
    * @return the number of a member that is too small on this node, if any
    */
   OptionalInt prepareChange(long neededSectors) throws IOException;

@@ -7,8 +7,7 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * Turns the checksums of an array on and off, and reports their status. Checksums show which member
- * is correct where members differ; docs/protocols/checksums.md describes them.
+ * The interface that turns the checksums of an array on and off, and reports their status. When members differ, checksums identify the correct copy; see docs/protocols/checksums.md.
  *
  * <p>Threading: any thread.
  */
@@ -59,8 +58,7 @@ public final class Checksums {
   }
 
   /**
-   * Returns whether this node has marked pages, which another node must take over if this node
-   * leaves.
+   * Returns whether this node has marked any checksum pages as possibly out of date. If this node leaves, another node must take over those pages.
    */
   public boolean hasMarks() {
     return checksums.hasMarks();
@@ -77,8 +75,7 @@ public final class Checksums {
   }
 
   /**
-   * Enables checksums like {@link #turnOn(Verify)}, but with smaller pages, for simulations of
-   * small arrays.
+   * Enables checksums like {@link #turnOn(Verify)}, but with smaller checksum pages. This overload is for simulations of small arrays.
    */
   public void turnOn(Verify reads, int valuesPerPage) throws IOException {
     checksums.turnOn(reads, valuesPerPage);
@@ -94,8 +91,7 @@ public final class Checksums {
   }
 
   /**
-   * Disables checksums. Their space remains unused until the array grows.
-   *
+   * Disables checksums. The space that the checksums occupied remains unused until the array grows.
    * @throws ArrayException if another node refuses the change
    */
   public void turnOff() throws IOException {

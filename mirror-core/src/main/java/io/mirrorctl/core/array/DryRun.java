@@ -15,10 +15,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Checks whether a change to an array's members would currently be refused, and why, using the
- * checks that the change itself performs first. Nothing is written, and other nodes that use the
- * array are not consulted. Each method throws what the {@link Members} method of the same name
- * would throw.
+ * A preview that checks whether a change to an array's members would currently be refused, and why. The preview runs the same checks as the change itself. Nothing is written, and other nodes that use the array are not consulted. Each method throws the exception that the {@link Members} method of the same name would throw.
  *
  * <p>Threading: thread-safe; the methods read from disks.
  */
@@ -44,15 +41,23 @@ public final class DryRun {
 
   /** How a disk would join the array. */
   public enum Entry {
-    /** As a new disk, which is overwritten. */
+    /**
+     * The disk joins as a new disk and is overwritten.
+     */
     NEW,
-    /** As a former member, to which only the changed chunks are copied. */
+    /**
+     * The disk joins as a former member, and only the changed chunks are copied to it.
+     */
     KNOWN_TO_BITMAP,
-    /** As a former member that needs a full rebuild. */
+    /**
+     * The disk joins as a former member that needs a full rebuild.
+     */
     FILLED_ANEW
   }
 
-  /** See {@link Members#add(BlockDevice, boolean)}. */
+  /**
+   * Checks whether {@link Members#add(BlockDevice, boolean)} would be refused, and returns how the disk would join.
+   */
   public Entry add(BlockDevice device, boolean force) throws IOException {
     if (!force && returns.formerMember(device).isPresent()) {
       return reAdd(device);
@@ -91,7 +96,9 @@ public final class DryRun {
     preparation.checkRoom(device);
   }
 
-  /** See {@link Members#reAdd(BlockDevice)}. */
+  /**
+   * Checks whether {@link Members#reAdd(BlockDevice)} would be refused, and returns how the disk would join.
+   */
   public Entry reAdd(BlockDevice device) throws IOException {
     access.checkWritable();
     disks.checkUnknown(device);
@@ -101,7 +108,9 @@ public final class DryRun {
     return entry(former);
   }
 
-  /** See {@link Members#reAdd(String)}. */
+  /**
+   * Checks whether {@link Members#reAdd(String)} would be refused, and returns how the disk would join.
+   */
   public Entry reAdd(String disk) throws IOException {
     access.checkWritable();
     Leg leg = disks.findFaulty(disk);
@@ -116,7 +125,9 @@ public final class DryRun {
         : Entry.FILLED_ANEW;
   }
 
-  /** See {@link Members#replace(String, BlockDevice, boolean)}. */
+  /**
+   * Checks whether {@link Members#replace(String, BlockDevice, boolean)} would be refused.
+   */
   public void replace(String oldDisk, BlockDevice device, boolean force) throws IOException {
     Leg old = disks.find(oldDisk);
     Members.checkReplaceable(old, oldDisk);
@@ -124,7 +135,9 @@ public final class DryRun {
     checkNew(device, force);
   }
 
-  /** See {@link Members#replaceWithSpare}. */
+  /**
+   * Checks whether {@link Members#replaceWithSpare} would be refused.
+   */
   public void replaceWithSpare(String oldDisk, String spare) throws IOException {
     access.checkWritable();
     Leg old = disks.find(oldDisk);
@@ -132,7 +145,9 @@ public final class DryRun {
     var _ = Members.replacing(members.current(), old, disks.find(spare).member());
   }
 
-  /** See {@link Members#remove}. */
+  /**
+   * Checks whether {@link Members#remove} would be refused.
+   */
   public void remove(String disk) throws IOException {
     access.checkWritable();
     Optional<Leg> leg = members.current().find(disks.identify(disk).uuid());
@@ -141,14 +156,18 @@ public final class DryRun {
     }
   }
 
-  /** See {@link Members#growMembers}. */
+  /**
+   * Checks whether {@link Members#growMembers} would be refused.
+   */
   public void growMembers(int count) throws IOException {
     access.checkWritable();
     Members.checkCount(count);
     var _ = Members.withRaidDisks(members.current(), count);
   }
 
-  /** See {@link Members#growSize}. */
+  /**
+   * Checks whether {@link Members#growSize} would be refused.
+   */
   public void growSize(long sectors, boolean force) throws IOException {
     access.checkWritable();
     var _ = disks.resizing().check(members.current(), sectors, force);

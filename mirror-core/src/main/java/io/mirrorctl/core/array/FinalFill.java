@@ -11,15 +11,16 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Computes the values of stale blocks before a node stops. Only this node knows which blocks of a
- * marked page are stale, so the other blocks of the page would lose their values with it.
+ * The last pass before a node stops, which recomputes the checksums that are out of date. A checksum page that contains out-of-date checksums is marked on disk, but only this node knows which of its blocks are affected. Without this pass, all blocks of a marked page would lose their checksums when the node stops.
  *
  * <p>Threading: one thread, after the clients have stopped.
  */
 final class FinalFill {
   private static final System.Logger LOG = System.getLogger(FinalFill.class.getName());
 
-  /** No window is started after this time. The remaining pages stay marked. */
+  /**
+   * The time limit of the pass, after which no new window is started. The remaining checksum pages stay marked as out of date.
+   */
   private static final long LIMIT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   private static final int RANGES_PER_WINDOW = 16;
@@ -36,7 +37,9 @@ final class FinalFill {
     this.ticker = ticker;
   }
 
-  /** Fills as much as the time limit allows. A failure only leaves pages marked. */
+  /**
+   * Computes as many checksums as the time limit allows. After a failure, the remaining checksum pages simply stay marked as out of date.
+   */
   void run() {
     if (work.stale(0).isEmpty()) {
       return;

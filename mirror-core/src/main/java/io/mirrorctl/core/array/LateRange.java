@@ -3,10 +3,8 @@ package io.mirrorctl.core.array;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * The sectors of a disk that a write may have reached after its node was declared dead, when other
- * nodes no longer expected it.
- *
- * @param disk the name of the disk on that node
+ * The sectors of a disk that a write may have reached after the writing node was declared dead.
+ * @param disk the name of the disk on the writing node
  * @param sectors the sectors of the disk
  */
 public record LateRange(String disk, SectorRange sectors) {

@@ -130,7 +130,9 @@ public final class Members {
     } while (!cancelReAdd(id, FailureCause.OPERATOR));
   }
 
-  /** Finds a member by name, including a missing one that only the failure record lists. */
+  /**
+   * Finds a member by name. The search includes missing members that only the failure record lists.
+   */
   DiskId identify(String disk) throws IOException {
     MemberSet set = members.current();
     if (set.first(member -> member.disk().equals(disk)).isEmpty()) {
@@ -146,8 +148,7 @@ public final class Members {
   }
 
   /**
-   * Records that an operator wants a disk to stay out.
-   *
+   * Records that an operator does not want a disk to be re-added automatically.
    * @return false if the disk is in use, for example because a re-add was already in progress
    */
   private boolean cancelReAdd(DiskId disk, FailureCause cause) throws IOException {
@@ -176,7 +177,9 @@ public final class Members {
     checkOthersRespond(member);
     member.device().dismiss(Failing.CAUSE);
     boolean failed = false;
-    watch.shortenTimeout(); // Clients wait for the change, which queries the other members again.
+    // Shorten the disk timeout, because clients wait while the change accesses the other members
+    // again.
+    watch.shortenTimeout();
     try {
       member.failed(FailureCause.OPERATOR);
       members.change(failing);
@@ -211,8 +214,7 @@ public final class Members {
   }
 
   /**
-   * Returns whether any of the disks responds. They are probed, because only a request reveals that
-   * a disk hangs.
+   * Returns whether any of the disks responds. Each disk is probed, because only a request reveals that a disk hangs.
    */
   private boolean isAnyResponding(List<Member> disks) throws InterruptedIOException {
     var answered = new AtomicBoolean();
@@ -292,7 +294,9 @@ public final class Members {
     });
   }
 
-  /** Takes an unused member out of the set and closes it. */
+  /**
+   * Removes an unused member from the array and closes its device.
+   */
   void detach(Leg leg) throws IOException {
     commands.run(() -> {
       members.change(set -> without(set, leg));
@@ -432,8 +436,8 @@ public final class Members {
             change(
                 device,
                 set -> {
-                  // This first runs before I/O is held; after that, no other node can change the
-                  // set.
+                  // Checking once is enough. The step first runs before I/O is paused, and no other
+                  // node can change the members after that.
                   if (!fits.get()) {
                     var _ = preparation.fit(announced, set);
                     fits.set(true);
@@ -450,8 +454,7 @@ public final class Members {
   }
 
   /**
-   * Applies a change that adds a disk. If its sectors are larger than those of all members, writes
-   * and copies are blocked meanwhile, because the requests in flight use the smaller size.
+   * Applies a change that adds a disk. If the disk's sectors are larger than those of all members, writes and copies are blocked during the change, because the requests in flight use the smaller size.
    */
   private void change(BlockDevice incoming, MemberChanges.Step step) throws IOException {
     int sector = incoming.blockSizes().minimum();

@@ -131,8 +131,7 @@ public final class MirrorArray implements Closeable {
   private final AutomaticReAdd reAdd;
 
   /**
-   * Builds the components from the lowest layer to the highest. It performs no I/O, and no
-   * component knows this object.
+   * Builds the components from the lowest layer to the highest. The constructor performs no I/O, and no component refers to this object.
    */
   private MirrorArray(
       String name,
@@ -503,8 +502,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns a {@link #device()} that accepts any alignment, unless the array is shared or records
-   * md's logical block size. It does not advertise the sector size, so do not export it to hosts.
+   * Returns a {@link #device()} that accepts any alignment, unless the array is shared or records md's logical block size. The returned device does not advertise the sector size, so do not export it to hosts.
    */
   public BlockDevice unalignedDevice() {
     return device(1);
@@ -530,7 +528,9 @@ public final class MirrorArray implements Closeable {
     return checksums.damage();
   }
 
-  /** Returns the note that the array's user stores on its disks. */
+  /**
+   * Returns the interface to the note, a small record that the array's user stores on the disks.
+   */
   public ArrayNote note() {
     return note;
   }
@@ -543,17 +543,23 @@ public final class MirrorArray implements Closeable {
     return disks;
   }
 
-  /** Returns the loop that re-adds returning disks. A node starts it; it is not part of the API. */
+  /**
+   * Returns the loop that re-adds returning disks. The node starts the loop. This method is not part of the API.
+   */
   public AutomaticReAdd reAdd() {
     return reAdd;
   }
 
-  /** Whether a write has failed in the last 10 seconds because no in-sync member had space. */
+  /**
+   * Returns whether a write has failed in the last 10 seconds because no in-sync member had space.
+   */
   public boolean isOutOfSpace() {
     return writes.isOutOfSpace();
   }
 
-  /** Returns the work of copying between members. */
+  /**
+   * Returns the interface for copying data between members during resyncs and rebuilds.
+   */
   public SyncWork sync() {
     return sync;
   }
@@ -583,8 +589,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns what requests are currently waiting for, or would have to wait for. The list is empty
-   * if nothing blocks them.
+   * Returns the conditions that currently block requests, or would block new requests. The list is empty if nothing blocks requests.
    */
   public List<ArrayWait> waits() {
     List<ArrayWait> waits = new ArrayList<>();
@@ -600,8 +605,7 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Returns, by slot, the ranges that other nodes are currently copying. This node does not write
-   * there.
+   * Returns, by slot, the ranges that other nodes are currently copying. This node suspends its writes to those ranges.
    */
   public Map<Integer, List<SectorRange>> windows() {
     return suspended.windows();
@@ -728,11 +732,9 @@ public final class MirrorArray implements Closeable {
   }
 
   /**
-   * Stops the array. Writes in flight complete, the bits of clean chunks are cleared, and the
-   * superblocks are marked clean if all members are identical. Any copying must already have
-   * stopped. The interrupt status is preserved.
+   * Stops the array. Writes in flight complete, the bits of clean chunks are cleared, and the superblocks are marked clean if all members are identical. Any copying must already have stopped. The interrupt status is preserved.
    *
-   * <p>This method waits only a few seconds for an unresponsive disk, even if it is the last one.
+   * <p>This method waits only a few seconds for an unresponsive disk, even if that disk is the last member.
    */
   @Override
   public void close() throws IOException {
@@ -742,15 +744,14 @@ public final class MirrorArray implements Closeable {
         finishChecksums();
       }
     } finally {
-      if (!cluster.isShared()) { // A shared array stores the causes before each change.
+      if (!cluster.isShared()) { // A shared array needs no flush here, because it stores the causes of failures before each member change.
         members.failures().flush();
       }
     }
   }
 
   /**
-   * Spends a few seconds at most on computing the checksums of recently written blocks. {@link
-   * #close} does this unless the array is shared; then it must precede the taking of the token.
+   * Spends a few seconds at most on computing the checksums of recently written blocks. {@link #close} calls this method for an array that is not shared. For a shared array, the caller must call this method before acquiring the cluster token.
    */
   public void finishChecksums() {
     new FinalFill(checksums.work(), scrubbing, cluster, env.ticker()).run();
@@ -761,7 +762,9 @@ public final class MirrorArray implements Closeable {
     return use.stoppedDurably();
   }
 
-  /** Returns whether the storage has lost client writes and no flush has succeeded since. */
+  /**
+   * Returns whether the storage has lost client writes and no flush has succeeded since then.
+   */
   public boolean hasLost() {
     return writes.hasLost();
   }

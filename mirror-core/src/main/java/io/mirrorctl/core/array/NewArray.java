@@ -123,11 +123,8 @@ public record NewArray(
   }
 
   /**
-   * Returns a copy with checksums, which occupy a thousandth of each disk. A disk that does not
-   * match them is repaired from another disk.
-   *
-   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED},
-   *     and verifies no reads
+   * Returns a copy with checksums, which occupy a thousandth of each disk. Data that does not match its checksum is repaired from another disk.
+   * @param reads which reads are verified; an array for several nodes accepts only {@code CACHED}, and verifies no reads
    */
   public NewArray withChecksums(Checksums.Verify reads) {
     return new NewArray(

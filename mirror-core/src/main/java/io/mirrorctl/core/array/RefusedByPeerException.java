@@ -3,8 +3,7 @@ package io.mirrorctl.core.array;
 import java.io.IOException;
 
 /**
- * Thrown when a change to the members of a clustered array was not made because the node of another
- * slot cannot apply it.
+ * Thrown when a change to the members of a clustered array was not made because another node cannot apply the change.
  */
 public final class RefusedByPeerException extends IOException {
   private static final long serialVersionUID = 1L;

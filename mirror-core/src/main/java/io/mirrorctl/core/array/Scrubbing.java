@@ -34,9 +34,7 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * Compares all in-sync members in a range with each other and with their checksums, and repairs
- * them on request. Identical blocks without a checksum receive one. The range is locked meanwhile,
- * so the comparison never sees a partial write.
+ * The scrubber of an array. The scrubber compares all in-sync members in a range with each other and with their checksums, and repairs them on request. A block that is identical on all members but has no checksum receives one. The range is locked during the comparison, so the comparison never sees a partial write.
  *
  * <p>Threading: thread-safe.
  */
@@ -81,21 +79,21 @@ public final class Scrubbing {
     record Off() implements Correction {}
 
     /**
-     * Repairs from a member that matches its checksum. Where there is no such member, only
-     * compares.
+     * Repairs each block from a member that matches the block's checksum. A block without such a member is only compared.
      */
     record Mend() implements Correction {}
 
     /**
-     * Repairs like {@link Mend}, and elsewhere from the member that serves reads, so that no reader
-     * sees a change.
+     * Repairs like {@link Mend} where checksums identify the correct copy. Other blocks are repaired from the member that serves reads, so that no reader sees a change.
      */
     record FromReader() implements Correction {}
 
     /** Repairs from the member that the operator specifies, overriding the checksums. */
     record FromDisk(String disk) implements Correction {}
 
-    /** Returns whether all members are identical afterwards. */
+    /**
+     * Returns whether this correction makes all members identical.
+     */
     default boolean isRepair() {
       return this instanceof FromReader || this instanceof FromDisk;
     }
@@ -107,8 +105,7 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns the next range to check from the given sector. It is at most one read unit, extended to
-   * whole member sectors, and is empty at the end of the array.
+   * Returns the next range to check from the given sector. The range is at most one read unit, extended to whole member sectors, and is empty at the end of the array.
    */
   public SectorRange next(long from) {
     long size = sizeSectors();
@@ -137,7 +134,9 @@ public final class Scrubbing {
     return Optional.of(new SectorRange(from, Math.max(from + 1, last.end())));
   }
 
-  /** Reads the sector at which an interrupted check continues; 0 if the last check completed. */
+  /**
+   * Returns the sector at which an interrupted check resumes, or 0 if the last check completed.
+   */
   public long resumePosition() throws IOException {
     checksums.damage().refresh();
     long sector = checksums.damage().findings().checkPosition();
@@ -208,8 +207,7 @@ public final class Scrubbing {
   }
 
   /**
-   * Returns whether the bad-block logs leave fewer than two members with this range, so that
-   * nothing can differ.
+   * Returns whether, according to the bad-block logs, fewer than two members have valid data for this range, so that there is nothing to compare.
    */
   private boolean hasSingleCopy(SectorRange part) {
     List<Leg> all = members.current().inSync();
@@ -290,7 +288,9 @@ public final class Scrubbing {
     return found;
   }
 
-  /** After a repair, the remaining copy is the correct one by definition. */
+  /**
+   * Removes a repaired range from the damage record. After a repair, the remaining copy is correct by definition.
+   */
   private void acceptDamage(SectorRange range) {
     checksums.wrongData().stamps().changed(range);
     if (checksums.damage().isListed(range)) {

@@ -5,7 +5,9 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 
-/** The policy for how long a disk is announced again while some node cannot find it. */
+/**
+ * The policy for how long a new disk keeps being announced while some node cannot find the disk.
+ */
 @FunctionalInterface
 public interface SearchTime {
   /**

@@ -50,7 +50,7 @@ final class SingleNodePort implements ClusterPort {
 
   @Override
   public Permit beginRepair() {
-    return beginResync(); // The range lock keeps a repair and a resync apart.
+    return beginResync(); // The range lock prevents a repair and a resync from overlapping.
   }
 
   @Override

@@ -16,12 +16,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The pending resync and rebuild work of an array, which is copied one range at a time. The resync
- * package decides when and how fast to copy.
+ * The pending resync and rebuild work of an array, which is copied one range at a time. The resync package decides when and how fast to copy.
  *
- * <p>A single pass handles all of the work. A chunk in which in-sync members may differ is copied
- * to every member that receives writes. Members that are being rebuilt receive everything above
- * their recovery_offset or, after a bitmap-based re-add, only those chunks.
+ * <p>A single pass handles both resync and rebuild. If the in-sync members may differ in a chunk, that chunk is copied to every member that receives writes. A member that is being rebuilt receives everything above its recovery_offset. After a bitmap-based re-add, the member receives only the chunks that are marked in the bitmap.
  *
  * <p>Threading: one thread at a time runs passes. Any thread may call {@link #isIdle}.
  */
@@ -77,7 +74,9 @@ public final class SyncWork {
     return set.recovering().isEmpty() && (bitmap.neededChunks() == 0 || set.inSync().size() < 2);
   }
 
-  /** Returns whether a spare may be about to replace a lost member, which would create work. */
+  /**
+   * Returns whether a spare may be about to replace a lost member, which would start a rebuild.
+   */
   public boolean awaitsSpare() {
     return members.vacant().areBeingFilled();
   }
@@ -119,8 +118,7 @@ public final class SyncWork {
   }
 
   /**
-   * Collects the bits of all slots. A node that rebuilds a member must copy everything that any
-   * node may have written without that member, or left partly written.
+   * Collects the bits of all bitmap slots. A rebuild must copy every chunk that any node may have written without the rebuilt member, or may have left partly written.
    */
   private void collectAllSlots() throws IOException {
     if (!cluster.isShared()) {
@@ -138,7 +136,9 @@ public final class SyncWork {
     bitmap.rewriteAll();
   }
 
-  /** Returns whether a change is waiting for the pass to end, which makes the pass outdated. */
+  /**
+   * Returns whether a change of members is waiting for the current pass to end. Such a change makes the pass outdated.
+   */
   public boolean isHeld() {
     return syncGate.isHeld();
   }

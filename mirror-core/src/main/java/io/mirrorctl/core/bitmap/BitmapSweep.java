@@ -8,19 +8,11 @@ import java.util.concurrent.locks.ReentrantLock;
 /**
  * The periodic sweep that clears the bits of chunks that have been idle for a while.
  *
- * <p>The counter of an idle chunk is 2. One pass lowers it to 1, and a later pass lowers it to 0
- * and clears the bit. Only a pass returns a counter to 1, so a counter that is 1 both before and
- * after the members are flushed had no write and no copy in between. Everything ever written to the
- * chunk is then on stable storage on all members. The same holds if the counter became 1 in between
- * because the bit was set {@linkplain SequentialWritePredictor ahead}, since nothing has then been
- * written since the bit was clear.
+ * <p>The counter of an idle chunk is 2. One pass lowers the counter to 1, and a later pass lowers the counter to 0 and clears the bit. Only a pass lowers a counter to 1. If a counter is 1 both before and after the members are flushed, the chunk was therefore neither written nor copied in between. Everything ever written to the chunk is then on stable storage on all members. A counter can also rise to 1 during the flush, when its bit is set {@linkplain SequentialWritePredictor ahead of a predicted write}. Clearing such a bit is safe too, because the chunk has not been written since the bit was clear.
  *
- * <p>A pass writes a {@link io.mirrorctl.core.format.Trace} to the members if a write has ended
- * since the previous pass, and before it clears bits. A disk that was reverted to an earlier state
- * therefore either has an older trace, or lacks only the data written since the last pass.
+ * <p>A pass writes a {@link io.mirrorctl.core.format.Trace} to the members if a write has ended since the previous pass. A pass also writes a trace before clearing bits. A disk that was reverted to an earlier state therefore either has an older trace, or lacks only the data written since the last pass.
  *
- * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one
- * page of counters at a time.
+ * <p>Threading: the caller ensures that one pass runs at a time. The bitmap's lock is held for one page of counters at a time.
  */
 final class BitmapSweep {
   private final ReentrantLock lock;
@@ -50,10 +42,11 @@ final class BitmapSweep {
     try {
       slot.writeCleared();
       if (isQuiet) {
-        // Do this before the check, so that any writer counted from now on sees the idle state.
+        // Mark the slot idle before checking for writers, so that any writer counted from now on
+        // sees the idle state.
         slot.markIdle();
         if (counters.isWritingFrom(0) || trail.isDue()) {
-          slot.markActive(); // The data of those writers may be newer than all traces.
+          slot.markActive(); // Some written data may be newer than all traces.
         }
       }
     } finally {
@@ -89,8 +82,7 @@ final class BitmapSweep {
   }
 
   /**
-   * Makes everything durable that must be durable before bits are cleared. Returns the event count
-   * at which bits may be cleared, or empty if they may not.
+   * Flushes the members and updates the trace and the header, as required before bits are cleared. Returns the event count at which bits may be cleared, or empty if clearing is not allowed.
    */
   private OptionalLong prepareToClear() throws IOException {
     OptionalLong events = clearableAtEvents();

@@ -5,15 +5,16 @@ import java.util.HashSet;
 import java.util.Set;
 
 /**
- * A flag for each chunk, which remains set until a copy that started after it was set has
- * succeeded.
+ * A set of flags, one per chunk. A flag is cleared only by a successful copy of the chunk that started after the flag was set.
  *
  * <p>Threading: any thread.
  */
 final class ChunkFlags {
   private final BitSet waiting = new BitSet();
 
-  /** Not a BitSet, because clearing its only bit takes time proportional to the bit's index. */
+  /**
+   * The flagged chunks that are being copied. A BitSet would be slow here, because clearing its only bit takes time proportional to the bit's index.
+   */
   private final Set<Long> copying = new HashSet<>();
 
   /** Sets the flags of the chunks from {@code first} to {@code last}, inclusive. */

@@ -8,17 +8,11 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Tracks the writes in flight in each chunk, and makes each write wait until its bits are durable.
+ * A tracker that counts the writes in flight in each chunk, and makes each write wait until its bits are durable.
  *
- * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep
- * for two reasons. First, a counter changes from zero only under the lock. A chunk is therefore
- * either counted here with compare-and-set, after which the sweep cannot clear it, or has its bit
- * set again under the lock. Second, a bit stops being stable only when an image without the bit is
- * encoded, under the lock, while the chunk's counter is zero. A bit that is seen to be stable after
- * the chunk was counted therefore stays stable.
+ * <p>A write whose bits are already durable takes no lock. This fast path is safe against the sweep for two reasons. First, a counter changes from zero only under the lock. A write therefore either increments a nonzero counter with compare-and-set, which prevents the sweep from clearing the bit, or sets the bit again under the lock. Second, a bit stops being stable (durably set) only when a page image without the bit is encoded. That encoding happens under the lock, while the chunk's counter is zero. If a write has been counted and then finds its bit stable, the bit therefore stays stable.
  *
- * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot
- * deadlock.
+ * <p>Chunks are counted in ascending order, so that writers that wait at saturated counters cannot deadlock.
  */
 final class ChunkWriteTracker {
   private final ReentrantLock lock;
@@ -46,10 +40,8 @@ final class ChunkWriteTracker {
   }
 
   /**
-   * Like {@link #start(long, long)}, but the caller decides whether the write takes part in
-   * sequence prediction.
-   *
-   * @param leads whether the write may advance a sequence
+   * Counts a write like {@link #start(long, long)}, but lets the caller decide whether the write is used to predict sequential writes.
+   * @param leads whether the write may advance a sequence of writes
    */
   void start(long first, long last, boolean leads) throws IOException {
     count(first, last);

@@ -5,18 +5,11 @@ import java.lang.invoke.MethodHandles;
 import java.lang.invoke.VarHandle;
 
 /**
- * The counters of {@value #CHUNKS} chunks. As in Linux md, each counter has 16 bits and consists of
- * two flags and a count.
+ * A page that holds the counters of {@value #CHUNKS} chunks. As in Linux md, each counter has 16 bits and consists of two flags and a count.
  *
- * <p>The count is 0 if the chunk's bit is clear, and 1 or 2 if the chunk has no writer and is
- * waiting for the sweep. Otherwise it is the number of writers plus 2. A count of 1 means that the
- * chunk has not been written since the sweep's last pass, or not at all because its bit was set
- * {@linkplain SequentialWritePredictor ahead}. A flag is set only with a count of at least 2, so
- * after any activity on a chunk, the sweep needs two passes to clear its bit.
+ * <p>The count is 0 if the chunk's bit is clear, and 1 or 2 if the chunk has no writer and is waiting for the sweep. Any higher count is the number of writers plus 2. A count of 1 means that the chunk has not been written since the sweep's last pass, or that its bit was set {@linkplain SequentialWritePredictor ahead of a predicted write}. A flag is set only with a count of at least 2, so after any activity on a chunk, the sweep needs two passes to clear its bit.
  *
- * <p>Threading: a counter changes from or to zero only under the bitmap's lock. Any thread may make
- * the other changes, with compare-and-set. A page that was dropped because all its counters were
- * zero is therefore never used again.
+ * <p>Threading: a counter changes from or to zero only under the bitmap's lock. Any thread may make the other changes, with compare-and-set. A page that was dropped because all its counters were zero is therefore never used again.
  */
 final class CounterPage {
   static final int CHUNKS = 2048;
@@ -76,7 +69,9 @@ final class CounterPage {
     }
   }
 
-  /** Counts one writer fewer, and returns whether the counter was saturated before. */
+  /**
+   * Decrements the number of writers, and returns whether the counter was saturated before.
+   */
   boolean end(int index, boolean needed) {
     while (true) {
       int word = word(index);

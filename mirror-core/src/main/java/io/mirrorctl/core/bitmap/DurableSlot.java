@@ -30,15 +30,14 @@ final class DurableSlot implements GroupCommit.Source {
   private final BitSet cleared = new BitSet();
 
   /**
-   * The number of times that the slot was copied to a new member. The next field holds its value at
-   * the time each page was encoded.
+   * The number of times that the slot was copied to a new member. {@link #encodedAfter} records this count for each page when the page is encoded.
    */
   private int copies;
 
   private final Map<Integer, Integer> encodedAfter = new HashMap<>();
 
   /**
-   * The newest trace on the members, or the trace that they will have once a page write completes.
+   * The newest trace, which is either on the members already or being written to them.
    */
   private Trace trace = Trace.NONE;
 
@@ -46,17 +45,17 @@ final class DurableSlot implements GroupCommit.Source {
   private Trace durableTrace = Trace.NONE;
 
   /**
-   * The newest trace that all members have, if this slot has written it; otherwise none. Readable
-   * from any thread.
+   * The newest trace that all members have, or {@link Trace#NONE} if this slot has not written a trace yet. Any thread may read this field.
    */
   private volatile Trace ownTrace = Trace.NONE;
 
-  /** The minimum number of the next trace; 0 if the bitmap writes no traces. */
+  /**
+   * The minimum sequence number of the next trace, or 0 if the bitmap writes no traces.
+   */
   private long minTraceNumber;
 
   /**
-   * Whether nothing has been written for a while, so that a snapshot of any age may have the newest
-   * trace.
+   * Whether the slot has been idle for a while. In that case, even an old snapshot of a member may contain the newest trace.
    */
   private volatile boolean idle;
 
@@ -64,7 +63,9 @@ final class DurableSlot implements GroupCommit.Source {
 
   private BitmapHeader encodedHeader;
 
-  /** Null until the header has been written once. */
+  /**
+   * The header that is durable on all members, or null until the header has been written once.
+   */
   private BitmapHeader durableHeader;
 
   DurableSlot(
@@ -102,8 +103,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Returns the trace that every member has at least, if this slot has written a trace. Any thread
-   * may call this method.
+   * Returns the newest trace that is durable on all members, or {@link Trace#NONE} if this slot has not written a trace yet. Any thread may call this method.
    */
   Trace ownTrace() {
     return ownTrace;
@@ -115,8 +115,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Records that nothing has been written since the last trace, so that the next write must write a
-   * trace first.
+   * Marks the slot as idle because no data has been written since the last trace. The next data write must wait until a new trace is durable.
    */
   void markIdle() {
     idle = isTraced();
@@ -138,8 +137,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Writes two consecutive new traces to all members, and returns when they are durable. A crash
-   * can cost a member at most one trace, so a member that has neither is in an older state.
+   * Writes two consecutive new traces to all members, and returns when they are durable. A member loses at most one trace in a crash, so a member that has neither of the two traces is out of date.
    */
   void writeTraces() throws IOException {
     if (isTraced()) {
@@ -154,8 +152,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Records in the next trace that a member with the current durable trace has the data of all
-   * chunks whose bits are cleared.
+   * Stores the number of the current durable trace in the next trace. The number shows that any member with the current durable trace has the data of all chunks whose bits are cleared.
    */
   void clearsBehindTrace() {
     trace = new Trace(trace.number(), trace.before(), durableTrace.number());
@@ -167,7 +164,9 @@ final class DurableSlot implements GroupCommit.Source {
     return last;
   }
 
-  /** Sets a bit, and schedules its page for writing unless the bit is stable. */
+  /**
+   * Sets a chunk's bit, and schedules the bit's page for writing unless the bit is already {@linkplain SlotBits stable} on disk.
+   */
   void set(long chunk) {
     bits.set(chunk);
     if (!bits.areStable(chunk, chunk)) {
@@ -176,8 +175,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Merges a word of 64 bits into the slot, and returns those of the bits that correspond to a
-   * chunk.
+   * Merges a word of 64 bits into the slot. Returns the merged bits, excluding any that lie past the last chunk.
    */
   long merge(int word, long ones) {
     long merged = bits.merge(word, ones);
@@ -187,7 +185,9 @@ final class DurableSlot implements GroupCommit.Source {
     return merged;
   }
 
-  /** Clears a bit. Its page is written by {@link #writeCleared}, or earlier for another reason. */
+  /**
+   * Clears a chunk's bit in memory. The change reaches the members with {@link #writeCleared}, or with any earlier write of the same page.
+   */
   void clear(long chunk) {
     bits.clear(chunk);
     cleared.set(SlotBits.pageOf(chunk));
@@ -251,7 +251,9 @@ final class DurableSlot implements GroupCommit.Source {
     commit.write(pages);
   }
 
-  /** Sets the size that the header records from its next write on. */
+  /**
+   * Sets the array size in the header. The new size reaches the members when the header is next written.
+   */
   void setSyncSize(long sectors) {
     header = header.toBuilder().syncSize(sectors).build();
   }
@@ -295,8 +297,7 @@ final class DurableSlot implements GroupCommit.Source {
   }
 
   /**
-   * Copies all pages for a new member. Page writes that are in flight do not reach that member, so
-   * they do not count as durable.
+   * Copies all pages for a new member. Page writes that are already in flight do not reach the new member, so their pages do not count as durable until they are written again.
    */
   void copyTo(WriteIntentBitmap.PageSink sink) throws IOException {
     copies++;
@@ -352,7 +353,9 @@ final class DurableSlot implements GroupCommit.Source {
     }
     if (!encodedAfter.get(page).equals(copies)) {
       commit.want(page);
-      boolean _ = commit.requestWrite(); // The writer of this batch continues with the next batch.
+      // No thread has to be started, because the thread that wrote this batch also writes the next
+      // batch.
+      boolean _ = commit.requestWrite();
       return;
     }
     if (page == 0) {

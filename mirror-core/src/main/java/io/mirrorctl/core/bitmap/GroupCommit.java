@@ -32,10 +32,14 @@ import java.util.function.BooleanSupplier;
  * a waiter. A waiter sees only the failure of a batch that began after its wait began.
  */
 final class GroupCommit {
-  /** A batch of 4 MiB, which holds the bits for 32 TiB in chunks of 1 MiB. */
+  /**
+   * The maximum number of pages in a batch. These 4 MiB hold the bits for 32 TiB in chunks of 1 MiB.
+   */
   private static final int MAX_PAGES_PER_BATCH = 1024;
 
-  /** The source of the pages' contents. Called with the bitmap's lock held. */
+  /**
+   * The source of the pages' contents. Its methods are called with the bitmap's lock held.
+   */
   interface Source {
     /** Fills the buffer, from 0 to its capacity, with the current contents of the page. */
     void encode(int page, ByteBuffer into);
@@ -78,7 +82,7 @@ final class GroupCommit {
   private boolean requested;
 
   /**
-   * The number of the newest failed batch, or 0 if none has failed. The next field holds the cause.
+   * The number of the newest failed batch, or 0 if no batch has failed. {@link #failure} holds the cause.
    */
   private long failedBatch;
 
@@ -143,8 +147,7 @@ final class GroupCommit {
   }
 
   /**
-   * Requests a batch of the scheduled pages, for which no thread waits.
-   *
+   * Requests that the scheduled pages be written even though no thread waits for them.
    * @return whether the caller must call {@link #startWriter} after releasing the lock
    */
   boolean requestWrite() {
@@ -275,8 +278,7 @@ final class GroupCommit {
   }
 
   /**
-   * Writes batches, and only then starts the last waiting writes, so that a disk that blocks those
-   * writes cannot delay a batch.
+   * Writes batches, and then starts the data writes that waited for the last batch. In this order, a disk that blocks those data writes cannot delay a batch.
    */
   private void run() {
     try {

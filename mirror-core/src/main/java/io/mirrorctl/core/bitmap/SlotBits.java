@@ -10,16 +10,11 @@ import java.util.Arrays;
 import java.util.BitSet;
 
 /**
- * Two copies of a slot's bits: the desired bits, and the bits that every member is known to have on
- * stable storage.
+ * Two copies of a slot's bits: the desired bits, and the bits that every member is known to have on stable storage.
  *
- * <p>A bit is stable if it is set both in the newest image of its page that was ever encoded and in
- * the newest image that is durable. A stable bit reads as one regardless of what a crash does to a
- * write in flight. A bit therefore stops being stable when an image without it is encoded, and
- * becomes stable when an image with it is durable.
+ * <p>A bit is <em>stable</em> if it is set in two images of its page: the most recently encoded image and the most recent durable image. A stable bit is still set after a crash, even if the crash interrupts a page write. A bit stops being stable when its page is encoded with the bit clear, and becomes stable when a page image with the bit set is durable.
  *
- * <p>Threading: guarded by the bitmap's lock, except that any thread may call {@link #areStable}.
- * At most one image of a page is in flight at a time.
+ * <p>Threading: guarded by the bitmap's lock, except that any thread may call {@link #areStable}. At most one image of a page is in flight at a time.
  */
 final class SlotBits {
   private static final int PAGE_WORDS = BitmapPage.BYTES / Long.BYTES;
@@ -83,7 +78,9 @@ final class SlotBits {
     }
   }
 
-  /** Sets those of the given 64 bits that correspond to a chunk, and returns them. */
+  /**
+   * Sets the given bits in a 64-bit word, ignoring bits past the last chunk. Returns the bits that were not ignored.
+   */
   long merge(int word, long ones) {
     long valid = ones & validBits(word);
     set += Long.bitCount(valid & ~bits[word]);

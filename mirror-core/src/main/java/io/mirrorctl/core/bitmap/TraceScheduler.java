@@ -63,9 +63,7 @@ final class TraceScheduler {
   }
 
   /**
-   * Writes traces, and returns when the members can be distinguished from all their states before
-   * the last completed write.
-   *
+   * Writes new traces, and returns when they are durable. The traces distinguish the current members from any snapshot that was taken before the last completed write.
    * @return false if nothing was written since the last trace
    */
   boolean writeTraces() throws IOException {

@@ -56,7 +56,9 @@ public final class WriteIntentBitmap {
   /** Serializes sweeps and resizes. Acquired before {@link #lock}. */
   private final ReentrantLock sweeping = new ReentrantLock();
 
-  /** See {@link #hasUntrackedWrites}. A flag is set before its chunk becomes needed. */
+  /**
+   * The chunks that have writes with an unknown outcome; see {@link #hasUntrackedWrites}. A chunk's flag is set before the chunk is marked as needing a copy.
+   */
   private final ChunkFlags untracked = new ChunkFlags();
 
   /** The chunks that were at the end of the array when it grew, and are therefore partly new. */
@@ -70,11 +72,9 @@ public final class WriteIntentBitmap {
   private volatile BitmapGeometry geometry;
 
   /**
-   * Creates a bitmap in which no bit is set, and whose copies on the members are unknown.
-   *
+   * Creates a bitmap in which no bit is set. The state of the bitmap's copies on the members is treated as unknown.
    * @param geometry the array size and chunk size
-   * @param header the header that page 0 will contain from its next write on; it must have the same
-   *     geometry
+   * @param header the header that page 0 will contain from its next write on; it must have the same geometry
    */
   public WriteIntentBitmap(
       BitmapGeometry geometry, BitmapHeader header, BitmapStorage storage, Env env) {
@@ -102,12 +102,8 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Merges in the bits of this or another slot, as read from a member. Each of those bits becomes
-   * set and its chunk needed. The bits are durable only after {@link #rewriteAll}, which must
-   * precede any copy.
-   *
-   * @param bits the bits in the format of {@link SlotImage#bits}, with the same geometry; the
-   *     buffer's position is not changed, and bits past the last chunk are ignored
+   * Merges in the bits of this or another slot, as read from a member. Each merged bit is set, and its chunk is marked as needing a copy. The bits are durable only after {@link #rewriteAll}, which must be called before any chunk is copied.
+   * @param bits the bits in the format of {@link SlotImage#bits}, with the same geometry; the buffer's position is not changed, and bits past the last chunk are ignored
    */
   public void load(ByteBuffer bits) {
     load(geometry, bits);
@@ -123,8 +119,7 @@ public final class WriteIntentBitmap {
 
   /**
    * Adds the bits of a slot, like {@link #load(BitmapGeometry, ByteBuffer)}.
-   *
-   * @param tracked whether the bits only identify what a new or returning member needs
+   * @param tracked whether the bits only identify chunks that must be copied to a new or returning member
    */
   public void load(BitmapGeometry of, ByteBuffer bits, boolean tracked) {
     checkArgument(
@@ -166,7 +161,9 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** Marks a chunk as needed. The caller must hold the lock. */
+  /**
+   * Marks a chunk as needing a copy. The caller must hold the lock.
+   */
   private void need(long chunk) {
     counters.ensurePageOf(chunk).need(ChunkCounters.indexOf(chunk));
   }
@@ -203,13 +200,9 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Like {@link #startWrite}, but asynchronous, for a write to chunks whose bits are not yet
-   * durable. The bits are written on the next {@link Batch#submit}.
-   *
-   * @param write notified when the bits are durable or cannot be made durable; in both cases one
-   *     {@link #endWrite} must follow
-   * @return false, with nothing done, if the write would have to wait for something else, or need
-   *     not wait at all
+   * Starts a write like {@link #startWrite}, but asynchronously, if the bits of the write's chunks are not yet durable. The bits are written on the next {@link Batch#submit}.
+   * @param write notified when the bits are durable or cannot be made durable; in both cases one {@link #endWrite} must follow
+   * @return false, with nothing done, if the write would have to wait for something other than its bits, or need not wait at all
    */
   public boolean startFirstWrite(SectorRange range, Batch batch, BitmapWaiter write) {
     BitmapGeometry now = geometry;
@@ -219,9 +212,7 @@ public final class WriteIntentBitmap {
 
   /**
    * Records the end of a write.
-   *
-   * @param onAllMembers false if the write failed or did not reach a member that stays in the
-   *     array, in which case its chunks become needed
+   * @param onAllMembers false if the write failed or did not reach a member that stays in the array; the write's chunks are then marked as needing a copy
    */
   public void endWrite(SectorRange range, boolean onAllMembers) {
     if (range.isEmpty()) {
@@ -231,7 +222,8 @@ public final class WriteIntentBitmap {
     if (!onAllMembers) {
       untracked.set(now.firstChunk(range), now.lastChunk(range));
     }
-    // Do this first, because the sweep checks for writes in flight before it checks this flag.
+    // Record the write before ending it, because the sweep checks for writes in flight before it
+    // checks whether a trace is due.
     trail.wrote();
     writes.end(now.firstChunk(range), now.lastChunk(range), !onAllMembers);
   }
@@ -274,9 +266,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Returns whether a chunk of the range is needed because of writes with an unknown outcome, as
-   * after a crash or a failed write. This is false for chunks that only a returning or new member
-   * needs.
+   * Returns whether a chunk of the range needs a copy because of writes with an unknown outcome, as after a crash or a failed write. Chunks that only have to be copied to a returning or new member do not count.
    */
   public boolean hasUntrackedWrites(SectorRange range) {
     long chunkSectors = geometry.chunkSectors();
@@ -289,7 +279,9 @@ public final class WriteIntentBitmap {
     return false;
   }
 
-  /** Returns whether a needed chunk has to be copied between the in-sync members too. */
+  /**
+   * Returns whether the in-sync members may differ in a chunk that needs a copy. If so, the chunk has to be copied between those members too.
+   */
   public boolean mayDiffer(long chunk) {
     return untracked.get(chunk) || extended.get(chunk);
   }
@@ -322,10 +314,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Records the end of a chunk's copy. The chunk becomes needed again if the copy failed, or if
-   * {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} marked it in the meantime.
-   * Does nothing for a chunk that is not being copied.
-   *
+   * Records the end of a chunk's copy. The chunk needs another copy if this copy failed, or if {@link #endWrite}, {@link #markNeeded} or {@link #markDirtyNeeded} marked the chunk in the meantime. Does nothing for a chunk that is not being copied.
    * @param copied true if all members that currently receive writes hold the same data
    */
   public void endSync(long chunk, boolean copied) {
@@ -338,8 +327,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Marks the chunks of a range as needed, once their bits are durable. If this method throws, the
-   * last chunks of the range are not marked.
+   * Marks the chunks of a range as needing a copy, once their bits are durable. If this method throws, the last chunks of the range are not marked.
    */
   public void markNeeded(SectorRange range) throws IOException {
     if (!range.isEmpty()) {
@@ -362,14 +350,15 @@ public final class WriteIntentBitmap {
     }
   }
 
-  /** Makes every dirty chunk needed for a returning member, once all new writes include it. */
+  /**
+   * Marks every dirty chunk as needing a copy to a returning member. Call this method once all new writes reach that member.
+   */
   public void markDirtyNeeded() {
     needDirtyChunks(true);
   }
 
   /**
-   * Makes every dirty chunk needed because a member may have lost unflushed writes. This must
-   * precede the member's next successful flush.
+   * Marks every dirty chunk as needing a copy, because a member may have lost unflushed writes. This method must be called before the member's next successful flush.
    */
   public void markDirtyUntracked() {
     needDirtyChunks(false);
@@ -396,10 +385,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Runs one pass of the sweep, and should be called every daemon_sleep seconds. The second pass
-   * after a chunk's last write or copy clears its bit, or a later pass if the array is not in sync
-   * at that time. Bits are cleared only after all members have been flushed, and once a header is
-   * durable whose events_cleared equals the superblock's event count.
+   * Runs one pass of the sweep, and should be called every daemon_sleep seconds. A chunk's bit is cleared by the second pass after the chunk was last written or copied. If the array is not in sync at that time, a later pass clears the bit. Bits are cleared only after all members have been flushed and the durable header's events_cleared equals the superblock's event count.
    */
   public void sweep() throws IOException {
     sweepWith(BitmapSweep::pass);
@@ -487,21 +473,15 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Passes every page to a sink as it would be written now, including bits that are not yet
-   * durable. This initializes a member that will receive pages from now on. Pages that are
-   * currently being written to the other members reach the new member later.
-   *
-   * @param sink called with the lock held, so that no bit changes in the meantime; the buffer that
-   *     it receives is reused
+   * Passes the current image of every page to a sink, including bits that are not yet durable. The images initialize the bitmap of a new member, which receives all later page writes. Pages that are currently being written to the other members reach the new member later.
+   * @param sink called with the lock held, so that no bit changes in the meantime; the buffer that it receives is reused
    */
   public void copyTo(PageSink sink) throws IOException {
     update(() -> slot.copyTo(sink));
   }
 
   /**
-   * Fills the buffer, from 0 to its limit, with page 0 as it would be written now. The image may be
-   * written to a member at any time, provided that it stays in order with later page writes.
-   * Writing it does not make any bit count as durable.
+   * Fills the buffer, from 0 to its limit, with the current image of page 0. The image may be written to a member at any time, provided that later page writes reach the member after this image. Writing the image does not make any bit count as durable.
    */
   public void copyFirstPage(ByteBuffer into) {
     update(() -> slot.copyPage(0, into));
@@ -545,9 +525,7 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Changes the size in memory only, without marking any chunk as needed, because another node has
-   * resized the array and is responsible for the new range. Nothing is written or copied during the
-   * call, and the members must receive the pages through {@link #copyTo} before I/O resumes.
+   * Adopts the new size after another node has resized the array. The size changes in memory only, and no chunk is marked as needing a copy, because the resizing node is responsible for the new range. Nothing is written or copied during the call, and the members must receive the pages through {@link #copyTo} before I/O resumes.
    */
   public void follow(BitmapGeometry resized) {
     checkArgument(
@@ -587,19 +565,15 @@ public final class WriteIntentBitmap {
   }
 
   /**
-   * Continues from the trace of this slot that was found on the members. Must be called before
-   * anything is written.
-   *
-   * @param atLeast the number of the next trace, unless the trace that was found requires a higher
-   *     number
+   * Continues this slot's sequence of traces from the trace that was found on the members. This method must be called before anything is written.
+   * @param atLeast the number of the next trace, unless the trace that was found requires a higher number
    */
   public void follow(Trace found, long atLeast) {
     update(() -> slot.continueTracesFrom(found, atLeast));
   }
 
   /**
-   * Returns the newest trace that all members have at the end of the slot's last page. There is
-   * none until this bitmap has written a trace, or if it writes no traces.
+   * Returns the newest trace that all members have at the end of the slot's last page. Returns {@link Trace#NONE} if this bitmap has not written a trace yet or does not write traces.
    */
   public Trace trace() {
     return slot.ownTrace();

@@ -35,10 +35,14 @@ final class AioBatch implements Batch {
   /** The empty buffer of a flush. */
   private static final ByteBuffer EMPTY_BUFFER = ByteBuffer.allocateDirect(0);
 
-  /** The blocker ID of requests that cannot block the caller. They are submitted first. */
+  /**
+   * The value in {@link #blockers} for requests that cannot block the caller. These requests are submitted first.
+   */
   static final long NON_BLOCKING = -1;
 
-  /** Marks a request that has been submitted or is about to be. */
+  /**
+   * The value in {@link #blockers} for a request that has been submitted or is about to be.
+   */
   private static final long SUBMITTED = Long.MAX_VALUE;
 
   private final AioEngine submissions;
@@ -58,7 +62,9 @@ final class AioBatch implements Batch {
   private final int[] chosen = new int[MAX_REQUESTS];
   private int count;
 
-  /** Whether one file system may block the caller while there are requests to others. */
+  /**
+   * Whether the requests have different blockers, so that one blocked file system could delay the requests to other file systems.
+   */
   private boolean severalBlockers;
 
   @GuardedBy("this")
@@ -68,7 +74,9 @@ final class AioBatch implements Batch {
   @GuardedBy("this")
   private AioContext context;
 
-  /** Incremented for each call to the kernel. */
+  /**
+   * The number of calls to the kernel, which {@link #isBlocked} uses to detect a lack of progress.
+   */
   @GuardedBy("this")
   private int calls;
 
@@ -76,8 +84,7 @@ final class AioBatch implements Batch {
   private int callsSeen;
 
   /**
-   * After a wait for completions times out, another thread delivers the completions of this many
-   * batches.
+   * The number of batches whose completions are left to another thread after a wait for completions has timed out.
    */
   private static final int PAUSE = 16;
 
@@ -91,8 +98,7 @@ final class AioBatch implements Batch {
 
   /**
    * Creates an empty batch.
-   *
-   * @param takesHolders whether the batch accepts writes to files, which may block its user
+   * @param takesHolders whether the batch accepts writes to files, which may block the submitting thread
    */
   AioBatch(AioEngine submissions, boolean takesHolders) {
     this.submissions = submissions;
@@ -262,8 +268,7 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Selects all requests that have the same blocker, starting with the non-blocking requests, and
-   * returns their number.
+   * Selects the next group of requests to submit, and returns the size of the group. The non-blocking requests form the first group, and each later group contains the requests to one file system or disk.
    */
   private synchronized int choose() {
     calls++;
@@ -340,10 +345,7 @@ final class AioBatch implements Batch {
   }
 
   /**
-   * Determines whether submitting a request to a file or disk may block the submitting thread. The
-   * kernel can be asked to reject a request instead of blocking. That does not work for writes to
-   * files, which it rejects too often, or with every driver; the device mapper's thin and encrypted
-   * volumes do not support it. Once a disk reports that it lacks support, the result is remembered.
+   * A policy that determines whether submitting a request to a file or disk may block the submitting thread. With RWF_NOWAIT, the kernel rejects a request instead of blocking. The flag is not used for writes to files, because the kernel rejects those writes too often. Some drivers, such as the device mapper's thin and encrypted volumes, do not support the flag. Once a disk reports that it does not support the flag, the policy remembers that result.
    *
    * <p>Threading: thread-safe.
    */

@@ -31,7 +31,9 @@ final class AioContext {
   /** The number of submitted requests whose completions have not been delivered. */
   private final AtomicInteger inFlight = new AtomicInteger();
 
-  /** Held by the thread that fetches completions, until it has delivered them. */
+  /**
+   * The lock that a thread holds while it fetches and delivers completions.
+   */
   private final ReentrantLock completionLock = new ReentrantLock();
 
   /** Allocated once, because fetched completions must be delivered even if memory is exhausted. */
@@ -235,7 +237,9 @@ final class AioContext {
       return requests;
     }
 
-    /** Takes an idle context, if one is available. It must be returned with {@link #give}. */
+    /**
+     * Takes an idle context, if one is available. The caller must return the context with {@link #give}.
+     */
     synchronized Optional<AioContext> take() {
       AioContext used = idle.pollLast();
       if (used != null || made == maxContexts || closed) {
@@ -250,7 +254,9 @@ final class AioContext {
       }
     }
 
-    /** Returns a context that has no requests in flight to the pool. */
+    /**
+     * Returns a context to the pool. The context must have no requests in flight.
+     */
     synchronized void give(AioContext context) {
       if (closed) {
         context.destroy();

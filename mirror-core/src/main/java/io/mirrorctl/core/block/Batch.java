@@ -11,7 +11,7 @@ package io.mirrorctl.core.block;
 public interface Batch {
 
   /**
-   * Returns an empty batch for devices that do not need kernel AIO. It cannot be used for files.
+   * Returns an empty batch for devices that do not need kernel AIO. The batch cannot be used for files.
    */
   static Batch withoutFiles() {
     return new PlainBatch();
@@ -21,9 +21,7 @@ public interface Batch {
   boolean hasRoom();
 
   /**
-   * Registers an action that the next {@link #submit} runs, for devices that queue their started
-   * transfers themselves. The action runs once, however often it is registered before then.
-   *
+   * Registers an action for the next {@link #submit} to run. Devices use this method if they keep their own queue of started transfers. The action runs only once, even if it is registered several times.
    * @param begin the action, which must neither block nor throw
    */
   void onSubmit(Runnable begin);
@@ -32,21 +30,16 @@ public interface Batch {
   void submit();
 
   /**
-   * Like {@link #submit}, for a thread that has nothing to do until the transfers complete. If they
-   * complete soon, the calling thread delivers their completions before it returns.
+   * Submits the batch like {@link #submit}, for a thread that has nothing to do until the transfers complete. If the transfers complete soon, the calling thread delivers their completions before returning.
    */
   default void submitAndDeliver() {
     submit();
   }
 
   /**
-   * Like {@link #submit}, for a thread that keeps many transfers in flight. The thread delivers
-   * some completions now, and the others when it calls this method again. If no completion arrives
-   * in time, another thread delivers them.
-   *
+   * Submits the batch like {@link #submit}, for a thread that keeps many transfers in flight. The calling thread delivers some completions now, and the rest in later calls of this method. If no completion arrives in time, another thread delivers the completions.
    * @param nanos how long to wait for a completion
-   * @return whether the caller must call this method again, because no other thread delivers the
-   *     remaining completions
+   * @return whether the caller must call this method again, because no other thread delivers the remaining completions
    */
   default boolean submitAndDeliverSome(long nanos) {
     submit();

@@ -15,8 +15,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A binding to {@code libblkid.so.1} from util-linux, the library that Linux tools use to identify
- * the contents of a disk. It is used if the host has it.
+ * A binding to {@code libblkid.so.1} from util-linux, the library that Linux tools use to identify the contents of a disk. The library is optional and is used only if it is installed on the host.
  *
  * <p>Threading: thread-safe; each call uses its own probe.
  */
@@ -27,8 +26,7 @@ final class Blkid {
   private static final int MAX_SIGNATURES = 64;
 
   /**
-   * The suffix of a partition table's name, which distinguishes it from a file system with the same
-   * name.
+   * The suffix that is appended to the name of a partition table type, to distinguish it from a file system type with the same name.
    */
   static final String PARTITIONS = " partition table";
 

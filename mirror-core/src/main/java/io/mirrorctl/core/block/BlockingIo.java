@@ -74,9 +74,7 @@ final class BlockingIo {
   }
 
   /**
-   * Flushes the file. With the page cache, the kernel reports a lost write through only one failed
-   * fdatasync, to only one caller. Flushes of a cached file are therefore serialized, and a failure
-   * is remembered.
+   * Flushes the file. With the page cache, the kernel reports a lost write only once, to a single caller of fdatasync. This method therefore serializes the flushes of a cached file and remembers any failure.
    */
   void sync(int fd) throws DeviceException {
     if (file.direct()) {

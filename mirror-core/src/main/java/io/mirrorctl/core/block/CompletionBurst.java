@@ -18,7 +18,9 @@ public final class CompletionBurst {
 
   private CompletionBurst() {}
 
-  /** Runs the code that delivers completions, and then the tasks that it deferred. */
+  /**
+   * Runs the code that delivers completions, and then runs the tasks that were deferred during the delivery.
+   */
   public static void of(Runnable ends) {
     CompletionBurst burst = OF_THREAD.get();
     burst.delivering = true;
@@ -54,9 +56,7 @@ public final class CompletionBurst {
   }
 
   /**
-   * Runs a task once after the last completion of the current burst has been delivered, however
-   * often the task is registered. Outside a burst, runs the task immediately. The task must neither
-   * block nor throw.
+   * Runs a task after the last completion of the current burst has been delivered. The task runs only once, even if it is registered several times. Outside a burst, the task runs immediately. The task must neither block nor throw.
    */
   public static void afterwards(Runnable task) {
     CompletionBurst burst = OF_THREAD.get();

@@ -41,12 +41,16 @@ public class DeviceException extends IOException {
     return failure;
   }
 
-  /** Whether the device's file does not exist ({@code ENOENT}). */
+  /**
+   * Returns whether the device's file does not exist ({@code ENOENT}).
+   */
   public boolean isNoSuchFile() {
     return Errno.ENOENT.is(-errno);
   }
 
-  /** Whether the device's file is on a read-only file system ({@code EROFS}). */
+  /**
+   * Returns whether the device's file is on a read-only file system ({@code EROFS}).
+   */
   public boolean isReadOnlyFileSystem() {
     return Errno.EROFS.is(-errno);
   }

@@ -12,10 +12,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Finds the visible users of a file or disk, for the error message of a refused claim.
+ * A helper that finds out what is using a file or disk, for the error message when the file or disk cannot be locked.
  *
- * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and
- * this container may see. No conclusion is drawn from information that is missing there.
+ * <p>All information comes from {@code /proc} and {@code /sys}, which show only what this user and this container may see. If no user is listed there, the file or disk may still be in use.
  */
 final class DeviceUserFinder {
   private static final Path PROC = Path.of("/proc");

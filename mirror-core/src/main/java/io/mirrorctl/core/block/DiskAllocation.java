@@ -12,11 +12,7 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The space allocation of a block device. Punching a hole zeroes the range with a device command
- * that may unmap it, and fails if the device has no such command. Zeroing a range keeps it mapped,
- * and the kernel writes the zeroes if the device has no command for that. A node with a lease
- * zeroes in steps. A discard punches a hole, because the contents of a range are undefined after
- * the device's own discard command.
+ * The space allocation of a block device. Punching a hole zeroes a range with a device command that may unmap the range, and fails if the device has no such command. Zeroing keeps the range mapped, and the kernel writes the zeroes if the device has no zeroing command. A node with a lease zeroes in steps and checks the lease before each step. A discard punches a hole, because the contents of a range are undefined after the device's own discard command.
  */
 final class DiskAllocation implements SpaceAllocation {
   private static final int PUNCH = FALLOC_PUNCH_HOLE | FALLOC_KEEP_SIZE;
@@ -28,8 +24,7 @@ final class DiskAllocation implements SpaceAllocation {
   }
 
   /**
-   * Returns the allocation for a block device. It is based on trim if zeroing does not deallocate
-   * storage on the device but trimming does.
+   * Returns the allocation for a block device. The allocation uses trim if the device deallocates storage when trimming but not when zeroing.
    */
   static SpaceAllocation of(FileStatus device, DeviceAccess access, DiskCalls calls) {
     DiskQueue queue = DiskQueue.of(device);
@@ -42,10 +37,7 @@ final class DiskAllocation implements SpaceAllocation {
   }
 
   /**
-   * Selects the allocation for a queue. The trim-based method takes many calls, and overwrites any
-   * data that is not zero afterwards. A node that stalled between those calls would overwrite data
-   * that other nodes have written since, so the method is used only with exclusive access to the
-   * disk.
+   * Selects the allocation for a queue. The trim-based method takes many system calls, and overwrites any data that is not zero after the trim. A node that stalled between two calls could overwrite newer data from other nodes, so the trim-based method is used only with exclusive access to the disk.
    */
   static SpaceAllocation of(DiskQueue queue, DeviceAccess access, BooleanSupplier readsZeroes) {
     var disk = new DiskAllocation(queue);

@@ -11,17 +11,10 @@ import java.util.stream.Stream;
 /**
  * The zeroing and discard capabilities of a block device, as Linux reports them in {@code /sys}.
  *
- * <p>All disks of an array must return the same data after a trim. An array therefore offers trim
- * only if each member reads as zeroes afterwards without writing all the zeroes ({@link
- * DeviceFeature#DISCARD_ZEROES}). A device for which {@link #givesBack} is true qualifies. SATA
- * SSDs and thin volumes may skip parts of a trimmed range; {@link DiskAllocation} uses {@link
- * TrimAllocation} for those that promise zeroes. {@code mirrorctl help trim} lists the conditions
- * for users.
- *
+ * <p>All disks of an array must return the same data after a trim. An array therefore offers trim only if each member can make a range read as zeroes without actually writing the zeroes ({@link DeviceFeature#DISCARD_ZEROES}). A device meets this condition if {@link #givesBack} is true. SATA SSDs and thin volumes may skip parts of a trimmed range, so {@link DiskAllocation} uses {@link TrimAllocation} for such devices if they promise zeroes. {@code mirrorctl help trim} lists the conditions for users.
  * @param zeroes whether the device has a command to write zeroes
- * @param givesBack whether that command deallocates storage instead of writing all the zeroes
- * @param discards whether the device has a command to deallocate storage, regardless of what the
- *     range reads as afterwards
+ * @param givesBack whether the zeroing command deallocates storage instead of writing all the zeroes
+ * @param discards whether the device has a command to deallocate storage, regardless of what the range reads as afterwards
  * @param scsi whether the device is a SCSI or SATA disk, or a partition of such a disk
  */
 record DiskQueue(boolean zeroes, boolean givesBack, boolean discards, boolean scsi) {

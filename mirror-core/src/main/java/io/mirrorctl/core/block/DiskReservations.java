@@ -22,9 +22,7 @@ final class DiskReservations {
   static final long PREEMPT_ABORT = 0x401870ccL;
 
   /**
-   * The reservation type with which all registered hosts may write and all hold the reservation.
-   * The reservation lasts until the last registration is removed, regardless of which hosts die or
-   * leave earlier.
+   * The reservation type that lets all registered hosts write and makes all of them reservation holders. The reservation lasts until the last registration is removed, regardless of which hosts die or leave earlier.
    */
   static final int WRITE_EXCLUSIVE_ALL_REGISTRANTS = 5;
 
@@ -34,16 +32,13 @@ final class DiskReservations {
   private static final int SCSI_STATUS = 0xff;
 
   /**
-   * Values of a result's third byte, the SCSI host status, that mean a lost path: no connection,
-   * bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The path failures
-   * of {@code enum pr_status} use the same encoding.
+   * The SCSI host status values (the third byte of a result) that indicate a lost path: no connection, bus busy, timeout, bad target, and a disrupted, failed or marginal transport. The path failures of {@code enum pr_status} use the same encoding.
    */
   private static final ImmutableSet<Integer> PATH_FAILURES =
       ImmutableSet.of(0x01, 0x02, 0x03, 0x04, 0x0e, 0x0f, 0x14);
 
   /**
-   * The maximum number of attempts. A disk fails a command once for each host to report what other
-   * hosts have changed.
+   * The maximum number of attempts per command. Retries are needed because a disk reports changes made by other hosts by failing one command from each host.
    */
   private static final int MAX_ATTEMPTS = 5;
 
@@ -71,11 +66,8 @@ final class DiskReservations {
   }
 
   /**
-   * Registers this host. A registration belongs to a host identity (the NVMe host ID or the SCSI
-   * initiator port), which cloned hosts share. Replacing the key of another node would make that
-   * node look fenced while it can still write, so only a key of the same node is replaced.
-   *
-   * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity has another node's key
+   * Registers this host. A registration belongs to a host identity (the NVMe host ID or the SCSI initiator port), which cloned hosts share. This method replaces only a key of the same node, because replacing another node's key would make that node look fenced while it can still write.
+   * @throws DeviceException of kind {@link IoFailure#BUSY} if the identity is registered with another node's key
    */
   void register(ReservationKey own) throws DeviceException {
     // Another node may preempt the old key between any two of these commands.
@@ -85,7 +77,8 @@ final class DiskReservations {
       }
     }
     for (long key : keys()) {
-      // Replacing a key with itself changes nothing, and succeeds only for the key's host.
+      // Replacing a key with itself changes nothing, and succeeds only on the host that is
+      // registered with that key.
       if (own.isSameCluster(key) && change(key, key)) {
         throw sharedIdentity(own.decodePeerKey(key));
       }
@@ -151,10 +144,8 @@ final class DiskReservations {
   }
 
   /**
-   * Removes the registration of the hosts that have the victim's key. When this method returns
-   * true, none of their requests is in flight on the disk.
-   *
-   * @return false if no host has that key, or this host is not registered with its own key
+   * Removes the registration of the hosts that have the victim's key. When this method returns true, the disk has no requests in flight from those hosts.
+   * @return false if no host has the victim's key, or this host is not registered with its own key
    */
   boolean preempt(long own, long victim) throws DeviceException {
     return sendCommand(
@@ -198,7 +189,9 @@ final class DiskReservations {
     return true;
   }
 
-  /** Older kernels return the status of the NVMe command instead of an {@code enum pr_status}. */
+  /**
+   * Returns whether a result indicates a reservation conflict. Older kernels return the status of the NVMe command instead of an {@code enum pr_status}.
+   */
   private boolean isConflict(int result) {
     return nvme.isPresent()
         ? result == CONFLICT || NvmeKeys.isConflict(result)

@@ -5,8 +5,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * A base class for devices that forward their requests to a disk. A wrapper has the disk's name,
- * size and features, and its connection state if there is a connection.
+ * A base class for devices that forward their requests to a disk. A wrapper reports the name, size and features of the wrapped disk, and also its connection state if the disk has a connection.
  */
 public abstract class DiskWrapper implements VolatileDevice {
   /** The wrapped disk. */

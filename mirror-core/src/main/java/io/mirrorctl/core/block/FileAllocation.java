@@ -11,10 +11,7 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The space allocation of a regular file. Discarding punches a hole. Zeroing does too, unless the
- * range must stay allocated, in which case its extents are marked as unwritten. Before either
- * operation the kernel waits for direct I/O in flight on the file, and it zeroes partial file
- * system blocks at the edges.
+ * The space allocation of a regular file. Discarding a range punches a hole. Zeroing also punches a hole, unless the range must stay allocated, in which case its extents are marked as unwritten. Before either operation, the kernel waits for direct I/O in flight on the file. The kernel also zeroes partial file system blocks at the edges of the range.
  *
  * <p>On a file system that is not local, holes are punched only to discard and never to zero.
  */

@@ -111,13 +111,8 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Opens a regular file or block device. Its size is measured now, and again by {@link
-   * #remeasure}. A partial sector at the end of a file is ignored.
-   *
-   * @throws DeviceException of kind BUSY if the claim is refused, with a message that names the
-   *     visible users; READ_ONLY if the file is not writable; GONE if it does not exist; INVALID if
-   *     it is empty, or neither a file nor a block device; or NOT_SUPPORTED if its file system does
-   *     not support locks
+   * Opens a regular file or block device. The size is measured now, and again by {@link #remeasure}. A partial sector at the end of a file is ignored.
+   * @throws DeviceException of kind BUSY if the file is in use, with a message that names the users that this process can see; READ_ONLY if the file is not writable; GONE if it does not exist; INVALID if it is empty, or neither a file nor a block device; or NOT_SUPPORTED if its file system does not support locks
    */
   public static FileDevice open(Path path, DeviceAccess access) throws IOException {
     return open(path, access, true);
@@ -218,7 +213,8 @@ public final class FileDevice implements KernelDisk {
     boolean possible =
         batch instanceof AioBatch aio
             && file.direct()
-            // Only on known file systems, because others may wait for a server.
+            // Use asynchronous I/O only on known file systems, because others may block while they
+            // wait for a server.
             && file.durableWrites()
             && file.canUseDirectly(buffer)
             && isValidRequest(offset, bytes, MAX_REQUEST_BYTES)
@@ -357,7 +353,7 @@ public final class FileDevice implements KernelDisk {
           Sets.immutableEnumSet(
               Sets.difference(
                   features, EnumSet.of(DeviceFeature.DISCARD, DeviceFeature.DISCARD_ZEROES)));
-      // Callers were promised that a discard zeroes the range.
+      // The device has advertised that a discard zeroes the range, so zero the range explicitly.
       zero(fd, offset, length, WriteOption.NONE);
     } else {
       io.check(result, "discard", length, offset);
@@ -412,7 +408,8 @@ public final class FileDevice implements KernelDisk {
     Optional<String> fault = openedPath.check();
     int _ = descriptor.enter();
     descriptor.leave();
-    // An unplugged disk fails anyway, and there is no data left to save.
+    // Do not report a path fault for an unplugged disk, because the disk fails anyway and has no
+    // data left to save.
     return fault.filter(_ -> trouble().isEmpty());
   }
 
@@ -435,8 +432,7 @@ public final class FileDevice implements KernelDisk {
   }
 
   /**
-   * Waits for requests in flight and releases the claim. If the wait is interrupted, the last
-   * request in flight releases the claim.
+   * Waits for requests in flight, and then closes the file and releases its locks. If the wait is interrupted, the last request in flight closes the file when it completes.
    */
   @Override
   public void close() throws IOException {

@@ -36,15 +36,16 @@ final class FileLocks {
 
   private FileLocks() {}
 
-  /** Returns whether a lock that starts at the given byte belongs to a claim. */
+  /**
+   * Returns whether a lock that starts at the given byte is in the region that mirrorctl uses to claim files.
+   */
   static boolean owns(long firstByte) {
     return firstByte >= REGION;
   }
 
   /**
-   * Claims the open file.
-   *
-   * @throws DeviceException of kind {@link IoFailure#BUSY} if another user has claimed it
+   * Claims the open file by taking the locks that the access mode requires.
+   * @throws DeviceException of kind {@link IoFailure#BUSY} if another user has claimed the file
    */
   static void take(int fd, FileStatus file, String name, DeviceAccess access)
       throws DeviceException {
@@ -78,8 +79,7 @@ final class FileLocks {
   }
 
   /**
-   * Waits until no other holder of a shared claim has the turn, and takes it. A turn lasts for two
-   * system calls, so only a process that is stopped between them makes others wait.
+   * Acquires the turn lock, which serializes the holders of a shared claim, and waits if necessary. The lock is held for only two system calls, so a noticeable wait occurs only if a process is stopped between those calls.
    */
   static void takeTurn(int fd, String name) throws DeviceException {
     check(Libc.waitForLock(fd, Libc.LOCK_WRITE, REGION, 1), name);
@@ -90,8 +90,7 @@ final class FileLocks {
   }
 
   /**
-   * Excludes QEMU writers. Either a QEMU process that wants to write sees these locks, or this
-   * method sees its locks.
+   * Excludes QEMU writers. If this method races with a QEMU process that wants to write, at least one of the two sees the other's locks.
    */
   private static void keepQemuOut(int fd, FileStatus file, String name) throws DeviceException {
     if (!lock(fd, name, Libc.LOCK_READ, QEMU_DENIES_WRITES, 1)
@@ -102,8 +101,7 @@ final class FileLocks {
   }
 
   /**
-   * Returns the lock byte of a cluster. It ranges from 2 to the second-to-last byte, so that there
-   * are other bytes on both sides.
+   * Returns the offset, within the lock region, of the byte that a cluster locks. The offset ranges from 2 to the second-to-last byte, so that there are other bytes on both sides.
    */
   private static long byteOf(String cluster) {
     long hash = Hashing.sha256().hashString(cluster, StandardCharsets.UTF_8).asLong();
@@ -135,7 +133,8 @@ final class FileLocks {
   }
 
   private static DeviceException refused(int fd, FileStatus file, String name) {
-    // Otherwise this process would appear to be a holder.
+    // Release this descriptor's locks first, so that the error message does not list this process
+    // as a holder.
     Libc.setLock(fd, Libc.LOCK_NONE, 0, Long.MAX_VALUE);
     return new DeviceException(IoFailure.BUSY, DeviceUserFinder.of(file, name));
   }

@@ -24,7 +24,7 @@ public interface IoLease {
   }
 
   /**
-   * Like {@link #submit}, but returns false without counting the request if it would have to wait.
+   * Admits and counts a request like {@link #submit}, but never waits. Returns false, without counting the request, if the request cannot be admitted immediately.
    */
   default boolean trySubmit() {
     return false;
@@ -37,10 +37,7 @@ public interface IoLease {
   default void returned() {}
 
   /**
-   * Records that the given number of requests are being abandoned, because their disk is
-   * unresponsive or has been failed on all nodes. They are about to be reported as {@link
-   * #returned} although they have not completed. {@link #abandonedReturned} is called for each of
-   * them that completes later.
+   * Records that the given number of requests are being abandoned, because their disk is unresponsive or has been failed on all nodes. The caller then calls {@link #returned} for each abandoned request, although the request has not completed. If an abandoned request completes later, the caller calls {@link #abandonedReturned}.
    */
   default void abandoned(int requests) {}
 
@@ -48,8 +45,7 @@ public interface IoLease {
   default void abandonedReturned() {}
 
   /**
-   * Reports a write that completed after the lease had ended permanently, and that may therefore
-   * have taken effect when other nodes no longer expected it.
+   * Reports a write that completed after the lease had ended permanently. Such a write may have reached the disk after the other nodes assumed that this node had stopped writing.
    */
   void reportLateWrite(String device, SectorRange range);
 }

@@ -13,7 +13,9 @@ import java.util.Optional;
  * thread may perform a step.
  */
 public final class LeasedChange {
-  /** The maximum range that one step modifies, if the step takes as long as writing that range. */
+  /**
+   * The maximum number of bytes that one step modifies. The limit applies to steps that take as long as writing their whole range.
+   */
   static final int STEP = 1 << 20;
 
   private static final ScopedValue<LeasedChange> CURRENT = ScopedValue.newInstance();
@@ -33,9 +35,8 @@ public final class LeasedChange {
   }
 
   /**
-   * Runs the steps.
-   *
-   * @return false if the lease was invalid before one of the steps, which was then not performed
+   * Runs the steps of the write.
+   * @return false if a step was not performed because the lease was invalid
    */
   boolean run(Steps steps) throws IOException {
     try {
@@ -54,8 +55,7 @@ public final class LeasedChange {
   }
 
   /**
-   * Returns whether data may have been modified. This is assumed if the device never checked the
-   * lease.
+   * Returns whether the write may have modified data. If the device never checked the lease, the write is assumed to have modified data.
    */
   boolean mayHaveBegun() {
     return begun || !refused;
@@ -70,8 +70,7 @@ public final class LeasedChange {
   }
 
   /**
-   * Returns whether the next step may be performed now. If not, the write must fail. Does not
-   * block.
+   * Returns whether the next step may be performed now. If the result is false, the caller must fail the write. This method does not block.
    */
   public boolean mayContinue() {
     if (lease.isValid()) {
@@ -82,7 +81,9 @@ public final class LeasedChange {
     return false;
   }
 
-  /** Throws an exception if the calling thread must not perform its next step. */
+  /**
+   * Throws an exception if the calling thread is running a write whose lease is not valid.
+   */
   static void check() throws DeviceException {
     if (CURRENT.isBound() && !CURRENT.get().mayContinue()) {
       throw new DeviceException(IoFailure.CLOSED, "the node's lease is not valid");

@@ -50,8 +50,7 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
   }
 
   /**
-   * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more.
-   * A wait for this node's I/O to complete no longer includes them.
+   * Abandons the requests in flight, because the disk is unresponsive or no node uses it any more. A thread that waits for this node's I/O to complete no longer waits for the abandoned requests.
    */
   public void leaveBehind() {
     requests.abandon();
@@ -239,7 +238,9 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
     @GuardedBy("this")
     private int inFlight;
 
-    /** A group of requests that the lease either still counts or has abandoned together. */
+    /**
+     * A group of requests that are abandoned together. The lease counts the group's requests until the group is abandoned.
+     */
     static final class RequestGroup {
       private int requests;
       private boolean left;
@@ -291,7 +292,9 @@ public final class LeasedDevice extends DiskWrapper implements FencingDevice {
       int left;
       synchronized (this) {
         left = now.requests;
-        lease.abandoned(left); // Report this before any of the requests can complete.
+        // Notify the lease inside the lock, before any of the abandoned requests can report
+        // completion.
+        lease.abandoned(left);
         now.left = true;
         now = new RequestGroup();
       }

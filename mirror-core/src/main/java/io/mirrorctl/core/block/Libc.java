@@ -164,7 +164,9 @@ final class Libc {
     }
   }
 
-  /** Closes the descriptor; it is closed whatever the result. */
+  /**
+   * Closes the descriptor. The descriptor is released even if the call reports an error.
+   */
   static int close(int fd) {
     try {
       Scratch scratch = SCRATCH.get();
@@ -335,11 +337,11 @@ final class Libc {
   }
 
   /**
-   * Returns the pages that are entirely within the given memory to the system. They stay mapped and
-   * read as zeroes. I/O that is still in flight keeps its original pages.
+   * Releases to the operating system the pages that are entirely within the given memory. The pages stay mapped and read as zeroes. I/O that is still in flight keeps its original pages.
    */
   static int discardMemory(MemorySegment memory) {
-    // The kernel would also discard the rest of the last page, even if it is in use.
+    // Round to whole pages, because the kernel would otherwise also discard the rest of the last
+    // page, which may be in use.
     long start = Math.ceilDiv(memory.address(), PAGE_BYTES) * PAGE_BYTES;
     long end = (memory.address() + memory.byteSize()) / PAGE_BYTES * PAGE_BYTES;
     if (start >= end) {
@@ -424,8 +426,7 @@ final class Libc {
   }
 
   /**
-   * Converts an exception from a downcall, which throws only because of a bug, such as a wrong type
-   * or memory that has been freed.
+   * Converts an exception from a native call into an unchecked exception. A native call throws only because of a bug, such as a wrong argument type or memory that has been freed.
    */
   static Error broken(String name, Throwable cause) {
     Throwables.throwIfUnchecked(cause);

@@ -8,12 +8,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Finds the processes whose open files hold a claim or a QEMU lock on a file.
+ * A search for the processes that hold a mirrorctl lock (a claim) or a QEMU lock on a file.
  *
- * <p>The kernel does not report which process holds such a lock, so the open files of all processes
- * must be checked, and a host may have a hundred thousand of them. The cheap checks come first:
- * whether such a lock exists at all, and then the programs that are known to take such locks. The
- * other processes are checked only if none of those holds the lock.
+ * <p>The kernel does not report which process holds such a lock. The search must therefore inspect the open files of processes, and a host may have a hundred thousand open files. To save time, the search first checks whether such a lock exists at all, and then inspects the programs that are known to take such locks. The remaining processes are inspected only if no known program holds the lock.
  */
 final class LockHolders {
   static final String OWN = "this process itself";

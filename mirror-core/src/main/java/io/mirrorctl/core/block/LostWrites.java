@@ -6,9 +6,7 @@ import java.util.Set;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * Reports each of a device's {@link BlockDevice#losses} exactly once to one user of the device.
- * Some of the lost writes may belong to this user, even if the device has already reported the loss
- * to other users.
+ * A tracker that reports lost writes to one user of a device. Each event that {@link BlockDevice#losses} counts is reported to that user exactly once. Every user needs its own report, because the lost writes may belong to any of the device's users.
  *
  * <p>Threading: thread-safe.
  */
@@ -30,15 +28,16 @@ public final class LostWrites {
 
   /**
    * Creates a tracker.
-   *
-   * @param heard the number of losses that need not be reported to the user
+   * @param heard the number of earlier write-loss events, which need not be reported to the user
    */
   public LostWrites(BlockDevice device, long heard) {
     this.device = device;
     this.reportedLosses = new AtomicLong(heard);
   }
 
-  /** Returns the number of losses that have been reported to the user or need not be reported. */
+  /**
+   * Returns the number of write-loss events that have been reported to the user or need not be reported.
+   */
   public long reportedLosses() {
     return reportedLosses.get();
   }
@@ -46,8 +45,7 @@ public final class LostWrites {
   /**
    * Makes the user's earlier writes durable.
    *
-   * <p>Failure: {@link IoFailure#VOLATILE_LOSS} if some of those writes may have been lost. Every
-   * flush that started before the loss was first reported fails in this way.
+   * <p>Failure: {@link IoFailure#VOLATILE_LOSS} if some of those writes may have been lost. Every flush that started before the lost writes were first reported also fails with that kind.
    */
   public void flush() throws IOException {
     long before = reportedLosses.get();
@@ -57,7 +55,7 @@ public final class LostWrites {
       if (LOSSES.contains(e.failure()) && isAnyNew(before)) {
         throw new DeviceException(IoFailure.VOLATILE_LOSS, e.getMessage(), e);
       }
-      throw e; // The flush may be retried, and the next flush reports any losses.
+      throw e; // The caller may retry the flush, and the next flush reports any lost writes.
     }
     if (isAnyNew(before)) {
       throw new DeviceException(

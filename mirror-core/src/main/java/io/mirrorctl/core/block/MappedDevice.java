@@ -23,7 +23,9 @@ record MappedDevice(int major, int minor) {
   /** DM_STATUS_TABLE_FLAG, which requests the table itself rather than its runtime status. */
   private static final int TABLE = 1 << 4;
 
-  /** DM_BUFFER_FULL_FLAG. */
+  /**
+   * DM_BUFFER_FULL_FLAG, which indicates that the response did not fit in the buffer.
+   */
   private static final int BUFFER_FULL = 1 << 8;
 
   private static final int HEADER_BYTES = 312;

@@ -13,8 +13,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * NVMe reservation operations that are sent as passthrough commands, because Linux does not provide
- * them before versions 6.19 and 7.3: listing the registered keys, and removing a key.
+ * The NVMe reservation operations that list the registered keys and remove a key. These operations are sent as passthrough commands, because Linux does not provide them before versions 6.19 and 7.3.
  */
 final class NvmeKeys {
   static final long ID = 0x4e40;
@@ -98,7 +97,9 @@ final class NvmeKeys {
         && report.keys().contains(key);
   }
 
-  /** The type of the reservation, or 0 if there is none, and the keys at the same moment. */
+  /**
+   * A snapshot of a namespace's reservation type and registered keys. The type is 0 if there is no reservation.
+   */
   private record Report(int type, Set<Long> keys) {}
 
   private Report report() throws DeviceException {

@@ -89,9 +89,7 @@ record OpenFile(
   }
 
   /**
-   * Opens a disk exclusively, retrying briefly, because after a process that used Linux AIO closes
-   * a disk, the kernel releases it slightly later.
-   *
+   * Opens a disk exclusively, and retries briefly if the disk is busy. Retries are needed because the kernel releases a disk slightly after a process that used Linux AIO has closed it.
    * @param pause waits between two attempts
    */
   static int openExclusively(Path path, FileStatus disk, int flags, Runnable pause) {
@@ -197,7 +195,9 @@ record OpenFile(
     return buffer.isDirect() && buffer.alignmentOffset(buffer.position(), memoryAlign) == 0;
   }
 
-  /** Returns the current size, rounded down to whole units. */
+  /**
+   * Returns the current size, rounded down to a multiple of the minimum request size.
+   */
   long sizeNow(String name) throws DeviceException {
     long bytes =
         status.isBlockDevice()
@@ -207,7 +207,7 @@ record OpenFile(
   }
 
   /**
-   * Finds the smallest unit that a direct read accepts by trial, for kernels that do not report it.
+   * Finds the minimum request size for direct I/O by trial reads. This method is for kernels that do not report the size.
    */
   private static int unitByTrial(int fd, long fileBytes) {
     try (Arena arena = Arena.ofConfined()) {
@@ -236,9 +236,7 @@ record OpenFile(
   }
 
   /**
-   * Checks that a shared disk is not mounted. A shared user cannot keep the device open
-   * exclusively, so it opens the device exclusively once, with its claim already in place. The
-   * nodes of one cluster take turns, because they would otherwise mistake each other for a mount.
+   * Checks that a shared disk is not mounted, by briefly opening it exclusively. A node cannot keep a shared disk open exclusively, so the check runs only once, after the node has locked the disk. The nodes of one cluster run the check one at a time, because they would otherwise mistake each other's exclusive open for a mount.
    */
   private static void checkNotMounted(int fd, Path path, FileStatus file) throws DeviceException {
     int alone;

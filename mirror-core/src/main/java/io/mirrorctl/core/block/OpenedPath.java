@@ -6,14 +6,14 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * The path by which a file or block device was opened. An open file keeps working after it has been
- * deleted, renamed or hidden by a mount, so only a check of the path shows that the next start
- * would not find it.
+ * The path by which a file or block device was opened. An open file keeps working after being deleted, renamed or hidden by a mount. Only a check of the path reveals that the file could not be opened again after a restart.
  *
  * <p>Threading: thread-safe. A check blocks for as long as the file system does.
  */
 final class OpenedPath {
-  /** The kernel appends this to the name of an open file that has been unlinked. */
+  /**
+   * The suffix that the kernel appends to the name of an open file that has been unlinked.
+   */
   private static final String DELETED = " (deleted)";
 
   private static final int TMPFS_MAGIC = 0x01021994;
@@ -25,7 +25,9 @@ final class OpenedPath {
   private final int descriptor;
   private final boolean readOnly;
 
-  /** This is false if the process opened the file through a capability, which access(2) ignores. */
+  /**
+   * Whether access(2) permitted access when the file was opened. The value is false if the process opened the file through a capability, which access(2) ignores.
+   */
   private final boolean wasPermitted;
 
   OpenedPath(Path path, OpenFile file, boolean readOnly) {
@@ -53,7 +55,8 @@ final class OpenedPath {
     if (opened.isBlockDevice()) {
       return checkBackingFile();
     }
-    // A bind mount, such as a container's volume, still leads to a file that was deleted outside.
+    // A bind mount, such as a container's volume, still leads to a file whose original path has
+    // been deleted.
     return isUnlinked(currentName()) && Files.getAttribute(path, "unix:nlink").equals(0)
         ? Optional.of(describeDeleted("deleted"))
         : Optional.empty();
@@ -77,7 +80,9 @@ final class OpenedPath {
     return Files.isReadable(path) && (readOnly || Files.isWritable(path));
   }
 
-  /** Devices are compared by number, because udev may recreate a device node. */
+  /**
+   * Returns whether the path still leads to the open file. Block devices are compared by device number, because udev may recreate a device node.
+   */
   private boolean isOpened(FileStatus found) {
     return opened.isBlockDevice()
         ? found.isBlockDevice() && found.device() == opened.device()
@@ -88,7 +93,9 @@ final class OpenedPath {
     return Files.readSymbolicLink(Path.of("/proc/self/fd/" + descriptor));
   }
 
-  /** NFS and FUSE rename a deleted file, and remove it when it is closed. */
+  /**
+   * Returns whether the name indicates a deleted file. NFS and FUSE rename a deleted file that is still open, and remove the file when it is closed.
+   */
   private static boolean isUnlinked(Path name) {
     String last = String.valueOf(name.getFileName());
     return last.endsWith(DELETED) || last.matches("[.](nfs|fuse_hidden)[0-9a-f]+");
@@ -103,7 +110,8 @@ final class OpenedPath {
       return "%s no longer leads to the open file: a mount hides it, its file system was unmounted, or a directory is inaccessible. Undo that change."
           .formatted(path);
     }
-    // Unlike mv, a symbolic link cannot turn into a copy and a deletion across file systems.
+    // Suggest a symbolic link rather than mv, which would copy and delete the open file if the move
+    // crossed file systems.
     return "%s no longer leads to the open file, which is at %s. Undo that change, or run `mkdir -p %s && ln -sT --backup=numbered %s %s`."
         .formatted(path, current, quote(path.getParent()), quote(current), quote(path));
   }

@@ -6,9 +6,7 @@ import java.lang.foreign.MemorySegment;
 import java.nio.ByteBuffer;
 
 /**
- * A sparse in-memory image of a disk, which contains selected parts at their original offsets and
- * reads as zeroes elsewhere. It lets the host's libblkid probe disks that are not local files, and
- * limits what the library sees.
+ * A sparse in-memory image of a disk, which contains selected parts at their original offsets and reads as zeroes elsewhere. The image lets the host's libblkid probe disks that are not local files, and limits the data that libblkid sees.
  *
  * <p>Threading: confined to one thread.
  */

@@ -7,8 +7,7 @@ import java.util.Optional;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Holds the latest result of {@link BlockDevice#checkPath} for one disk, so that status reports
- * never wait for a file system or a server.
+ * A monitor that caches the latest result of {@link BlockDevice#checkPath} for one disk, so that status reports never wait for a file system or a server.
  *
  * <p>Threading: thread-safe. A disk that hangs occupies at most one thread.
  */
@@ -53,7 +52,9 @@ public final class PathMonitor {
     }
   }
 
-  /** Returns why the disk would not survive a restart, or empty if no reason is known. */
+  /**
+   * Returns why the disk could not be opened again after a restart, or empty if no such fault is known.
+   */
   public Optional<String> fault() {
     return fault;
   }

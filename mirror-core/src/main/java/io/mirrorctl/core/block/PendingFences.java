@@ -4,9 +4,7 @@ import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * The nodes that a disk must fence but has not been notified of yet. The disk is notified before it
- * receives another request. Nodes are given as a map from node number to the last incarnation to
- * fence.
+ * The fence requests that have not been delivered to a disk yet. Pending fence requests are delivered before the disk receives any other request. Nodes are given as a map from node number to the last incarnation to fence.
  *
  * <p>Threading: thread-safe.
  */
@@ -44,7 +42,9 @@ public final class PendingFences {
     return !incarnations.isEmpty();
   }
 
-  /** Returns the nodes that the disk still has to be notified of. */
+  /**
+   * Returns the nodes that the disk still has to fence.
+   */
   public Map<Integer, Long> pending() {
     return Map.copyOf(incarnations);
   }

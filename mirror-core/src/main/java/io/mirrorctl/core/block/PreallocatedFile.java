@@ -13,10 +13,7 @@ import java.nio.file.StandardOpenOption;
 /**
  * A small file that can be replaced atomically while its file system is full.
  *
- * <p>The next version overwrites the blocks of a spare file, {@code NAME.new}, and the previous
- * version becomes the next spare. No block is freed and allocated again, so a process that keeps
- * filling the file system cannot take the space. A copy-on-write file system offers no such
- * guarantee; there, the spare only serves as space to free.
+ * <p>The next version overwrites the blocks of a spare file, {@code NAME.new}, and the previous version becomes the next spare. No block is freed and allocated again, so a process that keeps filling the file system cannot take the space. A copy-on-write file system does not overwrite blocks in place, so there the spare file only reserves space that can be freed.
  *
  * <p>Threading: one thread at a time.
  */
@@ -75,14 +72,17 @@ public final class PreallocatedFile {
     }
   }
 
-  /** Returns false if there is no previous version, or if it cannot be reused. */
+  /**
+   * Creates a hard link to the current version, so that its blocks can become the next spare. Returns false if the file does not exist or cannot be reused.
+   */
   private boolean keepPrevious() {
     try {
       Files.deleteIfExists(previous);
       if (!Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)
           || !Files.isWritable(file)
           || (int) Files.getAttribute(file, "unix:nlink") > 1) {
-        return false; // Another name, such as that of a backup, must keep its content.
+        // Overwriting the file would change the content of its other hard links, such as a backup.
+        return false;
       }
       Files.createLink(previous, file);
       return true;

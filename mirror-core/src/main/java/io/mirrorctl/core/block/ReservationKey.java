@@ -40,7 +40,9 @@ public record ReservationKey(
     return new ReservationKey((int) (id >>> CLUSTER_AT), node, incarnation, false, false);
   }
 
-  /** Returns the key as the disk stores it. It is never 0, which means no key. */
+  /**
+   * Returns the key as the disk stores it. The result is never 0, because 0 means that no key is registered.
+   */
   long number() {
     return (long) cluster << CLUSTER_AT
         | (long) node << NODE_AT

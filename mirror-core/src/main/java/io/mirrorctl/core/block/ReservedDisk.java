@@ -18,26 +18,15 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.stream.Collectors;
 
 /**
- * A SCSI or NVMe disk that accepts writes only from registered nodes, through a persistent
- * reservation that all of them hold (docs/protocols/fencing.md). A dead node's registration is
- * removed, which also aborts its requests in flight.
+ * A SCSI or NVMe disk that accepts writes only from registered nodes. All registered nodes share one persistent reservation (docs/protocols/fencing.md). Fencing removes a dead node's registration, which also aborts that node's requests in flight.
  *
- * <p>A node is registered from opening the disk until closing it. It reserves the disk only before
- * its first write, so other users of the disk are unaffected until then. Before that write, the
- * node that opens the disk must check that it is still a member of its cluster, because a stalled
- * node may register after the other nodes have already fenced it.
+ * <p>A node is registered for as long as it has the disk open. The node reserves the disk just before its first write, so other users of the disk are unaffected until then. Before its first write, the node must check that it is still a member of its cluster, because a stalled node may register after the other nodes have already fenced it.
  *
- * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the
- * fenced node may still be running. The last node stays registered for this purpose.
+ * <p>Once a node has been fenced, the reservation is kept even when all nodes leave, because the fenced node may still be running. The last node stays registered to keep the reservation in place.
  *
- * <p>Failure: once this node is fenced, its writes fail with kind {@link IoFailure#BUSY}. It never
- * registers again automatically.
+ * <p>Failure: once this node is fenced, its writes fail with kind {@link IoFailure#BUSY}. A fenced node never registers again automatically.
  *
- * <p>The following cases are not covered: a node that dies while fencing another node whose
- * requests stay in the disk for longer than a session timeout; an NVMe disk that continues a
- * command that it was asked to abort, which the standard allows; keys that an operator removes
- * while nodes use the disk; and a cloned host that registers after its twin was fenced, or under
- * the same node name.
+ * <p>This class does not protect against the following cases: <ul> <li>A node dies while fencing another node, and the requests of the fenced node stay in the disk for longer than a session timeout. <li>An NVMe disk continues a command that it was asked to abort, which the standard allows. <li>An operator removes keys while nodes use the disk. <li>A cloned host registers after its twin was fenced, or under the same node name. </ul>
  *
  * <p>Threading: thread-safe.
  */
@@ -58,7 +47,7 @@ public final class ReservedDisk implements FencingDevice {
   private final Set<DeviceFeature> features;
 
   /**
-   * This node's key as the disk has it. Changed only by the thread that holds {@link #commandLock}.
+   * This node's key as it is registered with the disk. Changed only by the thread that holds {@link #commandLock}.
    */
   private volatile ReservationKey own;
 
@@ -105,8 +94,7 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /**
-   * Rejects anything but a whole, directly attached disk. A reservation applies to the whole disk,
-   * and to the path through which it was made.
+   * Rejects any device that is not a whole, directly attached disk. A reservation applies to the whole disk, and to the path through which the reservation was made.
    */
   private static void checkWhole(Path path) throws DeviceException {
     FileStatus file = FileStatus.of(path);
@@ -179,8 +167,7 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /**
-   * Unregisters this node once it has no requests in flight, so that no other node has to fence it
-   * on this disk.
+   * Unregisters this node after its last request has completed, so that no other node has to fence this node on the disk.
    */
   private void leave(DiskCalls calls) {
     try {
@@ -197,8 +184,7 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /**
-   * Tries to unregister this node, and returns whether it has finished. One of the nodes that know
-   * of a fenced node must stay registered, so they leave one at a time.
+   * Tries to unregister this node, and returns false if the attempt must be repeated. After a node has been fenced, at least one node whose key records the fencing must stay registered. Nodes with such keys therefore unregister one at a time.
    */
   private boolean tryLeave(DiskReservations last) throws DeviceException {
     ReservationKey leaving = own.busy(true);
@@ -268,9 +254,7 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /**
-   * Performs one step of fencing, and returns whether the victims can no longer write and have no
-   * requests in flight. A removed key does not prove the latter, because the node that removed it
-   * may still be waiting for those requests. That node's own key shows that it is waiting.
+   * Performs one step of fencing, and returns whether the victims can no longer write and have no requests in flight. A victim may still have requests in flight after another node has removed the victim's key. The fencing node keeps its own key marked as busy until those requests have ended.
    */
   private boolean fenceStep(Map<Integer, Long> victims) throws DeviceException {
     List<ReservationKey> keys = refreshKeys();
@@ -293,7 +277,7 @@ public final class ReservedDisk implements FencingDevice {
     if (!own.guards() && keys.stream().anyMatch(ReservationKey::guards)) {
       changeOwnKey(own.guarding());
     }
-    // Ensure that the disk is still reserved, whatever has happened to the reservation.
+    // Reserve the disk again, in case the reservation has been lost.
     if (reserved) {
       checkRegistered(reservations.reserve(own.number()));
     }
@@ -301,8 +285,7 @@ public final class ReservedDisk implements FencingDevice {
   }
 
   /**
-   * Reads the keys and updates this node's own, which a command may have changed without a
-   * response.
+   * Reads the registered keys, and refreshes the cached key of this node. A command whose response was lost may have changed this node's key.
    */
   private List<ReservationKey> refreshKeys() throws DeviceException {
     List<ReservationKey> keys = clusterKeys(reservations);

@@ -12,8 +12,7 @@ import java.nio.ByteOrder;
 import java.util.Set;
 
 /**
- * Reads the reservation state of a SCSI disk with PERSISTENT RESERVE IN through {@code SG_IO},
- * because before Linux 6.19 the drivers do not report the registered keys.
+ * A reader for the reservation state of a SCSI disk. The reader sends PERSISTENT RESERVE IN through {@code SG_IO}, because drivers before Linux 6.19 do not report the registered keys.
  */
 final class ScsiKeys {
   private static final ValueLayout.OfInt WORD = JAVA_INT_UNALIGNED.withOrder(ByteOrder.BIG_ENDIAN);

@@ -8,7 +8,9 @@ import java.lang.foreign.Arena;
 import java.lang.foreign.MemorySegment;
 import java.lang.foreign.ValueLayout;
 
-/** Sends a command that reads information from a SCSI disk, through {@code SG_IO}. */
+/**
+ * A utility that sends a query command to a SCSI disk through {@code SG_IO}.
+ */
 final class ScsiQuery {
   static final long SG_IO = 0x2285;
 
@@ -17,7 +19,9 @@ final class ScsiQuery {
   private static final int FROM_DEVICE = -3;
   private static final int CHECK_CONDITION = 2;
 
-  /** The maximum number of attempts, because a disk may first have several conditions to report. */
+  /**
+   * The maximum number of attempts. A disk may return CHECK CONDITION several times before it executes the command.
+   */
   private static final int MAX_ATTEMPTS = 5;
 
   private ScsiQuery() {}
@@ -63,7 +67,9 @@ final class ScsiQuery {
     }
   }
 
-  /** The information other than the size in a SCSI disk's response to READ CAPACITY (16). */
+  /**
+   * A reader for the provisioning flags in a SCSI disk's response to READ CAPACITY (16).
+   */
   static final class ScsiCapacity {
     private static final int BYTES = 32;
     private static final int AT_PROVISIONING = 14;
@@ -76,8 +82,7 @@ final class ScsiQuery {
     private ScsiCapacity() {}
 
     /**
-     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For SATA disks Linux
-     * generates the response, and reports the guarantee only for models that are known to honor it.
+     * Returns whether the disk guarantees that unmapped blocks read as zeroes. For SATA disks, Linux generates the response, and reports the guarantee only for models that are known to honor it.
      */
     static boolean promisesZeroes(DiskCalls disk) {
       byte[] command = new byte[16];

@@ -1,8 +1,7 @@
 package io.mirrorctl.core.block;
 
 /**
- * Receives a disk server's announcement that it is about to shut down. The server keeps serving
- * requests until its users have voted to let it exit, or until it times out.
+ * A listener for a disk server's announcement that the server is about to shut down. The server keeps serving requests until its users have voted for the shutdown, or until a timeout expires.
  *
  * <p>The methods are called by one thread at a time and must not block.
  */
@@ -17,7 +16,9 @@ public interface ShutdownListener {
     PROCEED
   }
 
-  /** Returns the current vote. It is requested several times a second until the server exits. */
+  /**
+   * Returns the current vote. This method is called several times a second until the server exits.
+   */
   Vote announced();
 
   /** Reports that the server that made the announcement has exited or is unreachable. */

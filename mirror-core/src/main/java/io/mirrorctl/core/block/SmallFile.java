@@ -13,9 +13,7 @@ import java.nio.file.StandardCopyOption;
 import java.nio.file.StandardOpenOption;
 
 /**
- * Reads and writes small files as a whole, such as settings, keys, passwords and state. Reading
- * something else by mistake, such as a disk or {@code /dev/zero}, uses no more memory than a small
- * file.
+ * A utility that reads and writes whole small files, such as settings, keys, passwords and state. Reads are limited in size, so reading a disk or {@code /dev/zero} by mistake uses no more memory than reading a small file.
  */
 public final class SmallFile {
   /** The maximum size of a file that can be read. */

@@ -7,9 +7,7 @@ import java.util.Set;
 import java.util.function.Function;
 
 /**
- * Detects whether a volume is allocated from a device-mapper thin pool (dm-thin) that zeroes new
- * blocks. In such a volume, unallocated ranges read as zeroes, and so do the unwritten parts of
- * blocks that are allocated later.
+ * A detector for volumes that are allocated from a device-mapper thin pool (dm-thin) that zeroes new blocks. In such a volume, unallocated ranges read as zeroes, and so do the unwritten parts of blocks that are allocated later.
  */
 final class ThinVolume {
   /** Pool features that do not affect zeroing. */
@@ -25,8 +23,7 @@ final class ThinVolume {
   private ThinVolume() {}
 
   /**
-   * Returns whether the device is currently such a volume; the pool's administrator can change
-   * that. Returns false if it cannot be determined.
+   * Returns whether the device is currently a thin volume whose pool zeroes new blocks. The pool's administrator can change this setting. Returns false if the setting cannot be determined.
    */
   static boolean isZeroingThinVolume(FileStatus device) {
     return isZeroingThinVolume(

@@ -14,13 +14,9 @@ import java.util.Set;
 import java.util.function.BooleanSupplier;
 
 /**
- * The space allocation of a block device whose zeroing commands, if it has any, do not deallocate
- * storage, but which reads as zeroes where a discard has deallocated storage.
+ * The space allocation for a block device that can deallocate storage only with a discard. The device reads as zeroes wherever a discard has deallocated storage. Its zeroing commands, if it has any, do not deallocate storage.
  *
- * <p>The device chooses which parts to deallocate. A discard is only advisory, and the device may
- * silently skip parts of it, such as partial pool blocks or ranges that another user is reading.
- * The whole range is therefore read afterwards, and zeroes are written wherever it contains other
- * data.
+ * <p>The device chooses which parts to deallocate. A discard is only advisory, and the device may silently skip parts of the range, such as partial pool blocks or ranges that another user is reading. The whole range is therefore read after a discard, and zeroes are written wherever the range contains other data.
  */
 final class TrimAllocation implements SpaceAllocation {
   private static final int READ_BYTES = 1 << 20;

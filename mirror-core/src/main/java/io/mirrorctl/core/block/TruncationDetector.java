@@ -4,11 +4,9 @@ import java.util.Optional;
 import java.util.function.LongSupplier;
 
 /**
- * Detects whether a file has been truncated while in use. A truncated file is permanently lost,
- * because the next write would extend it again and the missing data would read as zeroes.
+ * A detector for a file that has been truncated while in use. A truncated file is treated as permanently lost, because the next write would extend the file again and the missing data would read as zeroes.
  *
- * <p>Only files on local file systems are checked, because elsewhere the check would go to a
- * server.
+ * <p>Only files on local file systems are checked, because on other file systems each check would query a server.
  *
  * <p>Threading: thread-safe.
  */

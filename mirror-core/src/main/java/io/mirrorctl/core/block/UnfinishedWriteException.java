@@ -1,8 +1,7 @@
 package io.mirrorctl.core.block;
 
 /**
- * Signals that a write ended unfinished, and that another node will rewrite its data when it takes
- * over from this node. Until then, the range must not be written.
+ * An exception indicating that a write did not finish, and that another node will rewrite the data during its takeover of this node. The range must not be written before the takeover.
  */
 public final class UnfinishedWriteException extends DeviceException {
   private static final long serialVersionUID = 1L;

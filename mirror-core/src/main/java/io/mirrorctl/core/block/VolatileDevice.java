@@ -4,12 +4,9 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * A device that is accessed through a connection, and that may lose acknowledged writes when its
- * server restarts.
+ * A device that is accessed through a connection, and that may lose acknowledged writes when its server restarts.
  *
- * <p>If the connection is lost while writes are unflushed, every request fails with {@link
- * IoFailure#VOLATILE_LOSS}, even after reconnecting. This lasts until the user calls {@link
- * #acknowledgeLoss} to confirm that it no longer trusts the data written since the last flush.
+ * <p>If the connection is lost while writes are unflushed, every request fails with {@link IoFailure#VOLATILE_LOSS}, even after reconnecting. Requests keep failing until the user calls {@link #acknowledgeLoss} to confirm that it no longer trusts the data written since the last flush.
  */
 public interface VolatileDevice extends BlockDevice {
 
@@ -22,8 +19,7 @@ public interface VolatileDevice extends BlockDevice {
   }
 
   /**
-   * Returns whether a write may still take effect although its request has ended, because it was in
-   * flight when the connection was lost and the server may yet execute it. Does not block.
+   * Returns whether a write may still take effect although its request has ended. The server may yet execute a write that was in flight when the connection was lost. Does not block.
    */
   default boolean isInDoubt() {
     return false;
@@ -38,9 +34,7 @@ public interface VolatileDevice extends BlockDevice {
   }
 
   /**
-   * Indicates that other nodes may be waiting for this device's requests. If the device is
-   * currently disconnected, its requests get no extra time for an outage that was detected early.
-   * Does not block.
+   * Notifies the device that other nodes may be waiting for its requests. If the device is currently disconnected, its requests lose the extra retry time that they get when an outage is detected early. Does not block.
    */
   default void cancelRetryExtension() {}
 
@@ -82,6 +76,8 @@ public interface VolatileDevice extends BlockDevice {
    */
   void acknowledgeLoss();
 
-  /** Sets the listener for shutdown announcements. Only disk servers make them. */
+  /**
+   * Sets the listener for shutdown announcements. Only disk servers announce a shutdown.
+   */
   default void onShutdown(ShutdownListener listener) {}
 }

@@ -22,30 +22,23 @@ import java.util.TreeMap;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The in-memory checksum state of an array on this node: the marks of pages that are out of date,
- * what is known about the marked pages ({@link PageNotes}), and a cache of pages. A page is in one
- * of three states:
- *
- * <ul>
- *   <li>Unmarked: the stored page is valid.
- *   <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> or
- *       are <em>stale</em>. The page is <em>pending</em> while it has changes to store.
- *   <li>Marked and <em>unknown</em>: only the page's notes are valid.
- * </ul>
+ * The in-memory checksum state of an array on this node. Checksums are stored on the members in pages, and a page that is out of date there is <em>marked</em>. The table holds these marks, the changes to each marked page ({@link PageNotes}), and a cache of pages. A page is in one of three states: <ul> <li>Unmarked: the stored page is valid. <li>Marked and known: the stored page is valid except for blocks that have a <em>note</em> (a checksum that is not stored yet) or are <em>stale</em> (written without a known checksum). The page is <em>pending</em> while it has changes to store. <li>Marked and <em>unknown</em>: only the page's notes are valid. </ul>
  *
  * <p><em>Filling</em> computes the checksums of stale blocks and unknown pages from the data.
  *
- * <p>Contract: only {@link #stored} removes a mark. The notes and the cache each have a memory
- * budget, beyond which pages become unknown. That reduces the coverage, but never yields an
- * incorrect checksum.
+ * <p>Contract: only {@link #stored} removes a mark. The notes and the cache each have a memory budget, beyond which pages become unknown. Unknown pages leave more blocks without a checksum, but never yield an incorrect checksum.
  *
  * <p>Threading: thread-safe. No method performs I/O.
  */
 public final class ChecksumTable {
-  /** Stale blocks that are at most this far apart are filled with one read. */
+  /**
+   * The maximum distance between stale blocks that are fetched with a single read to compute their checksums.
+   */
   private static final int MAX_GAP_BLOCKS = 32;
 
-  /** The map of gaps has one entry for this much of the budget, and so uses a sixteenth of it. */
+  /**
+   * The number of budget bytes per entry of {@link #gaps}. This ratio limits the map to a sixteenth of the memory budget.
+   */
   private static final int BUDGET_BYTES_PER_GAP_ENTRY = 1024;
 
   private volatile ChecksumArea area;
@@ -55,24 +48,34 @@ public final class ChecksumTable {
   private final BitSet pending = new BitSet();
   private final BitSet unknown = new BitSet();
 
-  /** The pages that are unknown or have stale blocks. */
+  /**
+   * The pages that have checksums left to compute, because they are unknown or have stale blocks.
+   */
   private final BitSet unfilled = new BitSet();
 
   /**
-   * The pages that were unfilled at the last call of {@link #age} and have not been stored since.
+   * The pages that had checksums left to compute at the last call of {@link #age} and have not been stored since.
    */
   private final BitSet aging = new BitSet();
 
-  /** The pages that were already aging at that call. */
+  /**
+   * The pages that were already in {@link #aging} at the last call of {@link #age}.
+   */
   private final BitSet overdue = new BitSet();
 
-  /** The number of blocks without a value, for each stored page that is known to have some. */
+  /**
+   * The number of blocks without a checksum (gaps) in each stored page that is known to have such blocks.
+   */
   private final Map<Integer, Integer> gaps = new HashMap<>();
 
-  /** The pages with gaps for which that map has no room. All their blocks count as uncovered. */
+  /**
+   * The pages that have blocks without a checksum but do not fit into {@link #gaps}. All blocks of these pages count as having no checksum.
+   */
   private final BitSet uncountedGaps = new BitSet();
 
-  /** The blocks of marks that have changed since they were last returned by {@link #takeMarks}. */
+  /**
+   * The blocks of the stored page marks that have changed since {@link #takeMarks} last returned them.
+   */
   private final BitSet changed = new BitSet();
 
   private final Map<Integer, PageNotes> notes = new HashMap<>();
@@ -91,15 +94,16 @@ public final class ChecksumTable {
     this.cachePages = cacheBytes / BLOCK_BYTES;
   }
 
-  /** Returns the current area, which changes when the array grows. */
+  /**
+   * Returns the current checksum area, which changes when the array grows.
+   */
   public ChecksumArea area() {
     return area;
   }
 
   /**
-   * Switches to the area of a larger array.
-   *
-   * @param fillsNewBlocks whether this node, rather than another one, computes the new values
+   * Switches to the checksum area of a larger array.
+   * @param fillsNewBlocks whether this node, rather than another node, computes the checksums of the added blocks
    */
   public synchronized void grow(ChecksumArea larger, boolean fillsNewBlocks) {
     SectorRange added =
@@ -118,7 +122,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Makes the blocks that the range touches stale. Other blocks of their pages keep their values.
+   * Invalidates the checksums of all blocks that the range touches. Other blocks of the same pages keep their checksums.
    */
   public synchronized void invalidate(SectorRange range) {
     long first = range.startBytes() / BLOCK_BYTES;
@@ -153,14 +157,16 @@ public final class ChecksumTable {
     return unknown.get(page) || (own != null && (own.isStale(index) || own.has(index)));
   }
 
-  /** Records the values of written blocks. A block that was only partly written becomes stale. */
+  /**
+   * Records the checksums of written blocks. A block that was only partly written becomes stale, so its checksum must be computed later.
+   */
   public synchronized void note(BlockChecksums written) {
     long end = Math.min(written.end(), area.blocks());
     for (long block = written.first(); block < end; ) {
       int page = area.pageOf(block);
       long start = (long) page * area.valuesPerPage();
       if (isCrowded() && marked.get(page) && !notes.containsKey(page)) {
-        // The remaining budget is reserved for notes that can be stored.
+        // The remaining memory budget is reserved for pages that are complete enough to be stored.
         block = start + area.valuesPerPage();
         continue;
       }
@@ -182,13 +188,10 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records checksums that were computed from the data, for the blocks that had no value. The
-   * budget is ignored, because the caller stores the pages soon.
-   *
-   * @param read the computed checksums, with {@link BlockChecksums#NONE} where the data yields no
-   *     value
-   * @param before the values that the table had for the same state of the data
-   * @return the pages that received notes
+   * Records checksums that were computed from the data, for the blocks that had no checksum. The memory budget is ignored, because the caller stores the pages soon.
+   * @param read the computed checksums, with {@link BlockChecksums#NONE} where no checksum could be computed
+   * @param before the checksums that the table had when the data was read
+   * @return the pages that received new checksums
    */
   public synchronized Set<Integer> learn(BlockChecksums read, BlockChecksums before) {
     var pages = new HashSet<Integer>();
@@ -214,10 +217,8 @@ public final class ChecksumTable {
   }
 
   /**
-   * Makes a valid page pending, because a member's copy of it is damaged.
-   *
-   * @param whenFilling whether pages are stored only by filling, so that this page must count as
-   *     unfilled
+   * Schedules a valid page to be stored again, because a member's copy of the page is damaged.
+   * @param whenFilling whether pages are stored only after their checksums are computed, in which case this page is queued for that computation too
    */
   public synchronized void rewrite(int page, boolean whenFilling) {
     if (!marked.get(page)) {
@@ -252,12 +253,16 @@ public final class ChecksumTable {
     }
   }
 
-  /** Makes the pages of the given range unknown. */
+  /**
+   * Marks the checksum pages of the given range as unknown, so that their checksums are computed again.
+   */
   public synchronized void forget(SectorRange range) {
     forget(area.firstPage(range), area.endPage(range));
   }
 
-  /** Makes the given pages unknown. */
+  /**
+   * Marks the given pages as unknown, so that their checksums are computed again.
+   */
   public synchronized void forget(BitSet pages) {
     pages.stream().takeWhile(page -> page < area.pages()).forEach(page -> forget(page, page + 1));
   }
@@ -271,7 +276,9 @@ public final class ChecksumTable {
     }
   }
 
-  /** Discards all notes, so that their values are computed again. */
+  /**
+   * Discards all checksums that are not stored yet, so that they are computed again from the data.
+   */
   public synchronized void forgetNotes() {
     for (int page : List.copyOf(notes.keySet())) {
       PageNotes own = notes.get(page);
@@ -294,7 +301,9 @@ public final class ChecksumTable {
     }
   }
 
-  /** Returns the checksums of a range, or empty if that requires a page that is not cached. */
+  /**
+   * Returns the checksums of a range, or empty if a required page is not cached.
+   */
   public synchronized Optional<BlockChecksums> cached(SectorRange range) {
     return isCached(range) ? Optional.of(valuesOf(range, Map.of())) : Optional.empty();
   }
@@ -315,8 +324,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns whether the page before the range is cached, as it is for a client that reads
-   * sequentially.
+   * Returns whether the page before the range is cached, which suggests that a client is reading sequentially.
    */
   public synchronized boolean followsCached(SectorRange range) {
     return cache.containsKey(area.firstPage(range) - 1);
@@ -328,9 +336,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the checksums of a range, as far as the notes, the given pages and the cache provide
-   * them.
-   *
+   * Returns the checksums of a range that are available from the unstored changes, the given pages and the cache.
    * @param read pages as they are currently stored on the members
    */
   public synchronized BlockChecksums valuesOf(SectorRange range, Map<Integer, Page> read) {
@@ -399,8 +405,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Assembles a page for writing. Returns empty if the page is not pending.
-   *
+   * Assembles a page for writing. Returns empty if the page has no changes that can be stored.
    * @param newest the newest of the page's current copies on the members
    */
   public synchronized Optional<Draft> draft(int index, Page newest) {
@@ -416,8 +421,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Records that a draft is durable on all members. The mark is removed if nothing is left to
-   * store.
+   * Records that an assembled page is durable on all members. The page's out-of-date mark is removed if no changes are left to store.
    */
   public synchronized void stored(Draft draft) {
     PageNotes own = notes.get(draft.index);
@@ -439,7 +443,9 @@ public final class ChecksumTable {
     countGaps(draft.index, draft.page);
   }
 
-  /** Records how many blocks lack a value in a stored page. */
+  /**
+   * Records how many blocks of a stored page have no checksum.
+   */
   public synchronized void countGaps(int page, Page stored) {
     int count = gapsIn(page, stored).cardinality();
     forgetGaps(page);
@@ -455,7 +461,9 @@ public final class ChecksumTable {
     uncountedGaps.clear(page);
   }
 
-  /** Makes the blocks stale that lack a value in a stored page, so that filling computes them. */
+  /**
+   * Marks the blocks that have no checksum in a stored page as stale, so that their checksums are computed.
+   */
   public synchronized void invalidateGaps(int page, Page stored) {
     gapsIn(page, stored).stream().forEach(index -> invalidate(page, index, index + 1));
     forgetGaps(page);
@@ -478,12 +486,16 @@ public final class ChecksumTable {
     return pending.nextSetBit(from);
   }
 
-  /** Returns the first page at or after this one that has to be filled, or -1. */
+  /**
+   * Returns the first page at or after the given page that has checksums left to compute, or -1 if there is none.
+   */
   public synchronized int nextUnfilled(int from) {
     return unfilled.nextSetBit(from);
   }
 
-  /** Returns the first sectors of a page, at or after the given one, that filling has to read. */
+  /**
+   * Returns the next range of a page that must be read to compute missing checksums, starting at or after the given sector.
+   */
   public synchronized Optional<SectorRange> unfilledIn(int page, long fromSector) {
     SectorRange all = area.rangeOf(page);
     long start = Math.max(fromSector, all.start());
@@ -515,26 +527,31 @@ public final class ChecksumTable {
     return unknown.get(page);
   }
 
-  /** Returns all unknown pages. */
+  /**
+   * Returns all unknown pages, whose stored checksums are not valid.
+   */
   public synchronized BitSet unknown() {
     return (BitSet) unknown.clone();
   }
 
   /**
-   * Ends a period. A page that stays unfilled for a whole period becomes {@linkplain #isOverdue
-   * overdue}.
+   * Ends an aging period. A page becomes {@linkplain #isOverdue overdue} if it has had checksums left to compute for a whole period.
    */
   public synchronized void age() {
     overdue.or(aging);
     aging.or(unfilled);
   }
 
-  /** Returns whether the page should be filled even though clients keep writing near it. */
+  /**
+   * Returns whether the page's missing checksums should be computed even though clients keep writing nearby.
+   */
   public synchronized boolean isOverdue(int page) {
     return overdue.get(page);
   }
 
-  /** Returns the number of blocks without a value, counting all blocks of the given pages. */
+  /**
+   * Returns the number of blocks without a checksum. All blocks of the given pages count as having no checksum.
+   */
   public synchronized long uncoveredBlocks(BitSet uncoveredPages) {
     BitSet whole = unknown();
     whole.or(uncountedGaps);
@@ -555,7 +572,9 @@ public final class ChecksumTable {
     return blocks;
   }
 
-  /** Returns whether the notes use more than half of their budget. */
+  /**
+   * Returns whether the unstored changes use more than half of their memory budget.
+   */
   public synchronized boolean isCrowded() {
     return noteBytes > budgetBytes / 2;
   }
@@ -565,8 +584,7 @@ public final class ChecksumTable {
   }
 
   /**
-   * Returns the blocks of marks that have changed since the last call, keyed by index.
-   *
+   * Returns the blocks of page marks that have changed since the last call, keyed by block index.
    * @param all whether to include the unchanged blocks too
    */
   public synchronized SortedMap<Integer, BitSet> takeMarks(boolean all) {

@@ -6,11 +6,9 @@ import java.util.BitSet;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The differences between a stored page and the data. A <em>note</em> is a value that the page does
- * not have yet. A <em>stale</em> block was written without a known value, which has to be computed
- * from the data. Blocks are identified by their index in the page.
+ * The changes to a checksum page that are not stored on the members yet. A <em>note</em> is a checksum that the stored page does not have yet. A <em>stale</em> block was written without a known checksum, so its checksum has to be computed from the data. Blocks are identified by their index in the page.
  *
- * <p>Threading: guarded by the table.
+ * <p>Threading: guarded by the lock of {@link ChecksumTable}.
  */
 final class PageNotes {
   /** The approximate memory use of an instance without notes, including its map entry. */
@@ -21,7 +19,9 @@ final class PageNotes {
   private int blocks;
   private boolean amendsStoredPage;
 
-  /** The stale blocks, or null if there are none. Staleness overrides a note. */
+  /**
+   * The stale blocks, or null if there are none. Any note of a stale block is ignored.
+   */
   private @Nullable BitSet stale;
 
   private long drafts;
@@ -69,8 +69,7 @@ final class PageNotes {
   }
 
   /**
-   * Returns a block's note, {@link BlockChecksums#NONE} if the block is stale, or else the given
-   * value.
+   * Returns the unstored checksum of a block. Returns {@link BlockChecksums#NONE} if the block is stale, and {@code otherwise} if the block has no unstored checksum.
    */
   int get(int index, int otherwise) {
     if (isStale(index)) {
@@ -117,12 +116,16 @@ final class PageNotes {
     return stale == null ? 0 : stale.cardinality();
   }
 
-  /** Returns whether the page can be stored, and storing it before it is filled is worthwhile. */
+  /**
+   * Returns whether the page is complete and worth storing now, without waiting for the checksums of its stale blocks.
+   */
   boolean isPending() {
     return isComplete() && (count > 0 || stale == null);
   }
 
-  /** Turns every note into a stale block. */
+  /**
+   * Discards all unstored checksums and marks their blocks as stale.
+   */
   void invalidateNotes() {
     for (int place = 0; place < count; place++) {
       invalidate(indexes[place], indexes[place] + 1);
@@ -135,7 +138,9 @@ final class PageNotes {
     return ++drafts;
   }
 
-  /** Drops the notes that a durable draft contains, unless a later draft may have replaced it. */
+  /**
+   * Drops the checksums that were stored with the given draft of the page. Does nothing if a later draft may have replaced that draft on the members.
+   */
   void rebase(long draft, Page stored) {
     if (draft != drafts) {
       return;

@@ -9,16 +9,16 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Function;
 
 /**
- * The cached values against which a shared array verifies reads. Another node may have written a
- * block since its page was read, so these values are only <em>hints</em>: a mismatch raises a
- * suspicion, but never decides which copy is correct.
+ * A cache of the checksums against which a shared array verifies reads. Another node may have written a block since its checksum page was read, so the cached checksums are only <em>hints</em>. A mismatch makes a block suspect, but never decides which copy is correct.
  *
  * <p>Threading: any thread. No method performs I/O.
  */
 public final class ReadHints {
   private static final long LIFETIME_NANOS = TimeUnit.MINUTES.toNanos(1);
 
-  /** The memory of a page, its two bit sets and its map entry. */
+  /**
+   * The memory use in bytes of a page, its two bit sets and its map entry.
+   */
   private static final int ENTRY_BYTES = 4608;
 
   /**
@@ -46,8 +46,7 @@ public final class ReadHints {
   }
 
   /**
-   * Returns whether the pages from the first index up to the second one are cached and have not
-   * expired.
+   * Returns whether all pages from {@code first} up to, but not including, {@code end} are cached and have not expired.
    */
   public synchronized boolean has(int first, int end) {
     long now = ticker.read();
@@ -60,7 +59,9 @@ public final class ReadHints {
     return true;
   }
 
-  /** Returns the hints of a range. An expired page is used until it is replaced. */
+  /**
+   * Returns the cached checksums of a range. An expired page is used until it is replaced.
+   */
   public synchronized BlockChecksums of(SectorRange range) {
     BlockChecksums values = BlockChecksums.none(range);
     CachedPage cached = null;
@@ -86,12 +87,16 @@ public final class ReadHints {
     }
   }
 
-  /** Drops the hint of a block that was written, until a newer version of its page is cached. */
+  /**
+   * Ignores the cached checksum of a written block until a newer version of its page is cached.
+   */
   public void outdate(long block) {
     set(block, CachedPage::outdated);
   }
 
-  /** Drops the hint of a block until its page is read again. */
+  /**
+   * Ignores the cached checksum of a block until its page is read again.
+   */
   public void mute(long block) {
     set(block, CachedPage::muted);
   }

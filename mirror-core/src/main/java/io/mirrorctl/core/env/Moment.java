@@ -5,9 +5,7 @@ import java.time.InstantSource;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A point in time as read from two clocks, because one of them may stop while this machine or
- * process is suspended.
- *
+ * A point in time as read from both the monotonic clock and the wall clock. Two clocks are used because one may stop while this machine or process is suspended.
  * @param nanos the monotonic time
  * @param wallMillis the calendar time
  */

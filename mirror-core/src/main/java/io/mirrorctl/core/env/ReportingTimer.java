@@ -8,10 +8,7 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A single-threaded timer that passes the failures of its tasks to its thread's uncaught exception
- * handler, as an ordinary executor does. The JDK's timer only stores them in a future, which
- * callers that schedule background work never read. A periodic task also runs again after a
- * failure, whereas the JDK would cancel it.
+ * A single-threaded timer that passes the failures of its tasks to its thread's uncaught exception handler, as an ordinary executor does. The JDK's timer only stores a failure in a future, which background work never reads. This timer also runs a periodic task again after a failure, whereas the JDK would cancel the task.
  */
 final class ReportingTimer extends ScheduledThreadPoolExecutor {
   ReportingTimer(ThreadFactory threads) {

@@ -25,7 +25,9 @@ public final class TextRecordReader {
     lines = AT_LINE.splitToList(text);
   }
 
-  /** A builder for such a record. */
+  /**
+   * A builder for a text record in the format that {@link TextRecordReader} parses.
+   */
   public static final class Writer {
     private final StringBuilder text = new StringBuilder();
 

@@ -1,7 +1,5 @@
 /**
- * The outside world of the engine: time, threads and chance come in from here and nowhere else.
- * Besides, the few tools that all layers need: {@link Await}, {@link Background}, {@link Backoff},
- * {@link Invariant}, {@link TextRecordReader}.
+ * The environment of the engine, which is its only source of time, threads and randomness. The package also contains the few utilities that all layers need: {@link Await}, {@link Background}, {@link Backoff}, {@link Invariant}, {@link TextRecordReader}.
  *
  * <p>API: {@link Env}. The rest may change in any release.
  */

@@ -5,19 +5,11 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The location of the bad-block log on the members of a clustered array that was created with such
- * a log, which Linux's tools do not do. The log has two adjacent locations before the blocks of the
- * ownership record. An update is written to the inactive location, and takes effect with the
- * superblock that points to that location. A log is therefore never partly written, and never older
- * or newer than its superblock.
+ * The location of the bad-block log on the members of a clustered array that was created with such a log. Linux's tools do not create clustered arrays with a bad-block log. The log has two adjacent locations before the blocks of the ownership record. An update is written to the inactive location, and takes effect when the superblock points to that location. A log is therefore never partly written, and never older or newer than its superblock.
  *
- * <p>A member of any other clustered array gets a <em>temporary</em> log if some sectors are
- * unreadable on all members while it is being rebuilt. It keeps the log until the log is empty
- * again. A temporary log is recognized by its use of the two locations before the usual ones;
- * earlier releases treat it like any other log.
+ * <p>In a clustered array that was created without a log, a member gets a <em>temporary</em> log if its rebuild finds sectors that are unreadable on all members. The member keeps the temporary log until the log is empty again. A temporary log is recognized by its position, in the two locations before the usual ones. Earlier releases treat a temporary log like any other log.
  *
- * <p>mdadm also gives a log to disks that it adds to a clustered array, always shortly after the
- * superblock. Nothing may be recorded in that log, because Linux nodes would not notify each other.
+ * <p>mdadm also gives a log to disks that it adds to a clustered array, and always places that log shortly after the superblock. Nothing may be recorded in mdadm's log, because Linux nodes would not notify each other of new entries.
  *
  * <p>Units: sectors. Offsets are relative to the superblock.
  */
@@ -29,7 +21,9 @@ public final class BadBlockLogLayout {
 
   private BadBlockLogLayout() {}
 
-  /** Returns the first of the two locations on a new member. */
+  /**
+   * Returns the offset of the first of the two log locations on a new member.
+   */
   static long first(long dataOffset, int slots) {
     long end = dataOffset - ClaimArea.sectors(slots) - Superblock.SUPER_OFFSET;
     return (end / (2 * SECTORS) - 1) * (2 * SECTORS);
@@ -73,7 +67,9 @@ public final class BadBlockLogLayout {
     return (int) first(member.dataOffset(), slots) - 2 * SECTORS;
   }
 
-  /** Returns the other of the two locations. */
+  /**
+   * Returns the offset of the alternate log location, given the offset of one location.
+   */
   public static int other(int offset) {
     return offset ^ SECTORS;
   }

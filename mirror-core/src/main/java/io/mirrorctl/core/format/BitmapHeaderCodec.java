@@ -66,7 +66,7 @@ public final class BitmapHeaderCodec {
           header,
           version == 3
               ? "bitmap version 3 has its bits in the byte order of the host that wrote it"
-              : "bitmap version 6 is lockless; the array gets an internal one when it is assembled");
+              : "bitmap version 6 is lockless; the array gets an internal bitmap when it" + " is assembled");
     }
     if (version != BitmapHeader.VERSION_INTERNAL && version != BitmapHeader.VERSION_CLUSTERED) {
       return corrupt("version", "4 or 5", Integer.toUnsignedString(version));
@@ -124,7 +124,9 @@ public final class BitmapHeaderCodec {
     return new BitmapHeaderReadResult.Corrupt(field, expected, found);
   }
 
-  /** Returns the chunk size in bytes. A lockless bitmap records it in sectors. */
+  /**
+   * Returns the chunk size in bytes. A lockless bitmap stores its chunk size in sectors, so that value is converted.
+   */
   private static long chunkBytes(ByteBuffer b) {
     long chunksize = Integer.toUnsignedLong(b.getInt(AT_CHUNKSIZE));
     return b.getInt(AT_VERSION) == LocklessBitmap.VERSION

@@ -6,11 +6,13 @@ public sealed interface BitmapHeaderReadResult {
   /** A header whose fields are all in range. The header may still mark the bitmap as stale. */
   record Valid(BitmapHeader header) implements BitmapHeaderReadResult {}
 
-  /** The area contains only zeroes, so no header was ever written there. */
+  /**
+   * The result for an area that contains only zeroes, which means that no header was ever written there.
+   */
   record Absent() implements BitmapHeaderReadResult {}
 
   /**
-   * The area contains something else, or a header with an invalid value. The slot's bits are lost.
+   * The result for an area that contains foreign data, or a header with an invalid value. The slot's bits cannot be used.
    */
   record Corrupt(String field, String expected, String found) implements BitmapHeaderReadResult {
     @Override

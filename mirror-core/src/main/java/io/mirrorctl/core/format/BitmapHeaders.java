@@ -126,9 +126,7 @@ record BitmapHeaders(
   }
 
   /**
-   * Returns whether the slots for arrays of the two sizes are at the same locations. A header with
-   * either size is then valid for the chunks that both sizes have. A crash during a resize leaves
-   * headers in this state.
+   * Returns whether arrays of the two sizes have their bitmap slots at the same locations. If so, a header with either size is valid for the chunks that exist at both sizes. A crash during a resize can leave headers with different sizes.
    */
   private static boolean haveSameLayout(long sectors, long others, long chunkBytes) {
     return sectors == others

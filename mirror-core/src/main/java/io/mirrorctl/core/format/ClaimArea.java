@@ -23,8 +23,7 @@ import java.util.Set;
  */
 public record ClaimArea(long startSector, int slots) {
   /**
-   * The size of a block. It ensures that one node's write never touches another node's block, even
-   * on disks with large sectors.
+   * The size of a claim block. With this size, one node's write never touches another node's block, even on disks with large sectors.
    */
   public static final int BLOCK_BYTES = 4096;
 
@@ -119,7 +118,9 @@ public record ClaimArea(long startSector, int slots) {
     }
   }
 
-  /** Overwrites all blocks with zeroes, without flushing. */
+  /**
+   * Overwrites all claim blocks with zeroes, without flushing.
+   */
   public void clear(BlockDevice device) throws IOException {
     for (int slot = 0; slot < slots; slot++) {
       ByteBuffer bytes = AlignedBuffers.shared().acquire(BLOCK_BYTES);

@@ -4,12 +4,8 @@ import java.util.UUID;
 
 /**
  * The identity of the node that is using an array.
- *
- * @param ensemble the ID shared by all nodes that may use the array together. For a cluster it is a
- *     random number that is stored in ZooKeeper; for a node that uses the array exclusively it is
- *     unique to that use
- * @param cluster the human-readable name of the cluster; empty for a node that uses the array
- *     exclusively
+ * @param ensemble the ID shared by all nodes that may use the array together. For a cluster, the ID is a random number that is stored in ZooKeeper. A node that uses the array exclusively has a new ID for each use
+ * @param cluster the human-readable name of the cluster; empty for a node that uses the array exclusively
  * @param node the human-readable name of the node
  * @param incarnation the node's incarnation in its cluster, or 0 if there is no cluster
  */

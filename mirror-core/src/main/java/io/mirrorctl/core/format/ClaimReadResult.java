@@ -7,8 +7,7 @@ public sealed interface ClaimReadResult {
   record Valid(ClaimBlock block) implements ClaimReadResult {}
 
   /**
-   * Zeroes, or other data that does not begin like a claim block, which means that no block was
-   * written.
+   * The result for a location to which no claim block was written. The location contains zeroes, or other data that does not begin like a claim block.
    */
   record Absent() implements ClaimReadResult {}
 

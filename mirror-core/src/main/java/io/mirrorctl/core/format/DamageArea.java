@@ -14,10 +14,7 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * The location and encoding of a member's {@link DamageRecord}; see docs/reference/formats.md. The
- * area precedes the {@link NoteArea} and holds two copies. They are written one after the other, so
- * a power failure leaves at least one intact.
- *
+ * The location and encoding of a member's {@link DamageRecord}; see docs/reference/formats.md. The area precedes the {@link NoteArea} and holds two copies of the record. The copies are written one after the other, so a power failure leaves at least one copy intact.
  * @param startSector the device sector of the first copy
  */
 public record DamageArea(long startSector) {
@@ -38,9 +35,13 @@ public record DamageArea(long startSector) {
   private static final int UUID_BYTES = 16;
   private static final int COUNTER_BYTES = UUID_BYTES + Long.BYTES;
 
-  /** A stored record. Among the members, the one with the highest sequence number is current. */
+  /**
+   * A damage record as stored on one member. If the members' records differ, the record with the highest sequence number is current.
+   */
   public record Stored(long sequence, DamageRecord record) {
-    /** Stands for a record that was never written. */
+    /**
+     * The placeholder for a record that was never written.
+     */
     public static final Stored NONE = new Stored(0, DamageRecord.EMPTY);
   }
 

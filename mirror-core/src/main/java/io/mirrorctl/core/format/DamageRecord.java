@@ -33,7 +33,9 @@ public record DamageRecord(
   /** The maximum number of ranges in each list. */
   public static final int MAX_RANGES = 1024;
 
-  /** The maximum number of counters. Those that were updated least recently are dropped. */
+  /**
+   * The maximum number of per-member counters of corrupt blocks. The least recently updated counters are dropped first.
+   */
   public static final int MAX_COUNTERS = 128;
 
   /** The record of an array without findings. */
@@ -78,7 +80,9 @@ public record DamageRecord(
     return withSectors(damaged.without(range), differing.without(range), uncertain.without(range));
   }
 
-  /** Returns this record with a member's counter increased. */
+  /**
+   * Returns a copy of this record in which a member's count of corrupt blocks is increased.
+   */
   public DamageRecord plusWrongBlocks(UUID member, long blocks) {
     Map<UUID, Long> counters = new LinkedHashMap<>(wrongBlocks);
     counters.remove(member);

@@ -7,9 +7,7 @@ import java.util.Optional;
 import java.util.stream.LongStream;
 
 /**
- * The on-disk layout of a new member with version 1.2 metadata. It follows mdadm's rules, except
- * that the data offset is increased where mdadm would lack room for many slots or small chunks.
- *
+ * The on-disk layout of a new member with version 1.2 metadata. The layout follows mdadm's rules, except that the data offset is increased if many slots or small chunks would not fit otherwise.
  * @param deviceSectors the size of the device
  * @param dataOffset the first data sector
  * @param dataSize the number of sectors available for data on this device
@@ -17,8 +15,7 @@ import java.util.stream.LongStream;
  * @param bitmapKind clustered, internal or none
  * @param bitmapChunkBytes the number of bytes that one bit covers; 0 without a bitmap
  * @param slots the number of bitmap slots; 0 without a bitmap
- * @param bblogOffset the number of sectors from the superblock to the bad-block log; 0 if there is
- *     no log
+ * @param bblogOffset the number of sectors from the superblock to the bad-block log; 0 if there is no log
  * @param bblogSize the size of the bad-block log in sectors; 0 if there is no log
  */
 public record MemberLayout(
@@ -136,7 +133,7 @@ public record MemberLayout(
     }
     if (kind == BitmapKind.CLUSTERED && (nodes < 2 || nodes > BitmapHeaderCodec.MAX_NODES)) {
       return Optional.of(
-          "%s nodes: a clustered bitmap has 2 to %s".formatted(nodes, BitmapHeaderCodec.MAX_NODES));
+          "%s nodes: a clustered bitmap has 2 to %s slots".formatted(nodes, BitmapHeaderCodec.MAX_NODES));
     }
     boolean chunkFits =
         chunkBytes == 0

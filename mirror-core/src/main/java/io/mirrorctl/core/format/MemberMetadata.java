@@ -85,8 +85,7 @@ public record MemberMetadata(
   }
 
   /**
-   * Returns the location that the superblock gives for its log, provided that it is between the
-   * superblock and the data.
+   * Returns the location of the bad-block log according to the superblock, or empty if that location is not between the superblock and the data.
    */
   private static Optional<SectorRange> badBlockLogRange(Superblock s, long deviceSectors) {
     long start = s.superOffset() + s.bblogOffset();
@@ -100,9 +99,7 @@ public record MemberMetadata(
   }
 
   /**
-   * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered
-   * array that was not created with a log, and if the location in the superblock is not between the
-   * superblock and the data, or overlaps the bitmap.
+   * Returns the sectors to which a bad-block log may be written. Returns empty for a clustered array that was created without a log. Also returns empty if the log's recorded location overlaps the bitmap or is not between the superblock and the data.
    */
   public Optional<SectorRange> badBlockArea() {
     if (!(superblock instanceof SuperblockReadResult.Valid(Superblock s))

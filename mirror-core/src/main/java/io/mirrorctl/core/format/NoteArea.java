@@ -15,11 +15,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The area on a member that stores a note, which is a text supplied by the array's user; see
- * docs/reference/formats.md. The area has two locations in the gap before the data, ahead of the
- * space reserved for all claim blocks. They are written alternately, so a write that is interrupted
- * by a power failure leaves the previous note intact.
- *
+ * The area on a member that stores a note, which is a text supplied by the array's user; see docs/reference/formats.md. The area is in the gap before the data, ahead of the space reserved for all claim blocks, and has two locations for the note. The two locations are written alternately, so a write that is interrupted by a power failure leaves the previous note intact.
  * @param startSector the device sector of the first location
  */
 public record NoteArea(long startSector) {
@@ -49,13 +45,11 @@ public record NoteArea(long startSector) {
   }
 
   /**
-   * A note.
-   *
+   * A text that the array's user stores on the members.
    * @param number the sequence number; of two notes, the note with the higher number is current
    * @param text the text; empty if the note was withdrawn
-   * @param attributes bits that the author of the text defines; earlier releases ignore them and
-   *     write 0
-   * @param seal the array's event count when it was stopped with this note up to date, or 0
+   * @param attributes bits that the author of the text defines; earlier releases ignore them and write 0
+   * @param seal the array's event count at the time when the array was stopped with this note up to date, or 0
    */
   public record Note(long number, String text, int attributes, long seal) {
     /** Creates a note without attributes or a seal. */
@@ -63,7 +57,9 @@ public record NoteArea(long startSector) {
       this(number, text, 0, 0);
     }
 
-    /** Returns this note with another seal. Only its first sector differs on disk. */
+    /**
+     * Returns a copy of this note whose seal is the given event count. On disk, the two notes differ only in their first sector.
+     */
     public Note withSeal(long events) {
       return new Note(number, text, attributes, events);
     }

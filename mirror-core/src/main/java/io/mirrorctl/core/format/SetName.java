@@ -18,7 +18,9 @@ public final class SetName {
 
   private static final int MAX_CLUSTER_BYTES = 63;
 
-  /** The pattern of a valid name, which a node accepts too. */
+  /**
+   * The pattern of a valid name. Nodes also accept every name that matches it.
+   */
   private static final Pattern ALLOWED = Pattern.compile("[A-Za-z0-9][A-Za-z0-9_.-]*");
 
   private SetName() {}
@@ -45,8 +47,7 @@ public final class SetName {
   }
 
   /**
-   * Returns the name of an array that belongs to one host, with as much of the host name as fits;
-   * see {@link HostName}.
+   * Returns the {@code HOST:NAME} form for an array that belongs to one host. The host name is shortened to fit; see {@link HostName}.
    */
   public static String onHost(String host, String name) {
     return inSuperblock(HostName.shortenTo(MAX_BYTES - 1 - name.length(), host), name);

@@ -8,8 +8,7 @@ import java.util.Arrays;
 import java.util.Objects;
 
 /**
- * The bits of one slot as read from one member. Bits past the last chunk have no meaning on disk,
- * and are zero here.
+ * A snapshot of one bitmap slot, as read from one member. Bits past the last chunk have no meaning on disk, and are zero in the snapshot.
  *
  * <p>Threading: immutable.
  */

@@ -110,7 +110,9 @@ public record Superblock(
   /** The maximum number of devices that one superblock can list, including failed devices. */
   public static final int MAX_DEV = 1920;
 
-  /** A flag in {@code devflags}: this device is read only if no other device can be read. */
+  /**
+   * A flag in {@code devflags}: reads go to this device only if no other device can be read.
+   */
   public static final int WRITE_MOSTLY = 1;
 
   /**
@@ -126,13 +128,13 @@ public record Superblock(
   private static final long SECONDS_MASK = (1L << 40) - 1;
 
   /**
-   * A flag that is stored above the microseconds of a time, which end at bit 59. Linux clears these
-   * bits when it writes the superblock. Nothing else reveals such a write, because Linux rejects a
-   * disk with nonzero padding, and the event count can rise and fall again.
+   * The flag for {@link #keepsRedo}, stored in {@code utime} above the microseconds, which end at bit 59. Linux clears the upper bits when it writes the superblock, so a missing flag reveals such a write. No other field can serve this purpose: Linux rejects a disk with nonzero padding, and the event count can rise and fall again.
    */
   private static final long KEEPS_REDO = 1L << 60;
 
-  /** A flag that is stored like {@link #KEEPS_REDO}. */
+  /**
+   * The flag for {@link #keepsChecksums}, stored in {@code utime} like {@link #KEEPS_REDO}.
+   */
   private static final long KEEPS_CHECKSUMS = 1L << 61;
 
   private static final UUID NO_UUID = new UUID(0, 0);
@@ -178,9 +180,7 @@ public record Superblock(
   }
 
   /**
-   * Returns the authoritative superblock among those on an array's disks, or empty if no disk has a
-   * role. If event counts are equal, a disk that is being rebuilt is not preferred, because it
-   * cannot record which members {@linkplain #isLeaving are leaving}.
+   * Returns the authoritative superblock among those on an array's disks, or empty if no disk has a role. If event counts are equal, a disk that is not being rebuilt is preferred, because a disk under rebuild cannot record which members {@linkplain #isLeaving are leaving}.
    */
   public static Optional<Superblock> freshest(Stream<Superblock> onDisks) {
     return onDisks
@@ -197,8 +197,7 @@ public record Superblock(
   }
 
   /**
-   * Returns the numbers of the disks that have the given role. There are two while one disk
-   * replaces the other.
+   * Returns the device numbers of the disks that have the given role. Two disks share a role while one is replacing the other.
    */
   public IntStream holders(int role) {
     return IntStream.range(0, devRoles.length()).filter(number -> devRoles.get(number) == role);
@@ -234,21 +233,14 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the removal of the given member is durable on this disk but perhaps not yet on
-   * all disks. In that state the member keeps its role, and no node has continued without it. The
-   * state is stored as one bit for each device number below 64, in a field that Linux neither reads
-   * nor preserves in this case.
+   * Returns whether the given member is leaving: its removal is durable on this disk, but perhaps not yet on all disks. A leaving member keeps its role, and no node has continued without it. The state is stored in {@code recoveryOffset}, as one bit for each device number below 64. Linux neither reads nor preserves that field on a disk that is not being rebuilt.
    */
   public boolean isLeaving(int number) {
     return !isSettled() && number < Long.SIZE && (recoveryOffset >>> number & 1) != 0;
   }
 
   /**
-   * Returns whether this member's event count is close enough to the freshest superblock's for the
-   * member to have all data. A member lags by one if a node died while changing the array. It lags
-   * by two if that change removes the member and a second node died while completing the change.
-   * Within two changes, its device number cannot have been reassigned to another disk that is now
-   * leaving.
+   * Returns whether this member has all data, judging by how far its event count lags behind the freshest superblock. A member lags by one event if a node died while changing the array. A member lags by two events if that change removes the member and a second node died while completing the change. A lag of two is safe to accept, because a device number cannot be reassigned to another disk and marked as leaving within two changes.
    */
   public boolean keepsUpWith(Superblock freshest) {
     long behind = freshest.events() - events;
@@ -262,8 +254,7 @@ public record Superblock(
   }
 
   /**
-   * Returns this superblock as it will be once all nodes have applied the change, with the leaving
-   * members marked as faulty.
+   * Returns a copy of this superblock in which the leaving members are marked as faulty. The superblock reaches that state once all nodes have applied the removal.
    */
   public Superblock settled() {
     if (isSettled()) {
@@ -309,8 +300,7 @@ public record Superblock(
   }
 
   /**
-   * Returns whether the program that wrote this superblock was aware of the array's {@link
-   * RedoArea}. Linux and earlier releases write a time without this bit before they write data.
+   * Returns whether the program that wrote this superblock was aware of the array's {@link RedoArea}. Linux and earlier releases of mirrorctl clear this flag, because they overwrite {@code utime} before they write data.
    */
   public boolean keepsRedo() {
     return (utime & KEEPS_REDO) != 0;
@@ -325,8 +315,7 @@ public record Superblock(
   }
 
   /**
-   * Returns {@code ctime} without its microseconds. Linux compares the whole field with the seconds
-   * that mdadm passes to it, so {@code mdadm --grow} fails on any other value.
+   * Returns {@code ctime} without its microseconds. Linux compares the whole field with the seconds that mdadm passes to it, so {@code mdadm --grow} fails if the stored {@code ctime} includes microseconds.
    */
   public long ctimeSeconds() {
     return ctime & SECONDS_MASK;

@@ -248,9 +248,7 @@ public final class SuperblockCodec {
   }
 
   /**
-   * Returns the checksum of a superblock as an unsigned 32-bit value. It is the sum of the
-   * superblock's words, with the checksum field treated as zero and the carry folded in once.
-   *
+   * Returns the checksum of a superblock as an unsigned 32-bit value. The checksum is the sum of the superblock's words, with the checksum field treated as zero and the carry folded in once.
    * @param block a buffer whose position is at the start of the superblock
    * @param maxDev the number of roles, at most {@link Superblock#MAX_DEV}
    */

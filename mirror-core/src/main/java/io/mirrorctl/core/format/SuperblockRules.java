@@ -18,7 +18,7 @@ public final class SuperblockRules {
   static final int MAX_BBLOG_SECTORS = 8;
 
   /**
-   * The number of sectors reserved for the superblock. No other structure may begin within them.
+   * The number of sectors reserved for the superblock. No other structure may begin within these sectors.
    */
   public static final int BLOCK_SECTORS = SuperblockCodec.BLOCK_BYTES / SectorRange.SECTOR_BYTES;
 

@@ -4,19 +4,12 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A write counter of a bitmap slot, which records the slot's progress when a member was last
- * written. It distinguishes a disk from an older state of the same disk, such as a restored
- * snapshot.
+ * A counter of the writes to a bitmap slot, stored on each member. The counter distinguishes a disk from an older state of the same disk, such as a restored snapshot.
  *
- * <p>The trace is stored in the last bytes of the slot's last page, which neither the bits nor
- * Linux use, and it increases with every write of that page. A page is written to all members
- * before the next write begins. After a crash a member therefore lags by at most one write, and a
- * member that lags further is in an older state.
- *
- * @param number the number of the write; 0 if there is no trace
- * @param before the number that every member had when this write began
- * @param cleared the lowest number with which a member is guaranteed to have the data of every
- *     chunk whose bit was cleared
+ * <p>The trace is stored in the last bytes of the slot's last page, which neither the bitmap nor Linux uses. The counter increases with every write of that page. A page is written to all members before the next write begins. After a crash, a member therefore lags by at most one write; a member that lags further is in an older state.
+ * @param number the sequence number of the page write; 0 if there is no trace
+ * @param before the sequence number that every member had when this write began
+ * @param cleared the lowest sequence number that guarantees that a member has the data of all chunks whose bits were cleared
  */
 public record Trace(long number, long before, long cleared) {
   /**
@@ -46,8 +39,7 @@ public record Trace(long number, long before, long cleared) {
   }
 
   /**
-   * Returns the trace of the next write. All members must have this trace, or after a crash, at
-   * least one member.
+   * Returns the trace of the next write. The current trace must be on all members or, after a crash, on at least one member.
    */
   public Trace next(long atLeast) {
     return new Trace(Math.max(number + 1, atLeast), number, cleared);
@@ -76,8 +68,7 @@ public record Trace(long number, long before, long cleared) {
   }
 
   /**
-   * Decodes a trace from {@link #BYTES}. Returns {@link #NONE} for anything that is not a valid
-   * trace.
+   * Decodes a trace from the next {@link #BYTES} bytes of the buffer. Returns {@link #NONE} for anything that is not a valid trace.
    */
   static Trace decode(ByteBuffer bytes) {
     ByteBuffer b = bytes.slice().order(ByteOrder.LITTLE_ENDIAN);

@@ -10,13 +10,12 @@ import java.util.Set;
 import java.util.stream.Stream;
 
 /**
- * What the {@link FailureRecord} stores about one disk.
- *
- * @param failure its current failure, with the cause {@code NONE} while the disk is in use
- * @param failureTimes when it failed recently, in seconds since the epoch
- * @param readyNodes the incarnations of the nodes that agree to re-add it now
+ * The entry that the {@link FailureRecord} stores for one disk.
+ * @param failure the disk's current failure, with the cause {@code NONE} while the disk is in use
+ * @param failureTimes the times of the disk's recent failures, in seconds since the epoch
+ * @param readyNodes the incarnations of the nodes that agree to re-add the disk now
  * @param lastError why the last automatic re-add failed, or an empty string
- * @param refused whether that error protects data on the disk, so that an operator must decide
+ * @param refused whether the last re-add was refused to protect data on the disk, so that an operator must decide
  * @param returned whether the disk is in use again after a transient failure
  */
 public record DiskHistory(
@@ -43,13 +42,17 @@ public record DiskHistory(
     return failure.cause();
   }
 
-  /** Returns how long the disk must respond before a re-add. Each recent failure doubles this. */
+  /**
+   * Returns how long the disk must keep responding before a re-add. Each recent failure doubles the required time.
+   */
   public Duration stableTime() {
     int doublings = cause() == FailureCause.SHUTDOWN ? 0 : failureTimes.size() - 1;
     return MIN_STABLE_TIME.multipliedBy(1L << Math.clamp(doublings, 0, MAX_RETURNS));
   }
 
-  /** Applies a report, which may be late or repeat that of another node. */
+  /**
+   * Applies a failure report. The report may arrive late, or may duplicate the report of another node.
+   */
   DiskHistory failed(DiskId reported, DiskFailure report, Instant now) {
     if (report.precedes(failure)) {
       return this;
@@ -65,7 +68,9 @@ public record DiskHistory(
     return next.isFlapping() ? next.withCause(FailureCause.FLAPPING) : next;
   }
 
-  /** Only timeouts stall clients, so planned restarts and a full disk never count as flapping. */
+  /**
+   * Returns whether the disk has become unreachable too often. Planned restarts and a full disk never count as flapping, because only timeouts stall clients.
+   */
   private boolean isFlapping() {
     return cause() == FailureCause.UNREACHABLE && failureTimes.size() > MAX_RETURNS;
   }
@@ -78,14 +83,18 @@ public record DiskHistory(
     return Stream.concat(Stream.of(now), recent).collect(toImmutableList());
   }
 
-  /** The count restarts when an operator has had to re-add the disk. */
+  /**
+   * Returns the failure times that count toward flapping. The count restarts when an operator has had to re-add the disk.
+   */
   private ImmutableList<Long> countedTimes() {
     return cause() == FailureCause.NONE || cause().isTransient()
         ? failureTimes
         : ImmutableList.of();
   }
 
-  /** Ends the failure, unless it happened after this event count. */
+  /**
+   * Records that the disk is in use again, unless the disk failed after the given event count.
+   */
   DiskHistory inUse(DiskId current, long events) {
     boolean unchanged = cause() == FailureCause.NONE && disk.number() == current.number();
     return unchanged || events < failure.after()
@@ -105,7 +114,9 @@ public record DiskHistory(
     return with(failure.combinedWith(new DiskFailure(cause, failure.before(), failure.after())));
   }
 
-  /** Keeps the failure valid if a re-add writes this event count and is then interrupted. */
+  /**
+   * Extends the failure's interval to the given event count. The entry then still matches the disk if a re-add writes that event count and is interrupted.
+   */
   public DiskHistory extendedTo(long events) {
     return with(failure.combinedWith(new DiskFailure(cause(), failure.before(), events)));
   }

@@ -4,11 +4,10 @@ import io.mirrorctl.core.format.Superblock;
 import java.util.UUID;
 
 /**
- * Identifies a current or former member of an array.
- *
- * @param uuid the device UUID in its superblock
- * @param number its device number in the array
- * @param name its path or URL on the node that recorded it
+ * The identity of a current or former member of an array.
+ * @param uuid the device UUID in the disk's superblock
+ * @param number the disk's device number in the array
+ * @param name the disk's path or URL on the node that recorded the identity
  */
 public record DiskId(UUID uuid, int number, String name) {
   public DiskId {
@@ -25,12 +24,16 @@ public record DiskId(UUID uuid, int number, String name) {
     return new DiskId(new UUID(0, number), number, "disk number " + number);
   }
 
-  /** Whether the UUID and the name are real. */
+  /**
+   * Returns whether the disk's UUID and name are known, rather than placeholders.
+   */
   public boolean isIdentified() {
     return !uuid.equals(new UUID(0, number));
   }
 
-  /** Whether another disk of the same array is the one that this identity refers to. */
+  /**
+   * Returns whether this identity refers to the same disk as another identity from the same array.
+   */
   public boolean matches(DiskId other) {
     return isIdentified() ? uuid.equals(other.uuid) : number == other.number;
   }

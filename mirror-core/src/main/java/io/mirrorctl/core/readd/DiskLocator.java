@@ -4,7 +4,9 @@ import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.Optional;
 
-/** Gives the automatic re-add access to the disks of this host. All methods may block. */
+/**
+ * The interface through which the automatic re-add accesses the disks of this host. All methods may block.
+ */
 public interface DiskLocator {
   /**
    * Reads superblocks to find a disk of the array, without using the array's own connections.
@@ -14,18 +16,21 @@ public interface DiskLocator {
   Optional<DiskId> probe(DiskId disk);
 
   /**
-   * Finds a member that was missing when the array started because an operator left it out.
-   *
-   * @return empty if the disk is unavailable, or if the start was meant to include it
+   * Finds a member that was missing when the array started because an operator excluded it.
+   * @return empty if the disk is unavailable, or if the operator meant to start the array with the disk
    */
   default Optional<DiskId> findExcluded(DiskId disk) {
     return Optional.empty();
   }
 
-  /** Opens a disk for the array and passes it to the action. It is closed if the action throws. */
+  /**
+   * Opens a disk for the array and passes the disk to the action. The disk is closed if the action throws an exception.
+   */
   void open(String name, Action action) throws IOException;
 
-  /** Takes ownership of an open disk. */
+  /**
+   * An action that takes ownership of an open disk.
+   */
   @FunctionalInterface
   interface Action {
     void accept(BlockDevice disk) throws IOException;

@@ -4,8 +4,7 @@ import io.mirrorctl.core.block.DeviceException;
 import java.io.IOException;
 
 /**
- * The reason why a disk left its array. Nodes can observe different causes for the same failure, in
- * which case the constant that is declared later takes precedence. The names are stored.
+ * The reason why a disk left its array. Nodes can observe different causes for the same failure, in which case the constant that is declared later takes precedence. The names of the constants are stored in the failure record.
  */
 public enum FailureCause {
   /** The disk is in use. */
@@ -29,7 +28,9 @@ public enum FailureCause {
     this.description = description;
   }
 
-  /** Classifies the I/O error for which a member is failed. */
+  /**
+   * Returns the cause that corresponds to the I/O error for which a member is marked as faulty.
+   */
   public static FailureCause of(IOException error) {
     return switch (DeviceException.kindOf(error)) {
       case GONE, TIMEOUT, VOLATILE_LOSS -> UNREACHABLE;
@@ -39,7 +40,9 @@ public enum FailureCause {
     };
   }
 
-  /** Whether a disk that failed for this cause may be re-added automatically. */
+  /**
+   * Returns whether a disk that failed for this cause may be re-added automatically.
+   */
   public boolean isTransient() {
     return this == UNREACHABLE || this == SHUTDOWN || this == NO_SPACE;
   }

@@ -18,14 +18,11 @@ import java.util.function.Predicate;
 import java.util.function.UnaryOperator;
 
 /**
- * The persistent record of why the disks of one array failed. A superblock shows only that a disk
- * is out, not whether an operator wants it to stay out.
+ * The persistent record of why the disks of one array failed. A superblock shows only that a disk is not in use, and not whether an operator wants the disk to stay out of the array.
  *
- * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is
- * therefore safe: the disks then wait for an operator.
- *
+ * <p>Only an entry with a transient cause permits an automatic re-add. Losing the record is therefore safe: the disks then wait for an operator.
  * @param enabledNodes the incarnations of the nodes on which the automatic re-add is enabled
- * @param disks the entries, with the most recently changed one last
+ * @param disks the entries, with the most recently changed entry last
  */
 public record FailureRecord(
     ImmutableSortedSet<Long> enabledNodes, ImmutableList<DiskHistory> disks) {
@@ -81,7 +78,9 @@ public record FailureRecord(
     return find(disk.uuid()).isPresent() ? rest : rest.with(placeholder.get().withDisk(disk));
   }
 
-  /** Changes an entry, unless it describes a different failure or cause by now. */
+  /**
+   * Changes an entry, unless the entry's failure or cause has changed since the caller read it.
+   */
   public FailureRecord update(DiskHistory seen, UnaryOperator<DiskHistory> change) {
     return current(seen).map(change).map(this::with).orElse(this);
   }
@@ -140,7 +139,9 @@ public record FailureRecord(
     return text.toString();
   }
 
-  /** Parses the stored form. A damaged record, or one of a later version, counts as empty. */
+  /**
+   * Parses the stored form. A record that is damaged or has a later version is treated as empty.
+   */
   public static FailureRecord decode(String text) {
     try {
       return TextRecordReader.read(text, KIND, VERSION, FailureRecord::read);

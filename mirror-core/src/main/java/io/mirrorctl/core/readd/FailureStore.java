@@ -3,7 +3,9 @@ package io.mirrorctl.core.readd;
 import java.io.IOException;
 import java.util.function.UnaryOperator;
 
-/** Stores the {@link FailureRecord} of one array for all nodes that use the array. */
+/**
+ * The storage for the {@link FailureRecord} of one array, shared by all nodes that use the array.
+ */
 @FunctionalInterface
 public interface FailureStore {
   /**

@@ -1,10 +1,9 @@
 package io.mirrorctl.core.readd;
 
 /**
- * Explains whether a faulty or missing member will be re-added automatically.
- *
- * @param disk its path or URL
- * @param reason a human-readable clause, which includes the command if one is needed
+ * A report of whether a faulty or missing member will be re-added automatically.
+ * @param disk the member's path or URL
+ * @param reason a human-readable clause, which includes the command to run if the operator must act
  */
 public record ReAddStatus(String disk, FailureCause cause, State state, String reason) {
   /** The progress of the automatic re-add. */

@@ -8,9 +8,7 @@ import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Tracks, for one failure of one disk, how long this node has been able to read the disk again and
- * when the next re-add may be attempted. Probes run in the background, one at a time, so that a
- * disk that hangs does not delay the others.
+ * A monitor for one failure of one disk. The monitor tracks how long this node has been able to read the disk again, and when the next re-add may be attempted. Probes run in the background, one at a time, so that a disk that hangs does not delay other disks.
  *
  * <p>Threading: one thread at a time. No method blocks.
  */
@@ -20,7 +18,9 @@ public final class ReturnWatch {
 
   private static final Backoff BACKOFF = new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(60));
 
-  /** A full disk is retried more often, because nothing signals that space was freed. */
+  /**
+   * The backoff for a full disk. A full disk is retried more often, because nothing signals that space was freed.
+   */
   private static final Backoff NO_SPACE_BACKOFF =
       new Backoff(Duration.ofSeconds(1), Duration.ofSeconds(10));
 
@@ -77,12 +77,16 @@ public final class ReturnWatch {
     return found;
   }
 
-  /** Whether all probes have succeeded for at least this long. */
+  /**
+   * Returns whether all probes have succeeded for at least the given time.
+   */
   public boolean isStableFor(Duration time) {
     return found.isPresent() && confirmedAt - foundAt >= time.toMillis();
   }
 
-  /** Whether the backoff after the last attempt has elapsed. */
+  /**
+   * Returns whether the backoff after the last attempt has elapsed.
+   */
   public boolean isAttemptDue() {
     return retryDelay.isZero() || env.millis() - attemptedAt >= retryDelay.toMillis();
   }

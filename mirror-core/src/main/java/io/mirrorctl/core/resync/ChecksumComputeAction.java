@@ -13,25 +13,26 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The background action that computes an array's missing checksums from its data, in passes from
- * the start of the array to its end. It yields to all other actions, and later resumes where it
- * stopped.
+ * The background action that computes an array's missing checksums from its data, in passes from the start of the array to its end. This action yields to all other actions, and later resumes where it stopped.
  *
  * <p>Threading: runs on one thread. Any thread may call {@link #isDue} and {@link #progress}.
  */
 final class ChecksumComputeAction implements SyncThread.Action {
   static final String NAME = "checksums";
 
-  /** The time after which this node yields to other nodes, because they cannot request a turn. */
+  /**
+   * How long this node computes checksums before it releases the permit. The limit is needed because other nodes that want to compute checksums cannot request the permit.
+   */
   private static final long TURN_NANOS = TimeUnit.SECONDS.toNanos(10);
 
   /**
-   * The pause after an error, and between two passes over a shared array, in which every write
-   * leaves checksums to be computed.
+   * The pause after an error, and between two passes over a shared array. On a shared array every write leaves checksums to be computed, so passes would otherwise run continuously.
    */
   private static final long PAUSE_NANOS = TimeUnit.SECONDS.toNanos(30);
 
-  /** The speed limit charges at least this much for a range, because it costs a seek. */
+  /**
+   * The minimum number of bytes that a range counts against the speed limit, because even a short range costs a seek.
+   */
   private static final long MIN_RANGE_BYTES = 64 << 10;
 
   private final Scrubbing scrubbing;
@@ -80,7 +81,9 @@ final class ChecksumComputeAction implements SyncThread.Action {
         }
       }
     } finally {
-      position = work.startOfPage(position); // A shared array does not keep a partly computed page.
+      // A shared array discards a partly computed checksum page, so the next run resumes at the
+      // start of the page.
+      position = work.startOfPage(position);
       windows.leave();
     }
   }

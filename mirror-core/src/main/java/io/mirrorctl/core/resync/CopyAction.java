@@ -53,10 +53,8 @@ final class CopyAction implements SyncThread.Action {
   }
 
   /**
-   * Runs the pass, and returns whether everything was copied. If not, another pass is needed.
-   *
-   * @throws IOException on an error, including when some chunks could not be read and the rest has
-   *     been copied
+   * Runs the pass, and returns whether everything was copied. A result of false means that another pass is needed.
+   * @throws IOException on an error, including when some chunks could not be read and the rest has been copied
    */
   boolean run() throws IOException, InterruptedException {
     boolean open = true;

@@ -14,8 +14,7 @@ final class Pace {
   private static final long SECOND = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * The time constant of the moving average. Older measurements hardly affect the speed from which
-   * users estimate the completion time.
+   * The time constant of the moving average of the speed. Measurements older than this have little effect on the reported speed and the estimated completion time.
    */
   private static final double AVERAGING_NANOS = 20.0 * SECOND;
 

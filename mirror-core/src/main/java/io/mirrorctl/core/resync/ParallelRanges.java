@@ -9,7 +9,9 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 
-/** Runs a task on several ranges in parallel. */
+/**
+ * A helper that runs a task on several sector ranges in parallel.
+ */
 final class ParallelRanges {
   private ParallelRanges() {}
 

@@ -36,7 +36,9 @@ final class ScrubAction implements SyncThread.Action {
   private long provenSectors;
   private long lastCheckpoint;
 
-  /** The first difference that was left unrepaired. A resumed check has to report it again. */
+  /**
+   * The position of the first unrepaired mismatch. The saved position never passes this one, so that a resumed check reports the mismatch again.
+   */
   private long firstDifference = Long.MAX_VALUE;
 
   ScrubAction(
@@ -74,8 +76,7 @@ final class ScrubAction implements SyncThread.Action {
   }
 
   /**
-   * Resumes from the current position. Returns empty if the action yielded to a copy and has to be
-   * run again.
+   * Runs the scrub from the current position. Returns empty if the scrub yielded to other work and has to be run again.
    */
   Optional<ScrubReport> run(ClusterPort.Permit permit) throws IOException, InterruptedException {
     WindowAnnouncer windows = thread.windows(permit, scrubbing::ahead);
@@ -88,7 +89,9 @@ final class ScrubAction implements SyncThread.Action {
     }
   }
 
-  /** Records the position, which the damage log saves within seconds or when the array stops. */
+  /**
+   * Passes the scrub position to the damage log, which saves the position within seconds or when the array stops.
+   */
   private void checkpoint() {
     lastCheckpoint = env.ticker().read();
     if (isResumable) {

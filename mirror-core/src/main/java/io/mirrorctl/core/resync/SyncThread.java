@@ -22,9 +22,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * The background thread that keeps the members of one array identical. It copies whenever the array
- * has work, scrubs on request, and computes missing checksums when there is nothing else to do. It
- * runs one action at a time, within the speed limits.
+ * The background thread that keeps the members of one array identical. The thread copies data whenever a resync or rebuild is needed, scrubs on request, and computes missing checksums when it is otherwise idle. Actions run one at a time, within the speed limits.
  *
  * <p>Threading: the work runs on a dedicated thread. Any thread may call any method.
  */
@@ -34,7 +32,9 @@ public final class SyncThread implements AutoCloseable {
   /** A failed pass is retried after this time, or when the members change. */
   private static final long RETRY_NANOS = TimeUnit.SECONDS.toNanos(30);
 
-  /** The interval at which a sleeping thread checks whether its permit has been requested. */
+  /**
+   * The interval at which the throttled sync thread checks whether another node has requested the resync permit.
+   */
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
   /** Work that cannot start yet is checked again after this time, or when the thread is woken. */
@@ -60,7 +60,9 @@ public final class SyncThread implements AutoCloseable {
   private boolean scrubCancelled;
   private Action running;
 
-  /** The thread while it is waiting for other nodes; otherwise null. */
+  /**
+   * The sync thread while it waits for a permit from the cluster; otherwise null.
+   */
   private Thread waiting;
 
   /** An action that the thread runs. */
@@ -104,7 +106,9 @@ public final class SyncThread implements AutoCloseable {
             && (array.isReadOnly() || (!array.sync().awaitsSpare() && isDone() && !fill.isDue())));
   }
 
-  /** Like {@link #isIdle}, but ignores the computation of checksums. */
+  /**
+   * Returns whether the thread is idle as defined by {@link #isIdle}, ignoring the computation of checksums.
+   */
   public boolean isSettled() {
     return locked(() ->
         (running == null || running == fill)
@@ -243,7 +247,7 @@ public final class SyncThread implements AutoCloseable {
         try {
           work();
         } catch (RuntimeException
-            | Error e) { // A shortage of memory or threads is temporary, so keep running.
+            | Error e) { // Keep running, because a shortage of memory or threads is temporary.
           LOG.log(Level.ERROR, "sync of " + array.name() + " failed", e);
           failRequested(new IOException("the check or repair failed: " + e, e));
           backOffFor(RETRY_NANOS);
@@ -292,8 +296,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether a copy should start. After a failed pass, that is the case only once something
-   * has changed or the retry delay has passed. The caller must hold the lock.
+   * Returns whether a copy should start. After a failed pass, a copy starts only when the thread has been woken or the retry delay has passed. The caller must hold the lock.
    */
   private boolean isCopyDue() {
     boolean tooEarly = backingOff && !woken && env.ticker().read() < retryAt;
@@ -340,14 +343,15 @@ public final class SyncThread implements AutoCloseable {
       turn = permit(onlyFills);
     } catch (IOException e) {
       failed("sync", e);
-      if (request != null) { // If the request were kept, it would be retried immediately.
+      if (request != null) { // Fail the scrub request, because a pending request would be retried immediately.
         fail(request, e);
       }
       return;
     }
     try (ClusterPort.Permit permit = turn) {
       array.checksums().work().beginTurn();
-      // Other nodes do not wait for a checksum turn, so a copy needs its own permit.
+      // Other nodes do not wait for a node that holds the permit for computing checksums, so a copy
+      // must obtain a resync permit instead.
       copyDue &= !onlyFills;
       Optional<SyncPass> pass = copyDue ? array.sync().begin() : Optional.empty();
       if (pass.isPresent()) {
@@ -378,8 +382,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Waits until the other nodes have finished, and returns the permit. {@link #close} interrupts
-   * the wait.
+   * Waits until no other node runs a conflicting action, and returns the permit to run this node's action. {@link #close} interrupts the wait.
    */
   private ClusterPort.Permit permit(boolean onlyFills) throws IOException, InterruptedException {
     lock.lock();
@@ -477,11 +480,8 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Sleeps for the time that the rate limiter requires, and for as long as the operator has paused
-   * the action, unless a repair is waiting.
-   *
-   * @param limits the limits from which the time was computed; a change of the limits ends the
-   *     sleep
+   * Sleeps for the time that the rate limiter requires, and for as long as the operator has paused the action. The sleep ends early if other work, such as a repair, is waiting for this action.
+   * @param limits the limits from which the time was computed; a change of the limits ends the sleep
    * @return false if the action has to end
    */
   boolean throttle(long nanos, SyncSpeed limits, boolean scrub, ClusterPort.Permit permit)
@@ -506,8 +506,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns whether the action has to end because this node is paused on a shared array, where it
-   * must not keep other nodes from copying.
+   * Returns whether the action has to end because the operator has paused this node's sync on a shared array. A paused node must not prevent other nodes from copying.
    */
   boolean mustYieldForPause() {
     return cluster.isShared() && isPaused();
@@ -518,8 +517,7 @@ public final class SyncThread implements AutoCloseable {
   }
 
   /**
-   * Returns the resync windows through which an action announces its ranges to other nodes, if
-   * there are any.
+   * Returns the announcer through which an action informs other nodes of its resync windows. For an array that is not shared, the announcer does nothing.
    */
   WindowAnnouncer windows(ClusterPort.Permit permit, WindowAnnouncer.Lookahead course) {
     return cluster.isShared()

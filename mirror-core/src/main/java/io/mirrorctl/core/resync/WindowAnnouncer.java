@@ -13,14 +13,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The resync windows of one action. Other nodes do not write in the window that the action is
- * copying, and they are notified of the next window while the current window is copied (decision
- * 9).
+ * The announcer of one action's resync windows. Other nodes do not write in the window that the action is copying. The next window is announced to those nodes while the current window is being copied (decision 9).
  *
- * <p>Contract: between {@link #enter} and the next call, no other node writes in the returned
- * ranges, regardless of what was announced in advance or whether that announcement failed. An
- * advance announcement is a task that starts when a window is entered. Every later announcement
- * waits for it, so at most one announcement is in flight.
+ * <p>Contract: between {@link #enter} and the next call, no other node writes in the returned ranges. This guarantee does not depend on the content or the success of an advance announcement. An advance announcement is a background task that starts when a window is entered. Every later announcement waits for that task, so at most one announcement is in flight.
  *
  * <p>Threading: confined to one thread.
  */
@@ -45,9 +40,7 @@ sealed interface WindowAnnouncer {
   List<SectorRange> enter(List<SectorRange> batch) throws IOException;
 
   /**
-   * Returns how long to pause before copying the data at or after {@code position}, given the pause
-   * that the rate limiter requires. The window is released first, so that no node waits for a
-   * window in which nothing is being copied.
+   * Prepares for the pause that the rate limiter requires before the data at {@code position} is copied, and returns how long to pause. The window is released before a pause, so that no node waits for a window in which nothing is being copied.
    */
   long prepareToPause(long nanos, long position) throws IOException;
 
@@ -72,7 +65,9 @@ sealed interface WindowAnnouncer {
 
   /** The implementation for an array that other nodes use too. */
   final class Announced implements WindowAnnouncer {
-    /** The minimum length of a pause. A shorter pause is not worth another announcement. */
+    /**
+     * The minimum length of a throttling pause. Shorter pauses are skipped, because each pause costs an extra announcement.
+     */
     static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
     private final Permit permit;
@@ -216,7 +211,7 @@ sealed interface WindowAnnouncer {
     public long prepareToPause(long nanos, long position) throws IOException {
       if (nanos < MIN_PAUSE_NANOS
           || course.ahead(position, 1).filter(this::isCurrent).isPresent()) {
-        return 0; // The rate limiter carries the skipped pause over.
+        return 0; // The rate limiter adds the skipped time to a later pause.
       }
       leave();
       return nanos;

@@ -6,9 +6,13 @@ import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.Optional;
 
-/** A lock that one node of a {@link InProcessTestCluster} has at a time, in the order of asking. */
+/**
+ * A lock that one node of an {@link InProcessTestCluster} holds at a time. The lock is granted in request order.
+ */
 public final class NodeLock {
-  /** A place in the queue; whose is the first has the lock. */
+  /**
+   * A position in the queue. The owner of the first ticket holds the lock.
+   */
   public static final class Ticket {
     private final TestNode node;
     private final boolean urgent;
@@ -26,9 +30,8 @@ public final class NodeLock {
   }
 
   /**
-   * Throws if the node dies meanwhile.
-   *
-   * @param urgent whether the owner shall hear of it
+   * Acquires the lock, and throws an exception if the node dies while waiting.
+   * @param urgent whether the current holder is notified of the request
    */
   synchronized Ticket acquire(TestNode node, boolean urgent)
       throws DeviceException, InterruptedException {
@@ -37,7 +40,9 @@ public final class NodeLock {
     return await(mine, false).orElseThrow();
   }
 
-  /** The same, for who buries the dead: nothing as long as a dead node has it. */
+  /**
+   * Acquires the lock for a node that recovers from another node's death. Returns an empty result while a dead node holds the lock.
+   */
   synchronized Optional<Ticket> acquireFromLiving(TestNode node)
       throws DeviceException, InterruptedException {
     Ticket mine = new Ticket(node, false);
@@ -76,13 +81,17 @@ public final class NodeLock {
     notifyAll();
   }
 
-  /** What the dead node had is free. */
+  /**
+   * Releases the lock and the queue positions that a dead node held.
+   */
   synchronized void forget(TestNode dead) {
     queue.removeIf(ticket -> ticket.node == dead);
     notifyAll();
   }
 
-  /** A node has died: its waiters shall see it. */
+  /**
+   * Wakes the waiting threads after a node has died, so that the dead node's threads notice the death.
+   */
   synchronized void look() {
     notifyAll();
   }

@@ -14,7 +14,9 @@ import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** The position of a check survives a restart, and never hides a difference. */
+/**
+ * Verifies that the position of a check survives a restart, and that resuming never hides a difference.
+ */
 @ExtendWith(SuppressLogging.class)
 class ResumedCheckTest {
   private static final long FIRST_BATCH_SECTORS = 8192;

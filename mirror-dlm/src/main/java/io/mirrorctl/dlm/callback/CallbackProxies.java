@@ -18,8 +18,7 @@ public final class CallbackProxies {
   private CallbackProxies() {}
 
   /**
-   * Wraps a service of the lock manager, so that the futures it returns are relayed and the tasks
-   * it accepts run as callbacks.
+   * Wraps a service of the lock manager. The wrapper completes the service's futures, and runs the tasks passed to the service, through {@link Callbacks}.
    */
   public static <T> T service(Class<T> type, T service, Callbacks callbacks) {
     return proxy(
@@ -34,8 +33,7 @@ public final class CallbackProxies {
   }
 
   /**
-   * Wraps an application's listener, so that methods that return nothing or a stage run on the
-   * executor. Other methods report constant properties and are called directly.
+   * Wraps an application's listener, so that its methods run on the executor if they return void or a {@link CompletionStage}. Other methods report constant properties and are called directly.
    */
   public static <T> T listener(Class<T> type, T listener, Executor callbacks) {
     return proxy(

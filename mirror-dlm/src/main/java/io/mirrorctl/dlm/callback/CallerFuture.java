@@ -9,11 +9,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A future that is handed to an application. Either the lock manager delivers its result, or the
- * application abandons it and the request is withdrawn, but never both.
+ * A future that is handed to an application. Either the lock manager delivers the result, or the application abandons the future and the request is withdrawn, but never both.
  *
- * <p>The withdrawal starts before the future completes, so a dependent stage can neither delay it
- * nor overtake it with a new request.
+ * <p>The withdrawal starts before the future completes, so a dependent stage can neither delay the withdrawal nor submit a new request ahead of it.
  */
 final class CallerFuture<T> extends CompletableFuture<T> {
   private final Callbacks callbacks;

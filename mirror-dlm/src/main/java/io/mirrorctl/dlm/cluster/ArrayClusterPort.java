@@ -19,8 +19,7 @@ import java.util.OptionalLong;
 import java.util.Set;
 
 /**
- * The {@link ClusterPort} through which a clustered array coordinates with the other nodes. It is
- * called from the array's own threads, which block.
+ * The {@link ClusterPort} through which a clustered array coordinates with the other nodes. The array calls the port from its own threads, and the calls block.
  */
 final class ArrayClusterPort implements ClusterPort {
   /**
@@ -234,7 +233,9 @@ final class ArrayClusterPort implements ClusterPort {
     return slots.incarnation(of);
   }
 
-  /** Sets the effects of late writes. Must be called before the array is assembled. */
+  /**
+   * Sets the possible effects of writes that completed after this node's lease had expired. Must be called before the array is assembled.
+   */
   void late(LateEffects effects) {
     late = Optional.of(effects);
   }

@@ -72,7 +72,9 @@ final class ArrayJoin {
   private final String name;
   private final List<LeasedDevice> devices;
 
-  /** The same devices, for read-only probing. A probe that hangs must not delay a regroup. */
+  /**
+   * The same devices as {@link #devices}, but with a read-only lease for probing. A probe that hangs must not delay a regroup.
+   */
   private final List<LeasedDevice> probeDevices;
 
   private final ArrayLease lease;
@@ -119,7 +121,9 @@ final class ArrayJoin {
     this.events = new ArrayLockspaceListener(deaths, inbox);
   }
 
-  /** Joins the array. Returns when the array is assembled, although its I/O may still be held. */
+  /**
+   * Joins the array. Returns when the array is assembled, although its I/O may still be suspended.
+   */
   ClusterArray run() throws IOException {
     boolean joined = false;
     try {
@@ -171,7 +175,7 @@ final class ArrayJoin {
   }
 
   /**
-   * Leaves the lockspace and waits for that to complete, because this incarnation may join again.
+   * Leaves the lockspace and waits until the node has left, because this incarnation may join again.
    */
   private void leave() {
     try {
@@ -412,9 +416,7 @@ final class ArrayJoin {
   }
 
   /**
-   * Asks the other nodes to rewrite their metadata. Late writes of an earlier incarnation of this
-   * node may have overwritten newer data about their slots and the set of members, and their state
-   * is authoritative.
+   * Asks the other nodes to rewrite their metadata. An earlier incarnation of this node may have completed writes after its lease expired, and so overwritten newer bitmap slots and superblocks. The state that the other nodes hold in memory is authoritative.
    */
   private void repairMetadata(ArrayClusterPort port, SlotLocks.Snapshot seen, ArrayToken.Held held)
       throws IOException {
@@ -423,8 +425,8 @@ final class ArrayJoin {
     if (!metadata || first.isEmpty()) {
       return;
     }
-    // No node may write until the interrupted change is recovered, which the other nodes are doing
-    // now.
+    // No node may write until the other nodes have finished recovering the interrupted change of
+    // members.
     if (held.interrupted()) {
       throw new IOException(
           name

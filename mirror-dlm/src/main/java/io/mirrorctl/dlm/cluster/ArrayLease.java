@@ -7,8 +7,7 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The node's I/O lease for the members of one array. It also records the writes that completed
- * after the lease had expired.
+ * The node's I/O lease for the members of one array. This class also records the writes that completed after the lease had expired.
  */
 final class ArrayLease implements IoLease {
   private final LeaseGate gate;
@@ -22,10 +21,8 @@ final class ArrayLease implements IoLease {
   }
 
   /**
-   * Identifies the array. This must be called before anything is written.
-   *
-   * @param claims the location of the ownership records on each disk; late writes there are
-   *     harmless, because a node that reads such a record knows how far to trust it
+   * Sets the identity of the array. Must be called before anything is written.
+   * @param claims the location of the ownership records on each disk; writes that complete there after the lease has expired are harmless, because readers know how far an ownership record can be trusted
    */
   void setArray(UUID uuid, Map<String, SectorRange> claims) {
     array = uuid;
@@ -33,8 +30,7 @@ final class ArrayLease implements IoLease {
   }
 
   /**
-   * Returns a lease for callers that only read. Nothing waits for their reads to complete, because
-   * reads change nothing.
+   * Returns a lease for callers that only read. The node never waits for reads under this lease to complete, because reads change nothing.
    */
   IoLease readOnly() {
     return new IoLease() {

@@ -38,11 +38,9 @@ import java.util.function.Consumer;
 import java.util.stream.Collectors;
 
 /**
- * The handler that applies the messages of other nodes, and their arrivals and departures, to the
- * array. It processes them one at a time, on threads that may block.
+ * The handler that applies the messages, arrivals and departures of other nodes to the array. The handler processes one event at a time, on threads that may block.
  *
- * <p>Known limitation: if only this node has lost a disk server, it cannot have the disk failed
- * while it owes another node an answer. It waits for the server, and is ejected after 35 s.
+ * <p>Known limitation: if only this node has lost a disk server, the node cannot fail the disk while another node is waiting for its answer. This node then waits for the server, and is ejected after 35 s.
  */
 final class ArrayMessageHandler implements MessageListener {
   private static final System.Logger LOG = DlmLogger.of(ArrayMessageHandler.class);
@@ -56,7 +54,9 @@ final class ArrayMessageHandler implements MessageListener {
   /** The assembled array, which is kept even after it has been closed. */
   private volatile Optional<ArrayControl> assembled = Optional.empty();
 
-  /** Accessed only on the sequential executor, like the fields that follow. */
+  /**
+   * The ranges that other nodes are copying. This field and the following fields are accessed only on the sequential executor.
+   */
   private final PeerWindows peers = new PeerWindows();
 
   private final DiskNameParts diskName = new DiskNameParts();
@@ -65,8 +65,7 @@ final class ArrayMessageHandler implements MessageListener {
   private int proposal;
 
   /**
-   * The slot of the node that made that proposal. If the node leaves without making the change, the
-   * change is dropped.
+   * The slot of the node that made the last proposal. If that node leaves without making the proposed change, the proposal is withdrawn.
    */
   private int proposer = -1;
 
@@ -74,14 +73,12 @@ final class ArrayMessageHandler implements MessageListener {
   private int holder = -1;
 
   /**
-   * Whether this node is no longer a member. It then answers nothing, because its I/O may still be
-   * in flight.
+   * Whether this node is no longer a cluster member. A halted node answers no messages, because its I/O may still be in flight.
    */
   private volatile boolean halted;
 
   /**
-   * Whether another node has made a change since the array was closed, through which all nodes know
-   * that writes from this node may have missed a member. Accessed only on the sequential executor.
+   * Whether another node has completed a change of members since the array was closed here. That change informs all nodes that writes from this node may have missed a member. Accessed only on the sequential executor.
    */
   private boolean told;
 
@@ -104,8 +101,7 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Stops applying messages because the array is closed. The changes of other nodes may still have
-   * to wait for this node.
+   * Stops applying messages because the array is closed. Other nodes that change the members may still have to wait for this node.
    */
   void close() {
     control = Optional.empty();
@@ -269,8 +265,7 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * Handles a fact that cannot be applied. A fact cannot be refused. However, I/O is suspended and
-   * nothing is in flight, so a node that abandons the array at this point has complied with it.
+   * Handles a mandatory message ({@link ClusterMessage.Fact}) that this node cannot apply. Such a message cannot be refused. However, I/O is suspended and nothing is in flight, so the node can comply by abandoning the array.
    */
   private Answer onApplyFailure(String reason) {
     if (paths.areChecked()) {
@@ -290,8 +285,7 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * A buffer for a disk name that arrives in several messages. It may be used by one thread at a
-   * time.
+   * A buffer for a disk name that arrives in several messages. Only one thread at a time may use the buffer.
    */
   private static final class DiskNameParts {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
@@ -312,9 +306,7 @@ final class ArrayMessageHandler implements MessageListener {
   }
 
   /**
-   * The ranges in which other nodes are copying, according to their messages. A message carries a
-   * mask only for the most recently announced window; an earlier window keeps the mask with which
-   * it was announced. A node that joined later and missed that mask uses the whole window.
+   * The ranges that other nodes are copying, according to their messages. A message carries a mask only for the most recently announced window; an earlier window keeps the mask with which it was announced. If this node joined too late to receive a window's mask, it assumes that the whole window is being copied.
    *
    * <p>Threading: may be used by one thread at a time.
    */

@@ -18,21 +18,16 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * This node's access to the token, which makes it the only node in the cluster that may change the
- * array. While this node holds the token, no other node changes the members, joins, leaves or takes
- * over a slot, and no message arrives.
+ * This node's access to the token, the cluster lock that a node must hold to change the array. While this node holds the token, no other node changes the members, joins, leaves or takes over a slot, and no message arrives.
  *
- * <p>Threads of this node that need the token concurrently share it, because the work of one thread
- * may depend on a change of members that another thread makes. Threads that change members exclude
- * each other through {@link Held#changing}.
+ * <p>Threads of this node share the token if they need it concurrently, because one thread may be waiting for another thread's change of members. Threads that change members exclude each other through {@link Held#changing}.
  *
  * <p>Threading: may be called from any thread except the event loop; all methods may block.
  */
 final class ArrayToken {
 
   /**
-   * A reader for the state that must be known under the token and that cannot change while the
-   * token is held.
+   * A reader for the set of other nodes that use the array. The set is read when the token is acquired, and cannot change while the token is held.
    */
   interface Others {
     /** Returns the slots of the other nodes that have the array in use. */
@@ -59,12 +54,16 @@ final class ArrayToken {
     this.others = others;
   }
 
-  /** Joins the receivers of messages and acquires the token. */
+  /**
+   * Joins the broadcast channel as a receiver, and acquires the token.
+   */
   Held join() throws IOException {
     return take(channel::join);
   }
 
-  /** Waits for the token, or joins the threads of this node that hold it. */
+  /**
+   * Waits for the token, or shares the token if other threads of this node already hold it.
+   */
   Held take() throws IOException {
     return take(channel::begin);
   }
@@ -152,7 +151,9 @@ final class ArrayToken {
       return known;
     }
 
-    /** Returns whether a node died in the middle of a change that no node has resolved since. */
+    /**
+     * Returns whether a node died in the middle of a change to the array, and no node has resolved that change since.
+     */
     boolean interrupted() {
       return transaction.interrupted();
     }
@@ -163,8 +164,7 @@ final class ArrayToken {
 
     /**
      * Sends the message to all nodes, and returns when all have applied it.
-     *
-     * @return the report with which the other nodes answered a Hold
+     * @return the member failures that the other nodes reported in response to a {@link ClusterMessage.Hold}
      */
     MemberReport send(ClusterMessage message) throws IOException {
       return answers(message, transaction.send(message));

@@ -20,15 +20,16 @@ import java.util.OptionalInt;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Coordinates the checksums of an array with the other nodes; see docs/protocols/checksums.md.
+ * The coordination of an array's checksums with the other nodes; see docs/protocols/checksums.md.
  *
- * <p>A lockspace setting keeps out nodes that would write without maintaining checksums. During a
- * change it keeps out all nodes, because a joining node would miss the proposal.
+ * <p>A lockspace setting prevents nodes from joining if they would write without maintaining checksums. While the checksum configuration is being changed, the setting prevents all nodes from joining, because a joining node would miss the proposal.
  *
- * <p>Threading: any thread but the loop's. All methods block.
+ * <p>Threading: any thread except the event loop. All methods block.
  */
 final class ChecksumAgreement {
-  /** The name of the lockspace setting. It is absent while the array has no checksums. */
+  /**
+   * The name of the lockspace setting for checksums. The setting is absent while the array has no checksums.
+   */
   static final String SETTING = "checksums";
 
   private static final Duration RETRY_INTERVAL = Duration.ofMillis(250);
@@ -41,10 +42,14 @@ final class ChecksumAgreement {
   private final ArrayMessageHandler inbox;
   private final Env env;
 
-  /** Orders the updates of the setting by threads that share the token. */
+  /**
+   * The lock that serializes updates of the lockspace setting among threads that share the token.
+   */
   private final ReentrantLock updating = new ReentrantLock();
 
-  /** Whether this node is making a change; guarded by {@link #updating}. */
+  /**
+   * Whether this node is changing the checksum configuration; guarded by {@link #updating}.
+   */
   private boolean changing;
 
   ChecksumAgreement(
@@ -62,7 +67,9 @@ final class ChecksumAgreement {
     this.env = env;
   }
 
-  /** Returns the text of the setting while no change is in progress. */
+  /**
+   * Returns the value of the lockspace setting for an array whose checksum configuration is not being changed.
+   */
   static Optional<String> setting(boolean enabled) {
     return ArrayClusterPort.text(enabled ? RedoUse.KEPT : RedoUse.NONE);
   }
@@ -137,7 +144,9 @@ final class ChecksumAgreement {
     }
   }
 
-  /** A node that has joined the lockspace receives no proposals until it has had the token. */
+  /**
+   * Returns whether all members of the lockspace receive proposals. A node that has just joined the lockspace receives no proposals until it has held the token once.
+   */
   private boolean allMembersListen(ArrayToken.Held held) throws IOException {
     var _ = Await.done(lockspace.catchUp(), "reading the nodes of the array");
     return held.others().containsAll(slots.members());
@@ -155,8 +164,7 @@ final class ChecksumAgreement {
   }
 
   /**
-   * Corrects the setting after a death, which may have interrupted a change. The caller holds the
-   * token.
+   * Corrects the lockspace setting after a node has died, possibly in the middle of changing the checksum configuration. The caller must hold the token.
    */
   void restoreSetting(ArrayControl array) throws IOException {
     updating.lock();

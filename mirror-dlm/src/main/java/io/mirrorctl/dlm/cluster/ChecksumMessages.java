@@ -18,14 +18,14 @@ import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /**
- * Encodes and answers the proposals about checksums; see docs/reference/formats.md.
+ * The codec and handler for the cluster proposals about checksums; see docs/reference/formats.md.
  *
- * <p>They are sent as {@link Application} messages, which earlier releases can decode and then
- * refuse. A new kind of message would halt such a node if it had to complete the delivery for a
- * dead sender. Only a refusal can carry data, so the reply to a query has that form.
+ * <p>The proposals are sent as {@link Application} messages, which earlier releases can decode and then refuse. A new kind of message would halt a node of an earlier release that had to complete the delivery for a dead sender. The reply to a query is encoded as a refusal, because only a refusal can carry data.
  */
 final class ChecksumMessages {
-  /** The refusal of content that a node does not know, in this and earlier releases. */
+  /**
+   * The reason with which a node refuses a message whose content it does not recognize. Earlier releases use the same text.
+   */
   static final String UNKNOWN = "this lockspace is an array's";
 
   /** The maximum number of blocks in one query. */
@@ -43,14 +43,15 @@ final class ChecksumMessages {
   private ChecksumMessages() {}
 
   /**
-   * The reply to a query.
-   *
-   * @param unwritten the number of blocks at the start that the node has not written
-   * @param mask the written ones among the next {@link #MASK_BLOCKS} blocks
+   * The reply to a query for the blocks that a node has written.
+   * @param unwritten the number of leading blocks that the node has not written
+   * @param mask a bit for each of the next {@link #MASK_BLOCKS} blocks, set if the node has written the block
    */
   record Written(int unwritten, BitSet mask) {}
 
-  /** Asks the node of a slot which of these blocks it has written. */
+  /**
+   * Returns a message that asks the node in the given slot which of the given blocks it has written.
+   */
   static Application query(int slot, long first, int count) {
     return new Application(
         Bytes.of(
@@ -62,7 +63,9 @@ final class ChecksumMessages {
                 .array()));
   }
 
-  /** Proposes to turn checksums on or off, to move them, or to change their label. */
+  /**
+   * Returns a message that proposes to turn checksums on or off, to move them, or to change their label.
+   */
   static Application change(long neededSectors) {
     return new Application(
         Bytes.of(buffer(CHANGE_BYTES).put(CHANGE).putLong(neededSectors).array()));
@@ -72,7 +75,9 @@ final class ChecksumMessages {
     return ByteBuffer.allocate(bytes).order(ByteOrder.LITTLE_ENDIAN);
   }
 
-  /** Decodes the reason of a refusal; empty if it is not the reply to a query. */
+  /**
+   * Decodes the reply to a query from the reason of a refusal. Returns empty if the reason is not such a reply.
+   */
   static Optional<Written> written(String reason) {
     Matcher reply = REPLY.matcher(reason);
     return reply.matches()
@@ -83,7 +88,9 @@ final class ChecksumMessages {
         : Optional.empty();
   }
 
-  /** Returns this node's answer to a message with any content. */
+  /**
+   * Returns this node's answer to an application message. Unrecognized content is refused.
+   */
   static Answer answer(Application message, Supplier<ChecksumControl> array) {
     ByteBuffer content = message.content().buffer().order(ByteOrder.LITTLE_ENDIAN);
     if (content.remaining() == QUERY_BYTES && content.get(0) == QUERY) {

@@ -26,9 +26,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
 /**
- * The block device through which clients access a clustered array. It stops accepting requests
- * before the array stops, so that no client request waits for another node while this node keeps
- * the other nodes waiting.
+ * The block device through which clients access a clustered array. The device stops accepting requests before the array stops. This order avoids a deadlock in which a client request waits for another node while that node waits for this one.
  */
 final class ClientDevice implements BlockDevice {
   private final BlockDevice device;
@@ -38,7 +36,9 @@ final class ClientDevice implements BlockDevice {
   private final Condition ended = lock.newCondition();
   private int inFlight;
 
-  /** The reason why requests fail. It is set once, under the lock. */
+  /**
+   * The reason why requests fail. The reason is set once, under the lock.
+   */
   private volatile Optional<String> closed = Optional.empty();
 
   /**

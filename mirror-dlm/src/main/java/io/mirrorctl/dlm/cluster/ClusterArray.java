@@ -30,15 +30,11 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 
 /**
- * An array that this node uses together with other nodes, as returned by {@link
- * ClusterNode#assemble}.
+ * An array that this node uses together with other nodes, as returned by {@link ClusterNode#assemble}.
  *
- * <p>This class only coordinates; {@link MirrorArray} does the mirroring. The array calls the
- * cluster through a {@link ClusterPort}, and the cluster calls the array through its {@link
- * ArrayControl}.
+ * <p>This class only coordinates; {@link MirrorArray} does the mirroring. The array calls the cluster through a {@link ClusterPort}, and the cluster calls the array through its {@link ArrayControl}.
  *
- * <p>Threading: may be called from any thread except the cluster's callbacks. When the node halts,
- * so does the array: its requests fail, and it cannot be used again.
+ * <p>Threading: may be called from any thread except the cluster's callbacks. When the node halts, the array halts too. A halted array fails all requests and cannot be used again.
  */
 public final class ClusterArray implements Mirror {
   private static final System.Logger LOG = DlmLogger.of(ClusterArray.class);
@@ -138,7 +134,9 @@ public final class ClusterArray implements Mirror {
     return parts.sync();
   }
 
-  /** Returns the block device for the clients of this node. Closing it has no effect. */
+  /**
+   * Returns the block device for the clients of this node. Closing the device has no effect.
+   */
   @Override
   public BlockDevice device() {
     return device;
@@ -163,10 +161,7 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until the {@link #lockspace} shows which nodes use the array, excluding those that
-   * stopped it before this call. If no other node uses the array, the slots of departed nodes are
-   * taken over first, unless that fails. Otherwise the takeover may have to wait for one of the
-   * other nodes.
+   * Waits until the {@link #lockspace} shows which nodes use the array, excluding nodes that stopped the array before this call. If no other node uses the array, this method first tries to take over the slots of departed nodes. If other nodes use the array, this method does not wait for a takeover, which may depend on one of those nodes.
    */
   public void catchUp() throws IOException {
     var _ = Await.done(lockspace().catchUp(), "querying which nodes have " + name() + " in use");
@@ -204,7 +199,9 @@ public final class ClusterArray implements Mirror {
     parts.incoming().admit(with, leased -> members().replace(old, leased, force, patience));
   }
 
-  /** Puts an open disk under this node's lease and fences, and passes it to the action. */
+  /**
+   * Protects an open disk with this node's lease and fencing, and passes the protected disk to the action.
+   */
   public void admit(BlockDevice disk, DiskLocator.Action action) throws IOException {
     parts.incoming().admit(disk, action::accept);
   }
@@ -227,17 +224,14 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Returns the reason why this node's last attempt to take over from a dead node failed, if it
-   * failed.
+   * Returns the reason why this node's last takeover from a dead node failed, or empty if the takeover did not fail.
    */
   public Optional<String> takeoverFailure() {
     return parts.takeover().lastFailure();
   }
 
   /**
-   * Returns whether the array has stopped on this node without losing client writes. That is the
-   * case if all writes are on stable storage, or on disks that other nodes continue to use and that
-   * had lost nothing until then.
+   * Returns whether the array has stopped on this node without losing client writes. No writes are lost if they are all on stable storage. Writes are also safe on disks that other nodes continue to use, provided that those disks have lost no data so far.
    */
   public boolean hasKeptAll() {
     return lost.isDone() ? !array().hasLost() : array().hasKeptAll();
@@ -310,11 +304,11 @@ public final class ClusterArray implements Mirror {
               && parts.array().status().dirtyChunks() == 0
               && !parts.array().checksums().hasMarks();
       parts.inbox().close();
-      if (clean) { // Otherwise the slot counts as in use until it is marked for takeover.
+      if (clean) { // If the stop is not clean, the slot counts as in use until it is marked for takeover.
         parts.slots().tell(SlotBlock.EMPTY);
       }
     } finally {
-      var _ = closeArray(); // This covers the case that the token could not be acquired.
+      var _ = closeArray(); // Close the array even if the token could not be acquired.
     }
     LeaveOutcome outcome =
         leaveLockspace(clean ? Lockspace.Leaving.CLEAN : Lockspace.Leaving.NEEDS_TAKEOVER);
@@ -343,7 +337,8 @@ public final class ClusterArray implements Mirror {
     device.drain(reason);
     parts.turns().stop();
     parts.sync().close();
-    parts.takeover().stop(); // Bits that were taken over later would be in no node's slot.
+    // Stop takeovers, because bits adopted after this point would be recorded in no node's slot.
+    parts.takeover().stop();
   }
 
   private LeaveOutcome leaveLockspace(Lockspace.Leaving how) throws IOException {
@@ -353,9 +348,7 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits until failed disks have completed this node's outstanding writes, which could take effect
-   * when such a disk returns. As long as this node keeps its slot, it is consulted before the disk
-   * is used again. The interrupt status is preserved.
+   * Waits until failed disks have completed this node's outstanding writes, which could otherwise take effect after such a disk is re-added. While this node keeps its slot, the other nodes consult it before they use the disk again. The interrupt status is preserved.
    */
   private void awaitWrites() {
     diskWithOutstandingWrites = parts.control().diskWithOutstandingRequests();
@@ -396,9 +389,7 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Abandons the array on this node and begins to stop it. All its I/O has ended when this method
-   * returns. The caller must hold the token, or I/O must be held for another node, so that the
-   * other nodes can neither miss this event nor wait for it.
+   * Abandons the array on this node and begins to stop it. All I/O of the array has ended when this method returns. The caller must hold the token, or another node must have suspended this node's I/O. Either condition ensures that the other nodes neither miss the departure nor wait for it.
    */
   void abandon(DiskPaths.Loss loss) {
     Optional<String> disk =
@@ -460,9 +451,7 @@ public final class ClusterArray implements Mirror {
   }
 
   /**
-   * Waits for the I/O margin, as after the expiry of a lease, because requests on a broken path may
-   * still be executed. If a disk server's disk takes longer than that, those requests can overwrite
-   * newer writes.
+   * Waits for the I/O margin, as after the expiry of a lease, because requests on a broken path may still be executed. If a disk server's disk takes longer than the margin, those requests can overwrite newer writes.
    */
   private void awaitMargin() {
     try {

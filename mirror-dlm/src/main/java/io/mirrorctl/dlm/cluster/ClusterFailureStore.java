@@ -16,10 +16,9 @@ import java.util.UUID;
 import java.util.function.UnaryOperator;
 
 /**
- * Stores the {@link FailureRecord} of a shared array in ZooKeeper.
+ * The storage for the {@link FailureRecord} of a shared array in ZooKeeper.
  *
- * <p>Threading: any thread but the loop's. An update blocks while ZooKeeper is unreachable, and
- * fails when the session ends.
+ * <p>Threading: any thread except the event loop. An update blocks while ZooKeeper is unreachable, and fails when the session ends.
  */
 final class ClusterFailureStore implements FailureStore {
   private static final String KIND = "failures";
@@ -57,7 +56,9 @@ final class ClusterFailureStore implements FailureStore {
     }
   }
 
-  /** Returns an entry with a damaged header as an empty text, so that it can be replaced. */
+  /**
+   * Reads the stored record. An entry with a damaged header is returned as empty text, so that the entry can be replaced.
+   */
   private Optional<SharedRecord> read() throws IOException {
     String what = "reading the record of disk failures";
     try {

@@ -15,9 +15,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * The UUID by which the nodes of a cluster recognize each other on the disks. The first node writes
- * it to the store, so nodes that use different ZooKeeper servers, or servers that have lost their
- * data, get a different UUID. The methods block.
+ * The UUID by which the nodes of a cluster recognize each other on the disks. The first node creates the UUID and stores it in ZooKeeper. A node therefore gets a different UUID if it uses other ZooKeeper servers, or if the servers have lost their data. The methods of this class block.
  */
 final class ClusterId {
   static final String PATH = "/ensemble";

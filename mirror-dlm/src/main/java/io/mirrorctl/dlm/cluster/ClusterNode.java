@@ -53,7 +53,9 @@ public final class ClusterNode implements AutoCloseable {
   private static final System.Logger LOG = DlmLogger.of(ClusterNode.class);
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(60);
 
-  /** Receives the node's events. It is called on the node's loop and must not block. */
+  /**
+   * A listener for the node's events. Its methods are called on the node's event loop and must not block.
+   */
   public interface Listener {
     /** Called when another node is up. */
     default void nodeUp(Incarnation node) {}
@@ -71,12 +73,13 @@ public final class ClusterNode implements AutoCloseable {
      */
     default void unfenced(Incarnation node, String why) {}
 
-    /** Called when I/O is held or resumed. */
+    /**
+     * Called when the node's I/O is paused or resumed.
+     */
     default void ioHeld(Optional<HoldCause> cause) {}
 
     /**
-     * Called when this incarnation has ended other than by {@link ClusterNode#leave}. Requests fail
-     * from now on. No further call follows.
+     * Called when this incarnation has ended for any reason other than {@link ClusterNode#leave}. Requests fail from now on. The listener is not called again.
      */
     default void halted(String reason) {}
 
@@ -86,23 +89,23 @@ public final class ClusterNode implements AutoCloseable {
     }
 
     /**
-     * Called when this incarnation lost its membership while it was joining. No further call
-     * follows.
+     * Called when this incarnation lost its membership while it was joining. The listener is not called again.
      */
     default void fellOut(HaltCode code, String reason) {}
   }
 
   /**
    * The state of a node that outlives its incarnations.
-   *
    * @param cluster the human-readable name of the cluster
    * @param node the human-readable name of the node
-   * @param late the late writes of earlier incarnations
+   * @param late the writes of earlier incarnations that completed after their lease had expired
    * @param past the times after which earlier incarnations could no longer write
    */
   public record Self(String cluster, String node, LateWrites late, PastIncarnations past) {
 
-    /** Creates the state of a node that cannot vouch for its earlier incarnations. */
+    /**
+     * Creates the state of a node that does not know when its earlier incarnations stopped writing.
+     */
     public Self(String cluster, String node, LateWrites late) {
       this(cluster, node, late, new PastIncarnations());
     }
@@ -110,22 +113,20 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * The components that decide what happens when nodes are lost.
-   *
-   * @param arbiter decides whether this node continues without them
-   * @param fence called for a dead node after the disks of this node's arrays have fenced it, as
-   *     far as they can
+   * @param arbiter decides whether this node continues without the lost nodes
+   * @param fence the fence agent, which is called for a dead node after the node has been fenced on all disks that support fencing
    */
   public record Judges(Arbiter arbiter, FenceAgent fence) {
-    /** Every node that has a session continues once the lease of the dead nodes has expired. */
+    /**
+     * No arbiter and no fence agent: every node that has a ZooKeeper session continues once the leases of the dead nodes have expired.
+     */
     public static final Judges NONE = new Judges(Arbiter.zooKeeperMajority(), FenceAgent.none());
   }
 
   /**
-   * How the start of an array uses the cluster's record of in-sync disks.
-   *
+   * Settings that determine how the cluster's record of in-sync disks is used when an array starts.
    * @param witness stores this node's copy of the record
-   * @param needsProof whether {@link ArrayOptions#run} applies only with a {@link
-   *     DegradedStartProof}, because no operator has asked for it
+   * @param needsProof whether {@link ArrayOptions#run} takes effect only with a {@link DegradedStartProof}, because the degraded start is automatic rather than requested by an operator
    */
   public record Start(InSyncWitness witness, boolean needsProof) {}
 
@@ -192,11 +193,9 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Joins the cluster.
-   *
-   * @param self the node's state; its names are recorded on the disks, for nodes that this cluster
-   *     cannot reach
+   * @param self the node's state. The cluster and node names are recorded on the disks, so that nodes outside this cluster can see who uses an array.
    * @param servers returns the connector that opens sessions on the given loop
-   * @param paths the policy for members that only this node cannot reach
+   * @param paths the policy for members that this node cannot reach but other nodes can
    * @throws IOException if the node cannot join; the message says why
    */
   public static ClusterNode join(
@@ -255,18 +254,14 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns the context for lockspaces and records of this node other than those of its arrays.
-   * Lockspaces must be notified of every change of the view, and must be left before the node
-   * leaves.
+   * Returns the context for creating lockspaces and shared records that do not belong to an array. The caller must notify such lockspaces of every view change, and must leave them before the node leaves the cluster.
    */
   public Lockspace.Node lockspaces() {
     return new Lockspace.Node(membership.store(), loop, env, membership.standing());
   }
 
   /**
-   * Returns the remaining lease time, during which no other node can continue without this node
-   * even if contact with the cluster is lost. The result is zero once this node's I/O has been
-   * stopped.
+   * Returns the remaining lease time. During that time, the other nodes cannot continue without this node, even if this node loses contact with the cluster. The result is zero once this node's I/O has been stopped.
    */
   public Duration lease() {
     return gate.isValid() ? membership.lease().remaining() : Duration.ZERO;
@@ -299,8 +294,7 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Returns the first hundred writes that completed after the lease had permanently expired. They
-   * may have taken effect when other nodes no longer expected them.
+   * Returns the first hundred writes that completed after the lease had permanently expired. These writes may have reached the disks after the other nodes had declared this node dead.
    */
   public List<LateRange> lateWrites() {
     return gate.lateWrites();
@@ -316,14 +310,11 @@ public final class ClusterNode implements AutoCloseable {
 
   /**
    * Starts an array on this node, joining the nodes that already use it.
-   *
    * @param name the name of the array on this node
-   * @param devices the open members; they belong to the array, and are closed with it or when this
-   *     method fails
+   * @param devices the open members; the array takes ownership of them, and they are also closed if this method fails
    * @param coherence the coherence mode, which must be the same on all nodes that use the array
    * @param finder locates disks that other nodes add
-   * @throws IOException if the array cannot be started, for example because no slot is free; the
-   *     message says why
+   * @throws IOException if the array cannot be started, for example because no slot is free; the message says why
    */
   public ClusterArray assemble(
       String name,
@@ -366,11 +357,8 @@ public final class ClusterNode implements AutoCloseable {
   }
 
   /**
-   * Prepares for a shutdown of the host: stops all arrays and stops participating in regroups. The
-   * other nodes list this node as stopping until {@link #close}, which they treat as a clean
-   * departure.
-   *
-   * @throws IOException if something was not stopped cleanly
+   * Prepares for a shutdown of the host: stops all arrays and stops participating in regroups. The other nodes list this node as stopping until {@link #close} is called, and then treat its exit as a clean departure.
+   * @throws IOException if an array or the membership was not stopped cleanly
    */
   public void shutdown() throws IOException {
     Optional<IOException> failure =
@@ -499,7 +487,9 @@ public final class ClusterNode implements AutoCloseable {
     }
   }
 
-  /** Halts this node. Its I/O stops immediately, and it leaves the cluster as if it had died. */
+  /**
+   * Halts this node. The node's I/O stops immediately, and the node leaves the cluster as if it had died.
+   */
   void halt(String reason) {
     var _ = end(reason);
     membership.halt(reason);
@@ -535,7 +525,8 @@ public final class ClusterNode implements AutoCloseable {
     @Override
     public void nodeDown(Incarnation node, boolean clean, long told) {
       epoch = told;
-      // Fence it even if it left cleanly, because the outcome of its last requests may be unknown.
+      // Fence the node even if it left cleanly, because the outcome of its last requests may be
+      // unknown.
       disksFirst.died(node);
       listener.nodeDown(node, clean);
     }
@@ -552,8 +543,7 @@ public final class ClusterNode implements AutoCloseable {
     }
 
     /**
-     * Schedules the fencing of the dead nodes while I/O is held. No I/O resumes on a disk that
-     * supports fencing until that disk rejects the dead nodes.
+     * Schedules the fencing of the dead nodes while I/O is paused. On a disk that supports fencing, I/O resumes only after the disk has started to reject the dead nodes.
      */
     @Override
     public CompletionStage<Void> cleanUpFirst(Set<Incarnation> dead, long told) {

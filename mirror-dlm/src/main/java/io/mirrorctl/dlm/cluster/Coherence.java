@@ -1,8 +1,7 @@
 package io.mirrorctl.dlm.cluster;
 
 /**
- * Specifies what serializes requests from different nodes to the same block. All nodes must use the
- * same mode.
+ * The way in which requests from different nodes to the same block are serialized. All nodes of an array must use the same mode.
  */
 public enum Coherence {
   /**
@@ -11,10 +10,7 @@ public enum Coherence {
    */
   CLIENTS,
   /**
-   * Locks on ranges of the array serialize the requests of all nodes, and each request takes effect
-   * between its start and its response. Multi-block requests of the same node are ordered relative
-   * to each other only block by block. The cost is one or two commits whenever a different node
-   * writes to a range, or reads a range that another node has written.
+   * Locks on ranges of the array serialize the requests of all nodes, and each request takes effect between its start and its response. Multi-block requests from the same node are ordered relative to each other only block by block. Moving a lock to another node costs one or two ZooKeeper commits. A lock moves whenever a different node writes to a range, or reads a range that another node has written.
    */
   RANGE_LOCKS
 }

@@ -24,29 +24,25 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Function;
 
 /**
- * This node's lock on one range of an array. It is held in mode PR while the node reads and PW
- * while it writes, and is kept until another node requests it.
+ * This node's lock on one range of an array. The lock is held in protected read (PR) mode for reading and in protected write (PW) mode for writing. The node keeps the lock until another node requests it.
  *
- * <p>Contract: between {@link #enter} and {@link #exit}, no other node is writing in the range, and
- * if this node is writing, no other node is in the range at all. Threads that were waiting when the
- * lock was granted enter before it is released again. A thread that arrives while another node is
- * waiting lets that node go first.
+ * <p>Contract: between {@link #enter} and {@link #exit}, no other node writes to the range. If this node is writing, no other node reads the range either. Threads that were waiting when the lock was granted enter the range before the lock is released again. A thread that arrives while another node is waiting lets that node go first.
  *
- * <p>If the lock is granted while a dead node may have left an atomic write unfinished, no thread
- * enters until that write has been recovered. Meanwhile the lock is released if another node
- * requests it.
+ * <p>If a dead node may have left an atomic write unfinished when the lock is granted, no thread enters until that write has been recovered. During that wait, the lock is still released if another node requests it.
  *
- * <p>The lock is never upgraded; it is released and requested again. Otherwise two reading nodes
- * that both want to write would deadlock, and because conversions overtake waiting requests, a
- * third node could starve.
+ * <p>The lock is never upgraded from PR to PW; it is released and requested again. With upgrades, two reading nodes that both want to write would deadlock. A third node could also starve, because lock conversions overtake waiting requests.
  *
- * <p>Threading: may be called from any thread except the loop's.
+ * <p>Threading: may be called from any thread except the event loop.
  */
 final class CoherentRange {
-  /** The cost of handing a range over, measured in small requests executed for another node. */
+  /**
+   * The cost of handing a range over to another node, in points. One point is the cost of executing one small request on behalf of another node.
+   */
   private static final int MAX_POINTS = 64;
 
-  /** The number of bytes whose transfer to another node costs as much as one more request. */
+  /**
+   * The number of bytes whose transfer between nodes costs one point, as much as one small request.
+   */
   private static final int BYTES_PER_POINT = 16 << 10;
 
   private final ReentrantLock guard = new ReentrantLock();
@@ -71,8 +67,7 @@ final class CoherentRange {
   private int inside;
 
   /**
-   * The cost of the requests executed for other nodes since this node acquired the range, minus
-   * that of its own requests; never negative.
+   * The cost, in points, of the requests that this node has executed for other nodes since it acquired the range. The node's own requests reduce the value, but never below zero.
    */
   private long points;
 
@@ -177,7 +172,7 @@ final class CoherentRange {
       if (ended.isPresent() || !isOpenFor(mode)) {
         return Visit.REFUSED;
       }
-      // Half of these points are deducted when the request is admitted.
+      // Add the cost twice, because it is deducted once when the request is admitted.
       points += 2 * pointsOf(bytes);
       return points > MAX_POINTS ? Visit.LAST : Visit.SERVED;
     } finally {
@@ -260,7 +255,9 @@ final class CoherentRange {
     return held == LockMode.PW || held == mode;
   }
 
-  /** Called when a slot has been taken over. */
+  /**
+   * Rechecks for unfinished atomic writes after a dead node's slot has been taken over, and admits waiting threads if there are none.
+   */
   void takenOver() {
     guard.lock();
     try {
@@ -271,7 +268,9 @@ final class CoherentRange {
     }
   }
 
-  /** Handles a blocking callback. Runs on the loop. */
+  /**
+   * Handles the notification that another node is waiting for the lock. Runs on the event loop.
+   */
   private void blocking(LockMode wanted) {
     guard.lock();
     try {
@@ -286,14 +285,13 @@ final class CoherentRange {
   }
 
   /**
-   * Starts the lock operation or admits the waiters that are due next. The caller must hold the
-   * guard.
+   * Starts the next lock operation, or admits the waiting threads that the held lock allows. The caller must hold the guard.
    */
   private void next() {
     if (requested.isPresent()) {
       return;
     }
-    if (asked.isPresent()) { // This applies even after this node has stopped using the range.
+    if (asked.isPresent()) { // Yield the lock to another node even after this node has stopped using the range.
       if (inside == 0) {
         boolean mayRead = held == LockMode.PW && asked.get().isCompatibleWith(LockMode.PR);
         request(mayRead ? LockMode.PR : LockMode.NL);

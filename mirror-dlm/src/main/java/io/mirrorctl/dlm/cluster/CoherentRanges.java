@@ -16,14 +16,11 @@ import java.util.function.LongSupplier;
 import java.util.stream.LongStream;
 
 /**
- * The range locks that serialize the requests of all nodes to one array ({@link
- * Coherence#RANGE_LOCKS}). A request holds the locks of all ranges that it touches, and acquires
- * them in ascending order.
+ * The range locks that serialize the requests of all nodes to one array ({@link Coherence#RANGE_LOCKS}). A request holds the locks of all ranges that it touches, and acquires them in ascending order.
  *
- * <p>The locks do not determine whether the node may perform I/O at all; its lease is checked at
- * the members. Like all locks of a node, they end with its incarnation.
+ * <p>The locks do not determine whether the node may perform I/O at all; the node's lease is checked separately for each member request. Like all cluster locks, the range locks are released when the node's incarnation ends.
  *
- * <p>Threading: may be called from any thread except the loop's.
+ * <p>Threading: may be called from any thread except the event loop.
  */
 final class CoherentRanges implements SharedRanges {
   /**
@@ -100,7 +97,7 @@ final class CoherentRanges implements SharedRanges {
       }
       request.run();
     } catch (UnfinishedWriteException e) {
-      // Keep the locks until they end with this node; another node then finishes the write.
+      // Keep the locks until this node's incarnation ends. Another node then finishes the write.
       stays = true;
       halt.accept(e.getMessage());
       throw e;

@@ -9,15 +9,18 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * The node that is copying between the members, or is next in line to do so.
- *
+ * The node that is resyncing, rebuilding or checking an array, or is next in line to do so.
  * @param slot the node's slot
  */
 public record Copier(int slot, Work work) {
-  /** The lock note of a node that compares the members. Nodes of earlier releases leave no note. */
+  /**
+   * The note that a node attaches to the resync lock while it runs a check. Nodes of earlier releases attach no note.
+   */
   static final Bytes CHECKS = Bytes.utf8("check");
 
-  /** The lock note of a node that computes checksums. */
+  /**
+   * The note that a node attaches to the resync lock while it computes checksums.
+   */
   static final Bytes FILLS = Bytes.utf8("checksums");
 
   /** The kind of work that a node does while it holds the resync lock. */
@@ -29,9 +32,7 @@ public record Copier(int slot, Work work) {
   }
 
   /**
-   * Finds the copying node from the lock that it holds. Repairs of read errors do not count, and a
-   * node that computes checksums counts only if no other work is waiting.
-   *
+   * Finds the node that holds or is waiting for the resync lock. Repairs of read errors are ignored. A node that computes checksums is returned only if no other work is waiting.
    * @param table a lock table that contains {@link ResyncPermits#RESOURCE}
    */
   static Optional<Copier> in(LockTable table) {
@@ -50,7 +51,9 @@ public record Copier(int slot, Work work) {
             .map(LockTable.Waiting::owner));
   }
 
-  /** Returns the work of a lock owner. A waiting node holds NL with the note of its request. */
+  /**
+   * Returns the kind of work that a lock owner does, according to its lock note. A waiting node also has a note, because it holds the lock in null (NL) mode while it waits.
+   */
   private static Work work(LockTable.Resource lock, Owner owner) {
     Bytes note =
         lock.held().stream()

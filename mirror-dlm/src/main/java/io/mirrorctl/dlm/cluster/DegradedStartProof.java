@@ -15,18 +15,9 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * Decides whether the {@link InSyncRecord} of an array is complete, so that the array may start
- * without some members and without an operator's consent. A matching superblock is not enough:
- * something that does not update the record may have failed that disk and written to the others.
+ * A check that the {@link InSyncRecord} of an array is complete, so that the array may start degraded without an operator's consent. A superblock that matches the record is not proof enough. Software that does not update the record may have failed that disk and written to the other disks. The check covers three cases: <ul> <li>The {@link JoinLedger} detects whether a node of an earlier release has joined the cluster. <li>A vote detects whether ZooKeeper was restored from a backup. Each node votes by publishing its own {@linkplain InSyncWitness copy} of the record. A majority of the copies must confirm the record, and no copy may be newer. <li>Once an operator has stopped the array, the array is assumed to have been used outside the cluster. </ul>
  *
- * <ul>
- *   <li>A node of an earlier release is detected by the {@link JoinLedger}.
- *   <li>A restored ZooKeeper is detected by votes, in which nodes publish their own {@linkplain
- *       InSyncWitness copies} of the record. A majority must confirm it, and none may be newer.
- *   <li>Use outside the cluster is assumed once an operator has stopped the array.
- * </ul>
- *
- * <p>Threading: any thread but the loop's. Methods block while ZooKeeper is unreachable.
+ * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
 public final class DegradedStartProof {
   private static final String WHAT = "exchanging votes on the in-sync disks";
@@ -43,7 +34,9 @@ public final class DegradedStartProof {
     this.registry = new InSyncRegistry(node, array, new ClusterNode.Start(witness, false));
   }
 
-  /** Excludes an ejected node from the majority until it joins again. */
+  /**
+   * Removes an ejected node from the set of voters until the node joins again.
+   */
   public static void retire(Lockspace.Node node, int ejected) throws IOException {
     new JoinLedger(node).retire(ejected);
   }
@@ -65,10 +58,9 @@ public final class DegradedStartProof {
   }
 
   /**
-   * Checks that the record is complete.
-   *
+   * Checks that the record of in-sync disks is complete.
    * @return the device UUIDs of the disks that hold the current data
-   * @throws ArrayException if the record proves nothing, with the reason
+   * @throws ArrayException if the record may be incomplete; the message gives the reason
    */
   public Set<UUID> currentDisks() throws IOException {
     Optional<InSyncRecord> known = registry.current();
@@ -100,7 +92,9 @@ public final class DegradedStartProof {
     return record.members().disks().keySet();
   }
 
-  /** Ignores the votes of past incarnations, because a backup contains those as well. */
+  /**
+   * Returns a node's vote. Votes of past incarnations are ignored, because a restored ZooKeeper backup would contain such votes too.
+   */
   private Optional<InSyncMembers> voteOf(int voter) throws IOException {
     String text = Await.done(votes().read(key(voter)), WHAT).map(SharedRecord::text).orElse("");
     int end = text.indexOf('\n');

@@ -25,26 +25,22 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ConcurrentMap;
 
 /**
- * A check that determines whether a member that fails on this node has failed for all nodes, or
- * whether only this node has lost its path to it. In the latter case this node stops using the
- * array, and the other nodes continue with the member (docs/protocols/array.md, A lost path). The
- * last node of an array has no other node to ask, and therefore never leaves.
+ * A check that distinguishes a failed disk from a failure of this node's path to the disk. If only the path has failed, this node stops using the array, and the other nodes continue with the member (docs/protocols/array.md, A lost path). The last node of an array has no other node to ask, and therefore never leaves the array.
  *
- * <p>Not covered: a member that answers the probes and first fails while this node writes
- * superblocks. Such a member is failed for all nodes.
+ * <p>Not covered: a member that answers the probes, and whose first error occurs while this node writes superblocks. Such a member is failed for all nodes.
  *
- * <p>Threading: may be called from any thread except the event loop. Methods block, but not for
- * much longer than the probe timeout.
+ * <p>Threading: may be called from any thread except the event loop. Methods block, but not for much longer than the probe timeout.
  */
 final class DiskPaths {
-  /** The reason with which a node that can reach a member refuses to fail that member. */
+  /**
+   * The reason that a node gives when it refuses to fail a member because it can still reach that member.
+   */
   static final String REACHED = "reached";
 
   private static final System.Logger LOG = DlmLogger.of(DiskPaths.class);
 
   /**
-   * A listener that is notified when this node must stop using the array. The caller holds the
-   * token, or its I/O is suspended.
+   * A listener that is notified when this node must stop using the array. During the call, this node holds the array's token or its I/O is suspended.
    */
   interface Listener {
     void lost(Loss loss);
@@ -62,8 +58,7 @@ final class DiskPaths {
   private final MemberProber probes;
 
   /**
-   * The members that this node has just failed to reach, with the causes. They are kept while a
-   * change is pending for them.
+   * The members that this node has just failed to reach, with the causes. An entry is kept while a membership change is pending for its member.
    */
   private final ConcurrentMap<Integer, String> unreached = new ConcurrentHashMap<>();
 
@@ -81,7 +76,9 @@ final class DiskPaths {
     return policy.leaves();
   }
 
-  /** Sets the listener, which is also notified of a loss that has already occurred. */
+  /**
+   * Sets the listener. The listener is notified immediately if a path has already been lost.
+   */
   void listen(Listener next) {
     Optional<Loss> before;
     synchronized (lock) {
@@ -91,7 +88,9 @@ final class DiskPaths {
     before.ifPresent(next::lost);
   }
 
-  /** Probes which of the given members this node can reach, before it acquires the token. */
+  /**
+   * Probes the suspect members and records those that this node cannot reach. Called before this node acquires the array's token.
+   */
   void probeSuspects(Optional<ArrayControl> array, Set<Integer> suspects) throws IOException {
     if (array.isEmpty() || suspects.isEmpty()) {
       return;
@@ -106,8 +105,7 @@ final class DiskPaths {
   }
 
   /**
-   * Returns the members that {@link #probeSuspects} found unreachable and for which no change has
-   * been made yet.
+   * Returns the members that {@link #probeSuspects} found unreachable and whose membership change is still pending.
    */
   Set<Integer> unreached() {
     return Set.copyOf(unreached.keySet());
@@ -120,7 +118,9 @@ final class DiskPaths {
     }
   }
 
-  /** Throws if this node has abandoned the array, because it must then make no further changes. */
+  /**
+   * Throws if this node has abandoned the array, because the node must then make no further changes to the array.
+   */
   void checkNotLost() throws IOException {
     if (isLost()) {
       throw new IOException("this node has given up the array");
@@ -146,12 +146,9 @@ final class DiskPaths {
   }
 
   /**
-   * Asks the other nodes about the suspects that this node cannot reach, and about any other
-   * members that it finds unreachable in the process.
-   *
+   * Asks the other nodes whether they can reach the members that this node cannot reach. All members that receive writes are checked, in addition to the suspects.
    * @return the members that no node can reach
-   * @throws IOException if another node can reach such a member, in which case this node abandons
-   *     the array
+   * @throws IOException if another node can reach such a member, in which case this node abandons the array
    */
   @CanIgnoreReturnValue
   Set<Integer> check(ArrayToken.Held held, Optional<ArrayControl> array, Set<Integer> suspects)
@@ -190,8 +187,7 @@ final class DiskPaths {
   }
 
   /**
-   * Returns whether requests are waiting for the connection to a member. A probe would then reveal
-   * nothing new, and would prolong their stall.
+   * Returns whether requests are stalled while this node reconnects to a member. A probe would then reveal nothing new, and would prolong the stall.
    */
   private static boolean isWaitingForConnection(ArrayControl array, int number) {
     return array.sessions(number).flatMap(RemoteSessions::lost).isPresent()
@@ -221,7 +217,8 @@ final class DiskPaths {
         return true;
       }
       if (!suspect && !array.receiving().contains(number)) {
-        return true; // The member is being failed for all nodes, which the probe has detected.
+        // The probe failed only because the member is already being failed for all nodes.
+        return true;
       }
       if (suspect && array.isBack(number)) {
         LOG.log(Level.INFO, "member {0} responds again after an outage", number);
@@ -258,8 +255,7 @@ final class DiskPaths {
   }
 
   /**
-   * Returns why a member counts as unreachable, if it does. A disk that is merely slow can time
-   * out, so a timeout counts only if there is other evidence against the disk.
+   * Returns the reason why a member counts as unreachable, or empty if it counts as reachable. A disk that is merely slow can time out, so a timeout counts only if there are other signs that the disk has failed.
    */
   private static Optional<String> cause(Reachability reach, boolean doubtful) {
     return switch (reach) {

@@ -25,11 +25,9 @@ import java.util.function.UnaryOperator;
 /**
  * Stores the {@link InSyncRecord} of one array in ZooKeeper, and refuses starts from stale disks.
  *
- * <p>Callers either hold the array's token or are handling a message from its holder. Their session
- * has therefore seen every earlier update of the record.
+ * <p>Callers either hold the array's token or are handling a message from the token's holder. The caller's ZooKeeper session has therefore seen every earlier update of the record.
  *
- * <p>Threading: any thread but the loop's. All methods block while ZooKeeper is unreachable, and
- * fail when the session ends.
+ * <p>Threading: any thread except the event loop. All methods block while ZooKeeper is unreachable, and fail when the session ends.
  */
 final class InSyncRegistry {
   private static final System.Logger LOG = DlmLogger.of(InSyncRegistry.class);
@@ -96,8 +94,7 @@ final class InSyncRegistry {
   }
 
   /**
-   * Records the members with which this node starts, and seals the record if every member of the
-   * cluster maintains it. The caller holds the token.
+   * Records the members with which this node starts the array. The record is also marked as complete (sealed) if every node in the cluster runs a release that maintains it. The caller must hold the array's token.
    */
   void recordStart(InSyncMembers members) throws IOException {
     record(members);
@@ -107,7 +104,9 @@ final class InSyncRegistry {
     }
   }
 
-  /** Marks the record as possibly incomplete until the next start. This needs no token. */
+  /**
+   * Marks the record as possibly incomplete until the next start. The caller does not need the array's token.
+   */
   void unseal() throws IOException {
     replace(known -> known.map(record -> record.withSeal(OptionalLong.empty())));
   }
@@ -120,7 +119,9 @@ final class InSyncRegistry {
     update(members, known -> known.describes(members));
   }
 
-  /** Records a change that another node has made, unless it or a later one is already recorded. */
+  /**
+   * Records a membership change that another node has made, unless the record already has the same or a higher event count.
+   */
   void recordIfNewer(InSyncMembers members) throws IOException {
     update(members, known -> known.members().events() >= members.events());
   }
@@ -156,8 +157,7 @@ final class InSyncRegistry {
   }
 
   /**
-   * Decodes a record, treating an unreadable one as missing. It is then replaced, because it would
-   * mislead any release that can read it.
+   * Decodes a record, and treats an unreadable record as missing. The unreadable record is replaced at the next update, because it would otherwise become outdated and mislead any release that can read it.
    */
   private Optional<InSyncRecord> decodeLeniently(SharedRecord stored) {
     try {

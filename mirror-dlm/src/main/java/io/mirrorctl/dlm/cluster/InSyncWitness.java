@@ -4,13 +4,14 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A node's own durable copies of the in-sync records of its arrays. They reveal that ZooKeeper has
- * been restored from a backup; see {@link DegradedStartProof}.
+ * A node's own durable copies of the in-sync records of its arrays. The copies reveal whether ZooKeeper has been restored from a backup; see {@link DegradedStartProof}.
  *
- * <p>Threading: any thread. The array's I/O waits for {@link #save}, so its time must be bounded.
+ * <p>Threading: any thread. The array's I/O waits for {@link #save}, so that method must return within a bounded time.
  */
 public interface InSyncWitness {
-  /** Stores nothing, so that the node never confirms a record. */
+  /**
+   * A witness that stores nothing, so that the node never confirms a record.
+   */
   InSyncWitness NONE =
       new InSyncWitness() {
         @Override
@@ -22,7 +23,9 @@ public interface InSyncWitness {
         }
       };
 
-  /** Replaces the copy. If that fails, the previous copy has to be discarded. */
+  /**
+   * Replaces the stored copy of an array's record. If the new copy cannot be saved, the previous copy must be discarded.
+   */
   void save(UUID array, String copy);
 
   /** Returns the copy that was saved last. */

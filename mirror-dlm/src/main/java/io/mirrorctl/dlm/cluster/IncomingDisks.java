@@ -21,14 +21,16 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.concurrent.Future;
 
 /**
- * The admission of new disks into an array that this node has in use. The disks are accessed under
- * the node's lease, and dead nodes are fenced on them before their first use. Threading: may be
- * called from any thread except the event loop; methods block.
+ * Admits new disks into an array that this node is using. The disks are accessed under the node's lease, and dead nodes are fenced on each disk before its first use.
+ *
+ * <p>Threading: may be called from any thread except the event loop; methods block.
  */
 final class IncomingDisks {
   private static final System.Logger LOG = DlmLogger.of(IncomingDisks.class);
 
-  /** The reason why a disk to which a node has written cannot be re-added yet. */
+  /**
+   * The reason for refusing to re-add a disk while a node's earlier writes to that disk are still in flight.
+   */
   static final String WRITES_IN_FLIGHT = "old writes to it have not returned";
 
   /** How long the whole array waits for a disk search. */
@@ -49,8 +51,7 @@ final class IncomingDisks {
   private volatile ArrayFence fence;
 
   /**
-   * Creates the admission for one array.
-   *
+   * Creates the handler for the incoming disks of one array.
    * @param array the name of the array on this node
    */
   IncomingDisks(String array, IoLease lease, DiskFinder finder, Env env) {
@@ -66,8 +67,7 @@ final class IncomingDisks {
   }
 
   /**
-   * Wraps the disk so that it is accessed under the lease. Once it is closed, dead nodes are no
-   * longer fenced on it.
+   * Wraps a disk so that it is accessed under the node's lease. Closing the wrapper also removes the disk from the array's fence.
    */
   LeasedDevice leased(BlockDevice disk) {
     return new LeasedDevice(
@@ -101,8 +101,7 @@ final class IncomingDisks {
   }
 
   /**
-   * Finds the disk that another node is about to make a member, and returns the answer for that
-   * node.
+   * Finds the disk that another node is about to add to the array, and returns the reply to send to that node.
    */
   Answer find(ArrayControl control, UUID device, int number, String disk) {
     try {
@@ -127,8 +126,7 @@ final class IncomingDisks {
   }
 
   /**
-   * Searches for a disk. All nodes wait in the meantime, so the wait is short. A search that takes
-   * longer continues in the background, and the adding node gets its result when it asks again.
+   * Searches for a disk. The timeout is short, because all nodes wait in the meantime. A search that takes longer continues in the background, and the adding node receives the result when it asks again.
    */
   private DiskFinder.Result search(DiskFinder.Announcement announcement) throws IOException {
     UUID device = announcement.device();
@@ -156,7 +154,9 @@ final class IncomingDisks {
     return found;
   }
 
-  /** Discards a search for which the adding node has not asked again. */
+  /**
+   * Discards the result of a search if the adding node has not asked for it.
+   */
   private void drop(UUID device, CompletableFuture<DiskFinder.Result> search) {
     if (searches.remove(device, search)) {
       Background.onSuccess(search, this::close);

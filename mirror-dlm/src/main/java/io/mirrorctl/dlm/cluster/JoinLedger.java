@@ -17,21 +17,18 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * Counts how often nodes that maintain the {@link InSyncRecord} have joined the cluster.
- * Incarnation numbers are consecutive, so every join that is missing here may have been made by an
- * earlier release, which can change an array's members without recording that.
+ * A ledger that counts the cluster joins of nodes that maintain the {@link InSyncRecord}. Incarnation numbers are consecutive, so the ledger can detect joins that it has not counted. An uncounted join may come from a node of an earlier release, which can change an array's members without updating the record.
  *
- * <p>Threading: any thread but the loop's. Methods block while ZooKeeper is unreachable.
+ * <p>Threading: any thread except the event loop. Methods block while ZooKeeper is unreachable.
  */
 final class JoinLedger {
   private static final String KIND = "mirrorctl-joins";
   private static final String WHAT = "updating the count of joins";
 
   /**
-   * The joins under one node number.
-   *
-   * @param incarnation the most recent one
-   * @param ejected whether an operator has ejected the node since
+   * The join count of one node number.
+   * @param incarnation the node's most recently counted incarnation
+   * @param ejected whether an operator has ejected the node since it last joined
    */
   private record Account(long joins, long incarnation, boolean ejected) {
     static final Account EMPTY = new Account(0, 0, false);
@@ -44,7 +41,9 @@ final class JoinLedger {
       return text.toString();
     }
 
-    /** Treats a damaged account as empty, which attributes its joins to an earlier release. */
+    /**
+     * Decodes an account. A damaged account is treated as empty, so its joins are attributed to an earlier release.
+     */
     static Account decode(SharedRecord stored) {
       try {
         return TextRecordReader.read(

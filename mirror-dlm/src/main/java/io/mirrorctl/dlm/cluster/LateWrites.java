@@ -9,24 +9,9 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * A record, by array, of the writes of a node's earlier incarnations that completed after their
- * lease had expired. The affected ranges are repaired when the node starts using the array again
- * (docs/protocols/fencing.md). The record outlives incarnations, but not the process.
+ * A record, by array, of a node's late writes. A late write is a write of an earlier incarnation that completed after that incarnation's lease had expired. The affected ranges are repaired when the node starts using the array again (docs/protocols/fencing.md). The record outlives incarnations, but not the process.
  *
- * <p>The following are not repaired:
- *
- * <ul>
- *   <li>writes of a node that does not return, or whose process has exited
- *   <li>newer data that a late write destroyed on all members, or on the member from which another
- *       node copies first while it rebuilds a disk or takes over a slot
- *   <li>late superblock writes that the node learns of after all other nodes have left; they may
- *       undo a change that was made in between
- *   <li>a late bitmap page in a slot that now belongs to another node, if that node checks the disk
- *       first. The page makes the disk look like an old snapshot, so it is failed and has to be
- *       re-added.
- *   <li>a late write to the redo area. Its data overwrites newer data if the next node in that slot
- *       dies before its first atomic write.
- * </ul>
+ * <p>The following are not repaired: <ul> <li>Late writes of a node that does not return, or whose process has exited. <li>Newer data that a late write destroyed on all members. Data is also lost if it was destroyed on one member and another node copies from that member first, during a rebuild or a takeover. <li>Late superblock writes that the node learns of after all other nodes have left. Such a write may undo a change that was made in the meantime. <li>A late write of a bitmap page to a slot that now belongs to another node, if that node checks the disk first. The page makes the disk look like an old snapshot, so the disk is failed and has to be re-added. <li>A late write to the redo area. The written data overwrites newer data if the next node in that slot dies before its first atomic write. </ul>
  *
  * <p>Threading: safe to call from any thread.
  */

@@ -18,8 +18,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * A gate that permits one incarnation of a node to do member I/O. I/O waits while the lease has
- * expired, and fails once the incarnation has ended.
+ * A gate that lets a node's I/O to the members pass only while the node's lease is valid. I/O waits while the lease has expired, and fails once the node's incarnation has ended.
  *
  * <p>Threading: safe to call from any thread. No lock is taken while the lease is valid.
  */
@@ -27,7 +26,7 @@ final class LeaseGate implements IoLease {
   private static final System.Logger LOG = DlmLogger.of(LeaseGate.class);
 
   /**
-   * A renewal wakes the waiting threads. If that wakeup is ever missed, this timeout wakes them.
+   * The interval at which waiting threads recheck the lease, in case they miss the wakeup that follows a renewal.
    */
   private static final long RECHECK_NANOS = TimeUnit.MILLISECONDS.toNanos(50);
 
@@ -119,9 +118,7 @@ final class LeaseGate implements IoLease {
   }
 
   /**
-   * Returns a future that completes, after {@link #end(String)}, when no submitted request can
-   * still take effect. This includes requests to unresponsive disks, because those disks may
-   * recover.
+   * Returns a future that completes once {@link #end(String)} has been called and no submitted request can still take effect. The future also waits for abandoned requests to unresponsive disks, because those disks may recover.
    */
   CompletableFuture<Void> quiescent() {
     completeIfQuiescent();
@@ -251,7 +248,9 @@ final class LeaseGate implements IoLease {
     }
   }
 
-  /** Returns the earliest of the writes that completed after the lease had expired. */
+  /**
+   * Returns the first writes that completed after the lease had expired, up to {@link #MAX_LATE_WRITES}.
+   */
   List<LateRange> lateWrites() {
     synchronized (late) {
       return List.copyOf(late);

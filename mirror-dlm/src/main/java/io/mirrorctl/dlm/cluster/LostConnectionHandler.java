@@ -28,30 +28,28 @@ import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A handler that makes this node abandon the array within seconds when requests are waiting for a
- * disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
+ * A handler that makes this node abandon the array within seconds when requests are waiting for a disk server that only other nodes can reach (docs/protocols/array.md, A lost path).
  *
- * <p>Invariant P4: the requests keep waiting, holding their ranges and without a response to their
- * clients, until another node has made the server terminate their session. As a result, no request
- * takes effect after it has been reported as failed.
+ * <p>Invariant P4: the waiting requests keep their ranges locked and are not answered until another node has made the disk server terminate this node's session. As a result, no request takes effect after it has been reported as failed.
  *
- * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed.
- * Requests wait until the member counts as unresponsive in three cases: the server's name is
- * unknown on this node, the server or a node runs an earlier release, or the node that holds the
- * token is waiting for these requests.
+ * <p>If no node can reach the server, {@link #confirmUnreachable} allows the disk to be failed. In three cases the session cannot be terminated early: the server's name is unknown on this node, the server or a node runs an earlier release, or the node that holds the token is waiting for the blocked requests. The requests then wait until the member counts as unresponsive.
  *
  * <p>Threading: safe to call from any thread.
  */
 final class LostConnectionHandler {
   private static final System.Logger LOG = DlmLogger.of(LostConnectionHandler.class);
 
-  /** The reason with which a node refuses a {@link Cut} that it has carried out. */
+  /**
+   * The refusal reason that a node returns for a {@link Cut} message to signal that it has terminated the session.
+   */
   private static final String CUT = "cut";
 
   /** The minimum interval between two queries to the other nodes. */
   private static final Duration QUERY_INTERVAL = Duration.ofSeconds(1);
 
-  /** A session that has been terminated, and the slot of a node that can reach its member. */
+  /**
+   * A disk server session that has been terminated, and the slot of a node that can still reach that disk.
+   */
   private record Confirmed(int number, RemoteSessions sessions, LostSession session, int slot) {}
 
   private final SlotLocks slots;
@@ -79,8 +77,7 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Terminates the session that another node has lost, and returns the answer for that node. Blocks
-   * for at most a few seconds.
+   * Terminates the disk server session that another node has lost, and returns the reply to that node. Blocks for at most a few seconds.
    */
   static Answer answer(Cut cut, ArrayControl array, DiskPaths paths) {
     Optional<RemoteSessions> sessions = array.sessions(cut.number());
@@ -139,7 +136,9 @@ final class LostConnectionHandler {
     }
   }
 
-  /** Queries the other nodes, unless that has just been done. Returns immediately. */
+  /**
+   * Asks the other nodes to terminate this node's lost disk server sessions, unless they have just been asked. Returns immediately.
+   */
   void check() {
     if (paths.areChecked() && busy.compareAndSet(false, true)) {
       env.ioWhenPossible(this::run);
@@ -169,8 +168,7 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Returns whether all other nodes understand the Cut message. A node halts if it has to redeliver
-   * a dead sender's message that it cannot read.
+   * Returns whether all other nodes understand the Cut message. This matters because a node halts if it has to redeliver a dead sender's message and cannot read the message.
    */
   private boolean allKnowCut() throws IOException {
     for (Incarnation other : slots.nodes()) {
@@ -182,8 +180,7 @@ final class LostConnectionHandler {
   }
 
   /**
-   * Has the other nodes terminate all lost sessions. Returns an empty list if a member remains for
-   * which this node would have to wait while it abandons the array.
+   * Asks the other nodes to terminate all disk server sessions that this node has lost. Returns an empty list if this node would still have to wait for some member while abandoning the array.
    */
   private static List<Confirmed> cutAll(ArrayToken.Held held, ArrayControl array)
       throws IOException {

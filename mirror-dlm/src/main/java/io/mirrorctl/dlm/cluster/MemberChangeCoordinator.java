@@ -30,15 +30,11 @@ import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /**
- * Coordinates changes to the set of members, so that they take effect on all nodes or on none. The
- * phases are hold, settle and resume (docs/protocols/array.md, A change of members). A node that
- * starts a change and cannot finish it halts; the other nodes treat that as a death and recover the
- * unfinished change.
+ * Coordinates changes to the set of members, so that each change takes effect on all nodes or on none. The phases are hold (pause I/O), settle and resume (docs/protocols/array.md, A change of members). A node that starts a change and cannot finish it halts; the other nodes treat the halt as a death and recover the unfinished change.
  */
 final class MemberChangeCoordinator {
   /**
-   * The timeout for member I/O during a change, which equals the time that other nodes have to
-   * reply. No node may keep the token because its I/O hangs.
+   * The timeout for member I/O during a change of members, which equals the time that other nodes have to reply. The timeout prevents a node whose I/O hangs from keeping the token.
    */
   private static final Duration LIMIT = ArrayJoin.ANSWER_LIMIT;
 
@@ -74,8 +70,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Runs work that only this node's own member I/O can delay, and halts the node if the work times
-   * out.
+   * Runs a task, and halts the node if the task times out. Only this node's own member I/O may delay the task.
    */
   private <T> T withTimeout(String what, Task<T> work) throws IOException {
     Future<?> limit =
@@ -202,7 +197,9 @@ final class MemberChangeCoordinator {
     return held.propose(new NewDisk(member.device(), member.number()));
   }
 
-  /** Runs the work while holding the token. A timeout applies, because the work may perform I/O. */
+  /**
+   * Runs a task while holding the token. A timeout applies, because the task may perform I/O.
+   */
   void exclusively(Work work) throws IOException {
     try (ArrayToken.Held held = token.takeAlone()) {
       prepare(held);
@@ -211,8 +208,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Performs the change. Returns false if a member has failed meanwhile about which the other nodes
-   * have not been asked.
+   * Performs the change of members. Returns false if another member has failed in the meantime and the other nodes have not yet been asked about that member.
    */
   private boolean apply(ArrayToken.Held held, SetChange change) throws IOException {
     runWithTimeout("holding I/O", change::hold);
@@ -253,9 +249,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Holds I/O on the other nodes and returns when they have no requests in flight. A node that
-   * reports an unresponsive member may still have requests in flight there. That node is asked
-   * again, because the member may have to stay in the array.
+   * Pauses I/O on the other nodes and returns when they have no requests in flight. A node that reports an unresponsive member may still have requests in flight to that member. Such a node is asked again, because the member may have to stay in the array.
    */
   private static void holdOthers(
       ArrayToken.Held held, Supplier<Hold> message, Consumer<MemberReport> listener)
@@ -270,8 +264,7 @@ final class MemberChangeCoordinator {
   }
 
   /**
-   * Agrees on the set of members. If the members to be failed turn out to be the last in-sync
-   * members, they are kept and must respond to all nodes.
+   * Agrees on the set of members with the other nodes. If the members to be failed turn out to be the last in-sync members, they stay in the array, and all nodes must wait for them to respond.
    */
   private Committed agree(ArrayToken.Held held, ArrayControl array, Set<Integer> failing)
       throws IOException {
@@ -287,24 +280,23 @@ final class MemberChangeCoordinator {
     return agree(held, array, Set.of());
   }
 
-  /** Holds I/O on this node and returns the additional members that have failed here. */
+  /**
+   * Pauses I/O on this node and returns the additional members that have failed on this node.
+   */
   private Set<Integer> hold(ArrayControl array, Set<Integer> failing, boolean again)
       throws IOException {
     return withTimeout("holding I/O", () -> array.hold(failing, again).failing());
   }
 
   /**
-   * Returns the given members if the array can run without them. Otherwise returns an empty set,
-   * and the members must respond.
+   * Returns the given members if the array can run without them. Otherwise returns an empty set, so that the nodes keep waiting for those members.
    */
   private static Set<Integer> expendable(ArrayControl array, Set<Integer> members) {
     return array.canDoWithout(members) ? Set.copyOf(members) : Set.of();
   }
 
   /**
-   * Records the change in ZooKeeper, has all nodes adopt it, and then finalizes the superblocks.
-   * I/O is held, so no write is acknowledged before the cluster knows which disks lack it.
-   *
+   * Records the change of members in ZooKeeper, has all nodes adopt it, and then finalizes the superblocks. I/O is paused, so no write is acknowledged before the cluster knows which disks lack that write.
    * @return the final event count of the superblocks
    */
   private long publish(ArrayToken.Held held, Committed first, Task<Optional<Committed>> conclude)
@@ -320,7 +312,9 @@ final class MemberChangeCoordinator {
     return told.events();
   }
 
-  /** Recovers the unfinished change of a node that died in the middle of it, if there is one. */
+  /**
+   * Recovers a change of members that a dead node left unfinished, if there is one.
+   */
   void settleIfInterrupted(ArrayToken.Held held) throws IOException {
     ReentrantLock alone = held.changing();
     alone.lock();

@@ -16,9 +16,7 @@ import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
 
 /**
- * A diagnosis that determines why no in-sync member could execute a client's request on this node.
- * If this node has lost its paths, it abandons the array. If the members hang on this node,
- * abandoning the array has to wait until all requests have returned, and the node halts after 35 s.
+ * Determines why no in-sync member could execute a client's request on this node. If this node has lost its paths to the disks, the node abandons the array. If requests to the members hang on this node, the array cannot be abandoned until all requests have returned, and the node halts after 35 s.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -29,8 +27,7 @@ final class PathDiagnosis {
   private static final Duration RESULT_TTL = Duration.ofSeconds(2);
 
   /**
-   * The timeout for the answer of the other nodes, which can take long if one of them is dead and
-   * not fenced yet.
+   * The timeout for the reply of the other nodes. The reply can take long if a node is dead and not fenced yet.
    */
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 
@@ -50,7 +47,9 @@ final class PathDiagnosis {
   /** Whether a probe is in progress. Guarded by this. */
   private boolean busy;
 
-  /** The cached outlook for requests that fail now, if it is known. Guarded by this. */
+  /**
+   * The cached {@link Outlook} for requests that fail now, if it is known. Guarded by this.
+   */
   private Optional<Outlook> known = Optional.empty();
 
   /**
@@ -77,7 +76,9 @@ final class PathDiagnosis {
     return paths.isLost();
   }
 
-  /** Returns the outlook for the requests that failed before this call. */
+  /**
+   * Determines which nodes may be able to execute the requests that failed before this call.
+   */
   CompletableFuture<Outlook> diagnose() {
     if (!paths.areChecked() || isLost()) {
       return CompletableFuture.completedFuture(isLost() ? Outlook.ELSEWHERE : Outlook.NOBODY);
@@ -105,7 +106,9 @@ final class PathDiagnosis {
     return look;
   }
 
-  /** Stops further callers from waiting for the other nodes until those nodes have answered. */
+  /**
+   * Lets further callers receive {@link Outlook#AGAIN} immediately while the reply of the other nodes is overdue.
+   */
   private synchronized void overdue() {
     if (busy) {
       known = Optional.of(Outlook.AGAIN);
@@ -187,9 +190,7 @@ final class PathDiagnosis {
   }
 
   /**
-   * Returns whether clients should retry requests that failed during a brief disk outage. A request
-   * that itself causes the outage would be retried forever, so it fails after a minute. A failure
-   * that occurs a minute after the last retry is assumed to have a different cause.
+   * Returns whether clients should retry requests that failed during a brief disk outage. Retries are allowed for only a minute, because a request that itself causes the outage would otherwise be retried forever. A failure that occurs a minute after the last retry is assumed to have a different cause.
    */
   private synchronized boolean mayRetry() {
     long now = env.millis();
@@ -205,8 +206,7 @@ final class PathDiagnosis {
 
   /**
    * Asks the other nodes, and returns the members that no node can reach.
-   *
-   * @param unreached the result if there are no other nodes any more
+   * @param unreached the members that this node cannot reach, which are returned if no other nodes remain
    */
   private Set<Integer> reachedByNobody(Set<Integer> unreached) throws IOException {
     try (ArrayToken.Held held = token.takeAlone()) {
@@ -218,16 +218,21 @@ final class PathDiagnosis {
    * The assessment of which nodes may be able to execute a request that has failed on this node.
    */
   enum Outlook {
-    /** No node can, because the disks have responded and rejected the request. */
+    /**
+     * No node can execute the request, because the disks have responded and rejected it.
+     */
     NOBODY,
-    /** Any node can once the disks are back. No disk with all the data is currently reachable. */
+    /**
+     * Any node can execute the request once the disks are back. No disk with all the data is currently reachable.
+     */
     LATER,
     /**
-     * This node or another node can. The paths were lost briefly, or the cause could not be
-     * determined.
+     * This node or another node may execute the request if it is retried. The paths were lost briefly, or the cause could not be determined.
      */
     AGAIN,
-    /** Another node can, because it continues to use the array while this node does not. */
+    /**
+     * Another node can execute the request, because that node continues to use the array while this node does not.
+     */
     ELSEWHERE
   }
 }

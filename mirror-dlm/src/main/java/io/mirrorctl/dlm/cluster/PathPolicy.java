@@ -6,12 +6,9 @@ import io.mirrorctl.core.env.Timeouts;
 import java.time.Duration;
 
 /**
- * The policy for what a node does when a member of a clustered array fails on that node
- * (docs/protocols/array.md, A lost path).
- *
- * @param leaves whether the other nodes are asked; if one of them can reach the member, this node
- *     stops using the array instead of failing the member for all nodes
- * @param limit how long a node tries to reach a member before it reports it as unreachable
+ * The policy for what a node does when a member of a clustered array fails on that node (docs/protocols/array.md, A lost path).
+ * @param leaves whether the other nodes are asked; if one of them can reach the member, this node stops using the array instead of failing the member for all nodes
+ * @param limit how long a node tries to reach a member before reporting the member as unreachable
  */
 public record PathPolicy(boolean leaves, Duration limit) {
 
@@ -27,7 +24,7 @@ public record PathPolicy(boolean leaves, Duration limit) {
   public PathPolicy {
     checkArgument(
         limit.isPositive() && limit.compareTo(MAX_LIMIT) <= 0,
-        "a limit of %s for reaching a member",
+        "invalid time limit of %s for reaching a member",
         limit);
   }
 }

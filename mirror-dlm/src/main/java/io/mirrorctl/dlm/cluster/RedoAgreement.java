@@ -8,12 +8,11 @@ import java.io.IOException;
 
 /**
  * The agreement with the other nodes on whether a clustered array has a redo area.
- *
- * @param takeover recovers what other nodes have left behind, as far as that is currently possible
+ * @param takeover recovers the unfinished writes of nodes that have died or stopped, as far as currently possible
  */
 record RedoAgreement(Lockspace lockspace, TakeoverCount deaths, Runnable takeover) {
   /**
-   * Publishes the new use, unless another node or an unfinished takeover depends on the old one.
+   * Publishes the new state of the redo area, unless another node or an unfinished takeover depends on the old state.
    */
   void change(RedoUse use) throws IOException {
     if (!Await.done(
@@ -25,10 +24,11 @@ record RedoAgreement(Lockspace lockspace, TakeoverCount deaths, Runnable takeove
               + " afterwards");
     }
     if (use == RedoUse.CHANGING && deaths.answer() < 0) {
-      // This also takes over from a node that has just stopped the array with bits set.
+      // The takeover also covers a node that has just stopped the array with bitmap bits still set.
       takeover.run();
     }
-    // Check this last, because no other node can die now.
+    // Check this last, because no other node uses the array now, so no further takeover can become
+    // necessary.
     if (use == RedoUse.CHANGING && deaths.answer() < 0) {
       throw ArrayException.failed(
           "recovery of the writes that a dead node left incomplete is still in"

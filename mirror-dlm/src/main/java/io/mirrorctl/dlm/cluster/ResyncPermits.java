@@ -25,10 +25,7 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The permits with which this node becomes the only node that copies between members, and announces
- * to all nodes what it is copying (docs/protocols/array.md, Copying). A resync holds the lock
- * {@code resync} in PW mode, and the repair of a read error holds it in EX mode. The resyncing node
- * therefore learns that a repair is waiting from the mode of the request that its lock blocks.
+ * The permits that make this node the only node that copies data between members, and through which it announces the ranges that it copies (docs/protocols/array.md, Copying). A resync holds the lock {@code resync} in PW mode, and the repair of a read error holds that lock in EX mode. When the resyncing node's lock blocks a request for EX, that node therefore knows that a repair is waiting.
  *
  * <p>Threading: may be called from any thread except the event loop.
  */
@@ -36,7 +33,9 @@ final class ResyncPermits {
   private static final System.Logger LOG = DlmLogger.of(ResyncPermits.class);
   static final String RESOURCE = "resync";
 
-  /** The maximum size of a window: 1 GiB, so that a granule of its mask is at most 4 MiB. */
+  /**
+   * The maximum size of a resync window. The limit is 1 GiB, so that one granule of the window's mask covers at most 4 MiB.
+   */
   private static final long MAX_WINDOW_SECTORS = (1L << 30) / SectorRange.SECTOR_BYTES;
 
   private enum Kind {
@@ -60,8 +59,7 @@ final class ResyncPermits {
   private final Lock lock;
 
   /**
-   * The initial conversion to NL. From NL, all requests are conversions, which are served in order
-   * and before new requests.
+   * The initial conversion of the lock to NL. Once the lock is held in NL, all later requests are conversions, which are served in order and before new requests.
    */
   private final CompletableFuture<LockOutcome> first;
 
@@ -142,7 +140,9 @@ final class ResyncPermits {
         .orElseThrow(() -> new IOException("the array is being stopped"));
   }
 
-  /** Claims the local turn. The caller must hold the lock. */
+  /**
+   * Claims the right to request the cluster lock, which only one thread of this node has at a time. The caller must hold {@link #local}.
+   */
   private void take() throws IOException {
     if (stopped) {
       throw new IOException("the array is being stopped");
@@ -228,8 +228,7 @@ final class ResyncPermits {
   }
 
   /**
-   * One permit. It is used by one thread at a time, and is closed when no announcement is in
-   * progress.
+   * A granted permit to copy. The permit is used by one thread at a time, and is closed when no announcement is in progress.
    */
   private final class Turn implements Permit {
     private final Kind kind;
@@ -279,7 +278,7 @@ final class ResyncPermits {
         finish();
         releaseLock();
       } catch (IOException e) {
-        // This happens only if this node's participation in the array has ended, which the other
+        // The release fails only if this node no longer participates in the array, which the other
         // nodes detect.
         LOG.log(Level.WARNING, "the resync lock was not released cleanly: {0}", e.getMessage());
       } finally {

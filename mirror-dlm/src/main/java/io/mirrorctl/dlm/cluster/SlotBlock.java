@@ -13,17 +13,13 @@ import java.util.List;
 import java.util.Locale;
 
 /**
- * The state that a node that uses an array records in the value block of its slot's lock, for nodes
- * that join later; see docs/reference/formats.md.
- *
+ * The contents of the value block of a slot's lock. A node that uses an array records its state there for nodes that join later; see docs/reference/formats.md.
  * @param active whether the node has the array in use
- * @param windows all ranges that the node is currently copying: at most two, of 1 to 2^32 - 1
- *     sectors each
+ * @param windows all ranges that the node is currently copying: at most two, of 1 to 2^32 - 1 sectors each
  */
 record SlotBlock(boolean active, List<SectorRange> windows) {
   /**
-   * The block of a free slot, or of a node that has not assembled the array yet. It consists of 64
-   * zero bytes.
+   * The block of a free slot, or of a node that has not assembled the array yet. The block consists of 64 zero bytes.
    */
   static final SlotBlock EMPTY = new SlotBlock(false, List.of());
 

@@ -21,11 +21,9 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * The locks of an array's slots. The node in a slot holds its lock in PW mode for as long as it is
- * a member, and the lock's value block shows what that node is doing.
+ * The locks of an array's slots. A node holds the lock of its slot in PW mode for as long as it is a member. The lock's value block shows whether that node uses the array and which ranges it is copying.
  *
- * <p>Threading: may be called from any thread except the event loop. The methods that throw checked
- * exceptions block.
+ * <p>Threading: may be called from any thread except the event loop. The methods that throw checked exceptions block.
  */
 final class SlotLocks implements ArrayToken.Others {
   private final Lockspace lockspace;
@@ -34,9 +32,8 @@ final class SlotLocks implements ArrayToken.Others {
 
   /**
    * The state of the other nodes' slots.
-   *
    * @param blocks the value blocks of the occupied slots
-   * @param unknown the slots of nodes that died, for which it is unknown what they were copying
+   * @param unknown the slots of dead nodes, whose resync windows are unknown
    */
   record Snapshot(Map<Integer, SlotBlock> blocks, Set<Integer> unknown) {
     /** Returns the slots of the nodes that have the array in use. */
@@ -132,7 +129,7 @@ final class SlotLocks implements ArrayToken.Others {
       return SlotBlock.decode(value.content());
     } catch (IllegalArgumentException e) {
       throw new IOException(
-          "the state of the node of slot %d cannot be read (%s): it runs another version"
+          "the state of the node of slot %d cannot be read (%s): that node runs another version"
               .formatted(slot, e.getMessage()),
           e);
     }

@@ -21,17 +21,13 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The recovery of what dead nodes leave behind: an incomplete change of members, and the bits in
- * their slots (docs/protocols/array.md, Deaths). Every survivor attempts the takeover. The first to
- * acquire the token does the work, and the others find it already done. The work runs under the
- * token, so that no change of members and no joining node can interfere.
+ * The recovery of the state that dead nodes leave behind: an incomplete change of members, and the dirty bits in their bitmap slots (docs/protocols/array.md, Deaths). Every survivor attempts the takeover. The first survivor to acquire the token performs the takeover, and the others find it already done. The takeover runs under the token, so that no change of members and no joining node can interfere.
  */
 final class Takeover {
   private static final System.Logger LOG = DlmLogger.of(Takeover.class);
 
   /**
-   * A disk that fails during a takeover is out of the array by the next attempt. The delays are
-   * short because clients wait for the takeover.
+   * The delays between takeover attempts. The delays are short because clients wait for the takeover, and because a disk that fails during one attempt is out of the array by the next.
    */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(50), Duration.ofSeconds(1));
 
@@ -82,8 +78,7 @@ final class Takeover {
   }
 
   /**
-   * Recovers everything that nodes have left behind so far. Returns when that is done, or when it
-   * cannot be done yet.
+   * Performs all pending takeovers. Returns when they are complete, or when they cannot be completed yet.
    */
   void finish() {
     if (!slots.waiting().isEmpty()) {
@@ -167,8 +162,7 @@ final class Takeover {
   }
 
   /**
-   * Frees all slots that are waiting for a takeover. This node adopted their bits when it assembled
-   * the array.
+   * Frees all slots that are waiting for a takeover. This node already adopted the bitmap bits of those slots when it assembled the array.
    */
   void freeAll() throws IOException {
     for (Map.Entry<Integer, SlotState.NeedsTakeover> gone : slots.waiting().entrySet()) {

@@ -6,8 +6,7 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * A counter of the slots that have started to wait for a takeover. It is updated on the event loop
- * and may be read by any thread.
+ * A counter of the slots that have started to wait for a takeover. The counter is updated on the event loop and may be read by any thread.
  */
 final class TakeoverCount {
   private final Set<Integer> waiting = new TreeSet<>();

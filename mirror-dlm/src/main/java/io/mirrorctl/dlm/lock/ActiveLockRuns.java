@@ -11,7 +11,9 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** The lock requests of a member that are in progress. */
+/**
+ * The lock requests that a lockspace member has in progress. Each request is a {@link LockRun}, a sequence of lock operations.
+ */
 final class ActiveLockRuns {
   private final LockspaceMember member;
   private final Set<LockRun> runs = new LinkedHashSet<>();
@@ -35,7 +37,8 @@ final class ActiveLockRuns {
   private CompletableFuture<RunOutcome> ask(List<Step> steps, boolean mayKeep) {
     Optional<LockOutcome> over = member.over();
     if (over.isPresent()) {
-      return ended(over.get()); // The loop may be closed.
+      // Complete the request here, because the event loop may already be closed.
+      return ended(over.get());
     }
     CompletableFuture<RunOutcome> outcome = new CompletableFuture<>();
     eachLock(steps, CachedGrant::leave);
@@ -101,7 +104,9 @@ final class ActiveLockRuns {
     continueIfIdle();
   }
 
-  /** Ends every run once its commit in flight has completed, and then runs the continuation. */
+  /**
+   * Ends each run as soon as the run's in-flight commit has completed. Calls {@code then} when no run is left.
+   */
   void abandon(LockOutcome with, Runnable then) {
     List.copyOf(runs).forEach(run -> run.abandon(with));
     whenIdle = Optional.of(then);

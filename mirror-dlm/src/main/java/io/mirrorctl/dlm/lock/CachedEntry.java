@@ -13,13 +13,12 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * This node's cached copy of one store entry, together with whether the copy may be stale. Each
- * reported change raises the lowest version that the entry can have, so this node's own commits,
- * whose versions are known, require no read. An entry may be deleted and recreated, in which case
- * its version starts again; see {@link LockRecordCleaner}.
+ * This node's cached copy of one store entry, together with whether the copy may be stale. Each change notification raises the minimum version that the stored entry can have, and the copy is stale if its version is lower. This node knows the versions that its own commits produce, so those commits require no read. A deleted and recreated entry starts again at version 0; see {@link LockRecordCleaner}.
  */
 final class CachedEntry<T> {
-  /** The version of an entry that does not exist. Creating the entry advances it to 0. */
+  /**
+   * The version of an entry that does not exist. A newly created entry has version 0.
+   */
   static final int ABSENT = Versions.NONE;
 
   /** A decoder for the stored bytes. */

@@ -6,17 +6,13 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * An EX grant that a node may cache after the lock has been released. While the cache is open, the
- * record shows this node in EX and no waiters, so any thread may acquire and release the lock
- * locally. To the other nodes, the lock appears to be held continuously.
+ * An exclusive (EX) grant that a node may cache after the application has released the lock. While the cache is open, the stored lock record shows this node in EX and no waiters. Any thread may then acquire and release the lock locally. To the other nodes, the lock appears to be held continuously.
  *
- * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other
- * methods run on the loop. The lock's mode changes outside the loop only while the cache is open.
+ * <p>Threading: any thread may call {@link #convert}, {@link #leave} and {@link #isIdle}. The other methods run on the event loop. The lock's mode changes outside the event loop only while the cache is open.
  */
 final class CachedGrant {
   /**
-   * A node that reacquires a lock within this time after releasing it may cache the lock the next
-   * time.
+   * The maximum time between releasing and reacquiring a lock that makes the lock eligible for caching at its next release.
    */
   static final Duration REUSE_WINDOW = Duration.ofSeconds(1);
 
@@ -28,20 +24,20 @@ final class CachedGrant {
   /** The ID of the request by which the lock was last granted. */
   private long request;
 
-  /** The version of the record in which this node released EX. The next field holds the time. */
+  /**
+   * The version of the lock record in which this node released EX. {@code releasedMillis} holds the time of the release.
+   */
   private long releasedVersion = NEVER;
 
   private long releasedMillis;
 
   /**
-   * The version of the record that this node's last grant, or last return of a cached grant,
-   * produced.
+   * The version of the lock record after this node last obtained a grant or returned a cached grant.
    */
   private long version = NEVER;
 
   /**
-   * The version that this node's last commit produced, if its response arrived and it granted
-   * nothing to other nodes.
+   * The version of the lock record after this node's last commit. The version is recorded only if the commit's response arrived and the commit granted nothing to other nodes.
    */
   private long written = NEVER;
 
@@ -60,8 +56,7 @@ final class CachedGrant {
   }
 
   /**
-   * Acquires or releases the lock locally. Returns empty if the request has to go through the
-   * record.
+   * Acquires or releases the lock locally. Returns empty if the request requires a change of the stored lock record.
    */
   synchronized Optional<Grant> convert(LockRequest asked) {
     if (!open || !isPlain(asked) || number >= lastNumber || !lock.hasLease()) {
@@ -83,8 +78,7 @@ final class CachedGrant {
   }
 
   /**
-   * Closes the cache because the next request goes through the record. No local conversion is
-   * possible until that request has reached the loop.
+   * Closes the cache because the next request will use the stored lock record. No local conversion is possible until that request has reached the event loop.
    */
   synchronized void leave() {
     left++;
@@ -101,11 +95,9 @@ final class CachedGrant {
   }
 
   /**
-   * Opens the cache, so that the lock can be acquired and released without the loop.
-   *
-   * @param last the highest number that a local grant may have; grants of other nodes will have
-   *     higher numbers
-   * @return whether any number is left
+   * Opens the cache, so that the lock can be acquired and released outside the event loop.
+   * @param last the highest grant number that a local grant may have; grants of other nodes will have higher numbers
+   * @return whether any grant numbers remain for local grants
    */
   synchronized boolean open(long last, long ofGeneration, ValueBlock shown) {
     lastNumber = last;
@@ -124,11 +116,8 @@ final class CachedGrant {
 
   /**
    * Records that a request was granted and that the grant is about to be reported.
-   *
-   * @param now the version of the record
-   * @return the grant to report. If no other node has changed the record since this node's last
-   *     grant, the numbering continues from that grant, which leaves the numbers up to the record's
-   *     own number for local grants
+   * @param now the version of the lock record
+   * @return the grant to report. If no other node has changed the record since this node's last grant, the new grant number is the previous number plus one. The remaining numbers up to the record's own grant number are then available for local grants
    */
   synchronized Grant granted(long by, Grant grant, int now) {
     boolean byThisNode = now == written;
@@ -178,8 +167,7 @@ final class CachedGrant {
   }
 
   /**
-   * Returns whether this node was the lock's last holder, released it recently, and is reacquiring
-   * it or has reacquired it.
+   * Returns whether this node is reacquiring, or has reacquired, a lock that it released recently and that no other node has held since.
    */
   boolean isReacquired() {
     return again;

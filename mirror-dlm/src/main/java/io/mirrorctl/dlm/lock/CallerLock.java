@@ -24,12 +24,16 @@ final class CallerLock implements Lock {
     return lock;
   }
 
-  /** Completes when earlier requests have been submitted and abandoned ones have been withdrawn. */
+  /**
+   * Returns a future that completes when earlier requests have been submitted and abandoned requests have been withdrawn.
+   */
   synchronized CompletableFuture<?> ready() {
     return member.isEnded() ? CompletableFuture.completedFuture(null) : ready;
   }
 
-  /** Makes later requests wait for an event, whether it succeeds or fails. */
+  /**
+   * Delays later requests for this lock until the given future completes, normally or exceptionally.
+   */
   synchronized void deferUntil(CompletableFuture<?> event) {
     ready = CompletableFuture.allOf(ready, event).exceptionally(_ -> null);
   }

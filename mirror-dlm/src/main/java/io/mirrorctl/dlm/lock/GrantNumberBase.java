@@ -6,9 +6,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The encoder and decoder of the base that is added to a record's version to obtain a grant number.
- * The base increases when records are deleted or recreated, so that no number is used twice; see
- * docs/reference/formats.md.
+ * The encoder and decoder of the grant number base. A grant number is the sum of this base and a lock record's version. The base increases when records are deleted or recreated, so that no number is used twice; see docs/reference/formats.md.
  */
 final class GrantNumberBase {
   private static final int VERSION = 1;

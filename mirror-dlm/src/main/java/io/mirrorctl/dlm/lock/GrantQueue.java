@@ -37,8 +37,7 @@ final class GrantQueue {
   }
 
   /**
-   * The resulting record, which is the same object if nothing changed, and the outcome for the
-   * owner.
+   * The result of an operation: the new record and the outcome for the owner. If nothing changed, the record is the original object.
    */
   record Result(LockRecord record, Outcome outcome) {}
 
@@ -55,9 +54,7 @@ final class GrantQueue {
   }
 
   /**
-   * Applies an operation. An operation whose ID is already in the record changes nothing, and has
-   * the outcome that the record shows.
-   *
+   * Applies an operation to a lock record. If the record already contains the operation's ID, nothing changes, and the outcome is derived from the record.
    * @param request the operation's ID, which increases with every operation of the owner
    * @param millis the calendar time; informational
    */
@@ -93,15 +90,14 @@ final class GrantQueue {
   }
 
   /**
-   * Returns whether a conversion stores the value block that is passed with it, according to the
-   * DLM's table.
+   * Returns whether a conversion between the given modes writes the value block supplied with the request, according to the DLM's table.
    */
   static boolean writes(LockMode held, LockMode granted) {
     return isWriting(held) && !(held == LockMode.PW && granted == LockMode.EX);
   }
 
   /**
-   * Returns whether unlocking from the given mode stores the value block that is passed with it.
+   * Returns whether unlocking from the given mode writes the value block supplied with the request.
    */
   static boolean isWriting(LockMode held) {
     return held == LockMode.PW || held == LockMode.EX;
@@ -208,8 +204,7 @@ final class GrantQueue {
   }
 
   /**
-   * Returns whether the held mode blocks a queued conversion. A conversion that is queued behind a
-   * conversion that it blocks would never be granted.
+   * Returns whether the held mode blocks another owner's queued conversion. If so, the holder's own conversion would deadlock if it queued behind that conversion.
    */
   private boolean blocksQueuedConversion(LockMode held) {
     return entries.stream()

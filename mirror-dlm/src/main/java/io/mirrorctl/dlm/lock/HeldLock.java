@@ -24,7 +24,9 @@ final class HeldLock implements Lock {
   private final CachedGrant kept = new CachedGrant(this);
   private volatile Optional<LockMode> granted = Optional.empty();
 
-  /** The mode that is held regardless of whether the commit in flight has been applied. */
+  /**
+   * The mode that this node is guaranteed to hold, whether or not the commit in flight has been applied.
+   */
   private volatile Optional<LockMode> guaranteedMode = Optional.empty();
 
   private Optional<LockMode> notifiedMode = Optional.empty();
@@ -195,12 +197,16 @@ final class HeldLock implements Lock {
     return watching;
   }
 
-  /** Returns the cached grant, through which the lock can be converted without the loop. */
+  /**
+   * Returns the cached grant, which allows the lock to be converted locally, without the event loop.
+   */
   CachedGrant kept() {
     return kept;
   }
 
-  /** Returns whether the record still shows EX although the lock was released. */
+  /**
+   * Returns whether the lock is cached: its user has released it, but its record still shows EX.
+   */
   boolean isKept() {
     return granted.filter(LockMode.NL::equals).isPresent() && kept.isIn(record.content());
   }
@@ -229,7 +235,9 @@ final class HeldLock implements Lock {
     kept.wrote(before, next, record.version());
   }
 
-  /** Sets whether a commit is in flight that writes the mode that is actually held. */
+  /**
+   * Sets whether a commit is in flight that gives back the cached grant, by writing the mode that is actually in use to the record.
+   */
   void givesBack(boolean now) {
     givesBack = now;
     dropWatchIfUnneeded();
@@ -257,8 +265,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Records that this node treats the mode as held from now on, as a result of the given request.
-   *
+   * Records that the given request was granted, so that this node treats the mode as held from now on.
    * @return the grant to report
    */
   Grant holds(Grant grant, long request) {
@@ -269,8 +276,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Re-enables the blocking callback, because there are no waiters and the next grant will bypass
-   * the loop.
+   * Re-enables the blocking callback. Called when there are no waiters and the next grant will bypass the event loop.
    */
   void rearmBlockingCallback() {
     notifiedMode = Optional.empty();
@@ -283,10 +289,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Drops the watch unless it is needed. Without a blocking callback, a watch is useful only while
-   * the lock waits or may be waited for; a holder that already knows that others are queued can
-   * release the lock in one commit. PW and EX have a single holder, so a change does not wake many
-   * nodes.
+   * Drops the watch on the lock record unless the watch is needed. A lock without a blocking callback needs a watch only while it is queued or while other owners may be waiting for it. In the second case, the watch tells the holder who is queued, so that the holder can release the lock in one commit. PW and EX have a single holder, so a change does not wake many nodes.
    */
   private void dropWatchIfUnneeded() {
     if (blocking.isEmpty() && !isWriting() && !waits() && !kept.isIn(record.content())) {
@@ -315,7 +318,9 @@ final class HeldLock implements Lock {
     }
   }
 
-  /** Records that the run that was using the lock has ended. */
+  /**
+   * Records that the {@link LockRun} that was using the lock has ended.
+   */
   void finish() {
     run = Optional.empty();
     guaranteedMode = unlocking ? Optional.empty() : granted;
@@ -347,8 +352,7 @@ final class HeldLock implements Lock {
   }
 
   /**
-   * Rereads the record if it has changed and the change matters, or evaluates the record if it is
-   * current.
+   * Evaluates the cached record if it is current. If the cached record is outdated, rereads it when the change can affect this lock.
    */
   void follow() {
     if (isCommitting() || closed) {
@@ -388,7 +392,9 @@ final class HeldLock implements Lock {
     follow();
   }
 
-  /** Acts on the record's contents, unless grants are frozen. */
+  /**
+   * Processes the cached record: completes a granted request, updates the lock cache and runs the blocking callback. Does nothing while grants are frozen.
+   */
   void evaluateRecord() {
     if (closed || !record.isFresh() || !member.mayDeliver(record.content())) {
       return;

@@ -6,23 +6,16 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * This node's lock on one resource, obtained from {@link Lockspace#lock}. It holds nothing until
- * its first {@link #convert} is granted. Convert it to NL to release it for later reuse, or call
- * {@link #unlock} to discard it.
+ * This node's lock on one resource, obtained from {@link Lockspace#lock}. The lock holds no mode until its first {@link #convert} is granted. Convert the lock to NL to release it for later reuse, or call {@link #unlock} to discard it.
  *
- * <p>Only one request may be in progress at a time; another one fails with {@link
- * IllegalStateException}. All methods are thread-safe, and a future may already be complete when it
- * is returned. {@code LockManager} describes the threads on which callbacks run.
+ * <p>Only one request may be in progress at a time; a second request fails with {@link IllegalStateException}. All methods are thread-safe, and a future may already be complete when it is returned. {@code LockManager} describes the threads on which callbacks run.
  */
 public interface Lock {
   /** Returns the name of the resource. */
   String resource();
 
   /**
-   * Returns the mode that is held. An upgrade takes effect when it is granted, and a downgrade when
-   * it is requested. The result is empty once the lock is being unlocked or the node leaves the
-   * lockspace, and while the node's lease is expired. It can be relied on for {@link
-   * io.mirrorctl.dlm.member.Lease#remaining()}.
+   * Returns the mode that is held. An upgrade takes effect when it is granted, and a downgrade when it is requested. The result is empty once the lock is being unlocked or the node leaves the lockspace, and while the node's lease is expired. The returned mode can be relied on for the duration of {@link io.mirrorctl.dlm.member.Lease#remaining()}.
    */
   Optional<LockMode> granted();
 
@@ -32,14 +25,9 @@ public interface Lock {
   }
 
   /**
-   * Requests a mode. The future fails with {@link IllegalArgumentException} if the request writes a
-   * value block in a conversion that does not permit it.
+   * Requests a mode. The future fails with {@link IllegalArgumentException} if the request writes a value block in a conversion that does not permit it.
    *
-   * <p>In a lockspace from {@code LockManager}, {@code cancel} and {@code orTimeout} on the
-   * returned future withdraw the request, and the next request may follow immediately. If the grant
-   * came first, the lock returns to its previous mode, or to NL if it had none, or to CR after a
-   * conversion between CW and PR. A downgrade always completes. A timeout of {@code get} or of a
-   * derived future withdraws nothing.
+   * <p>In a lockspace from {@code LockManager}, {@code cancel} and {@code orTimeout} on the returned future withdraw the request, and the next request may follow immediately. If the request was granted before it could be withdrawn, the lock returns to its previous mode. A lock that had no previous mode returns to NL, and a lock that was converted between CW and PR returns to CR. A downgrade always completes. A timeout of {@code get} or of a derived future does not withdraw the request.
    */
   CompletableFuture<LockOutcome> convert(LockRequest request);
 
@@ -47,8 +35,7 @@ public interface Lock {
   void convert(LockRequest request, Consumer<LockOutcome> done);
 
   /**
-   * Cancels the request or {@linkplain Lockspace#run run} in progress, if there is one. Its outcome
-   * is {@link LockOutcome.Cancelled}, unless it completes first.
+   * Cancels the request or {@linkplain Lockspace#run run} in progress, if there is one. The request ends with {@link LockOutcome.Cancelled}, unless it completes before the cancellation takes effect.
    */
   void cancel();
 

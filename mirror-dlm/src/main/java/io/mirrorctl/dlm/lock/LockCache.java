@@ -9,10 +9,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * The cache of locks that stay with this node after they are released, if caching was enabled
- * ({@link Lockspace#keepLocks}). Their records keep showing EX, so no other node can acquire them.
- * A node that wants such a lock queues as for any held lock, and this node then writes the mode
- * that it actually holds. It also does so when a lock has not been acquired for a while.
+ * The cache of locks that stay with this node after they are released, if caching was enabled ({@link Lockspace#keepLocks}). The record of a cached lock keeps showing EX, so no other node can acquire the lock. A node that wants a cached lock queues for it as for any held lock. This node then gives the lock back, by writing the mode that it actually uses to the record. This node also gives back a cached lock that it has not acquired for a while.
  */
 final class LockCache {
   /** The maximum number of cached locks, each of which costs a watch. */
@@ -45,7 +42,9 @@ final class LockCache {
         && lock.kept().wouldBeReacquired(record.content(), record.version());
   }
 
-  /** Disables local conversions until the records have been evaluated again. */
+  /**
+   * Disables local conversions of all cached locks until their records have been evaluated again.
+   */
   void close() {
     kept.forEach(lock -> lock.kept().close());
   }
@@ -106,7 +105,9 @@ final class LockCache {
     }
   }
 
-  /** Returns whether another owner is queued only to learn whether the lock is in use. */
+  /**
+   * Returns whether another owner has queued a probe, which is a request whose only purpose is to learn whether the lock is in use.
+   */
   private static boolean hasProbingWaiter(LockRecord record) {
     return record.entries().stream()
         .anyMatch(entry ->
@@ -115,9 +116,7 @@ final class LockCache {
   }
 
   /**
-   * Returns whether local conversions may be enabled. They are not if the record has a value or a
-   * note. A written value is therefore never withheld, and is never invalidated by the death of a
-   * node that has released the lock, and no note is missed.
+   * Returns whether the lock may be converted locally, without a commit. Local conversions are not allowed if the record has a value or a note. This rule ensures that other nodes always see a written value, that no note is missed, and that a value is never invalidated by the death of a node that has released the lock.
    */
   private boolean mayOpen(HeldLock lock, LockRecord record) {
     boolean plain =
@@ -142,7 +141,9 @@ final class LockCache {
     }
   }
 
-  /** Returns the cached grants that have not been used for a while. */
+  /**
+   * Gives back the cached locks that have not been used for a while.
+   */
   private void evictIdleLocks() {
     timer = Optional.empty();
     for (HeldLock lock : List.copyOf(kept)) {

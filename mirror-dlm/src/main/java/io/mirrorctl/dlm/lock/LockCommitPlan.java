@@ -22,8 +22,7 @@ final class LockCommitPlan {
   private final List<Grant> grants = new ArrayList<>();
 
   /**
-   * The lock whose request is refused. The commit checks the version of its record, so that a
-   * refusal is never based only on cached state.
+   * The lock whose request is refused. The commit checks the version of that lock's record, so that a refusal is never based only on cached state.
    */
   private Optional<HeldLock> refused = Optional.empty();
 
@@ -68,14 +67,16 @@ final class LockCommitPlan {
     return GrantQueue.apply(before, member.owner(), work.id(), op, member.wallMillis());
   }
 
-  /** Returns whether the lock has no waiters and its holder may already have released it. */
+  /**
+   * Returns whether the lock has no waiters and may merely be cached by a holder that no longer uses it.
+   */
   private boolean mayBeOnlyCached(LockRecord record) {
     return RequestIdFlags.mayBeUnused(record, member.owner())
         && record.entries().stream().allMatch(e -> e.state() instanceof LockRecord.State.Granted);
   }
 
   /**
-   * Returns the grant that the record shows for this member, with the state that the owner sees.
+   * Builds this member's {@link Grant} from the lock record, including the value block and the notes of the other owners.
    */
   static Grant grant(LockRecord record, int version, LockspaceMember member) {
     Owner owner = member.owner();
@@ -98,7 +99,9 @@ final class LockCommitPlan {
     return last;
   }
 
-  /** Returns this node's note from before it queued only to learn whether the lock is in use. */
+  /**
+   * Returns the note that this node had in the record before it queued a probe to learn whether the lock is in use.
+   */
   Bytes noteBefore() {
     return noteBefore;
   }
@@ -117,8 +120,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Requests the watches that the outcome will need. This happens before the commit, so that no
-   * change is missed.
+   * Requests the watches that the locks will need after the commit. The watches are requested before the commit, so that no change is missed.
    */
   void wantWatches() {
     changed.forEach((lock, record) -> {
@@ -143,8 +145,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns the commit's operations: the checks of this node's membership and of the view, followed
-   * by the records.
+   * Returns the commit's operations: a check of this node's membership, a check of the view, and then the operations on the lock records.
    */
   List<StoreOp> ops() {
     List<StoreOp> ops = new ArrayList<>();
@@ -171,9 +172,7 @@ final class LockCommitPlan {
   }
 
   /**
-   * Returns whether the reread records show that this commit succeeded although its response was
-   * lost. The commit is atomic, so any one record proves it, and no other commit of this owner can
-   * have followed it. A commit that consists only of checks leaves no evidence, and is repeated.
+   * Returns whether the reread records show that this commit succeeded although its response was lost. Checking one record is enough, because the commit is atomic and this owner cannot have made a later commit. A commit that consists only of checks leaves no evidence, and is repeated.
    */
   boolean wasApplied() {
     if (lastWork.isEmpty()) {

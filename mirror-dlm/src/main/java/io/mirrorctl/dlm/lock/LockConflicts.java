@@ -14,8 +14,7 @@ final class LockConflicts {
   record Wanted(LockMode mode, Owner owner, long request) {}
 
   /**
-   * Returns the strongest request that the given owner's granted mode blocks. If there are several,
-   * returns the first.
+   * Returns the strongest request that the given owner's granted mode blocks. If several requests are equally strong, returns the first.
    */
   static Optional<Wanted> strongestBlockedBy(Owner owner, LockRecord record) {
     Optional<LockMode> held = record.of(owner).flatMap(entry -> entry.state().heldMode());
@@ -35,8 +34,7 @@ final class LockConflicts {
   }
 
   /**
-   * Returns the owners for which a queued entry waits: those that hold an incompatible mode, and
-   * those that are ahead of it in the queue.
+   * Returns the owners for which a queued entry waits: the owners that hold an incompatible mode, and the owners that are ahead in the queue.
    */
   static Set<Owner> of(Entry waiting, LockRecord record) {
     LockMode wanted = waiting.state().wantedMode().orElseThrow();

@@ -7,7 +7,9 @@ import java.util.Optional;
 sealed interface LockOp {
   /** Requests a mode, either as a new request or as a conversion. */
   record Acquire(LockRequest request) implements LockOp {
-    /** Returns a copy of this request that queues if it cannot be granted immediately. */
+    /**
+     * Returns a copy of this request that is queued, rather than refused, if it cannot be granted immediately.
+     */
     Acquire waiting() {
       return new Acquire(
           new LockRequest(

@@ -14,10 +14,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Purges the locks of dead members. It freezes the lockspace by committing its view, rewrites the
- * records that contain those members, and then thaws the lockspace. The member that freezes the
- * lockspace continues immediately, and another member takes over if the view stays unchanged for
- * too long. Every step is idempotent.
+ * Purges the locks of dead members. A purge has three steps: freeze the lockspace by committing a new view, rewrite the lock records that contain dead members, and thaw the lockspace. The member that freezes the lockspace performs the remaining steps immediately. Another member takes over the purge if the view stays unchanged for too long. Every step is idempotent.
  */
 final class LockPurge {
   private static final int BATCH = 32;
@@ -34,7 +31,9 @@ final class LockPurge {
   /** The version of the view that this node wrote to freeze the lockspace. */
   private long frozenByUs = NONE;
 
-  /** The version of the view for which work is in progress. */
+  /**
+   * The version of the view for which a freeze or purge is in progress.
+   */
   private long working = NONE;
 
   LockPurge(LockspaceMember member, ViewFollower follower) {
@@ -48,7 +47,9 @@ final class LockPurge {
     working = NONE;
   }
 
-  /** Performs the step that the currently known view requires. */
+  /**
+   * Performs the next step of the purge, according to the latest view that this node has read.
+   */
   void step() {
     int version = follower.tracked().version();
     if (version == CachedEntry.ABSENT || version == working) {

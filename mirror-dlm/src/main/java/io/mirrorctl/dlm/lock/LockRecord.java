@@ -5,15 +5,15 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The complete state of one lock resource. It is stored as a single entry, so that it changes
- * atomically.
- *
+ * The complete state of one lock resource. The state is stored as a single store entry, so that it changes atomically.
  * @param generation the generation of the lockspace's view in which the record was written
  * @param entries one entry per owner; queued entries appear in queue order
  */
 record LockRecord(long generation, ValueBlock value, List<Entry> entries) {
 
-  /** After this many nodes have joined or left, a holder's death is no longer reported. */
+  /**
+   * The number of node joins and departures after which a record no longer has to report that its holder died.
+   */
   static final long DEATH_REPORT_GENERATIONS = 1024;
 
   /** The record of a resource that has never been used. */

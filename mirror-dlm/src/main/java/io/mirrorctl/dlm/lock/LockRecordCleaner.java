@@ -18,21 +18,11 @@ import java.util.Queue;
 import java.util.Set;
 
 /**
- * The background cleaner of lock records. It deletes records that carry no information, if deletion
- * was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is close to
- * overflowing. Each member cleans the records that it was the last to use, after a delay and in
- * batches. The member in the first slot checks all records once, on behalf of members that could
- * not clean theirs.
+ * The background cleaner of lock records. The cleaner deletes records that carry no information, if deletion was enabled ({@link Lockspace#removeUnused}), and recreates records whose version is close to overflowing. Each member cleans the records that it was the last to use, after a delay and in batches. The member in the first slot checks all records once, on behalf of members that could not clean their own records.
  *
- * <p>A recreated record's version starts again at 0. Each deletion therefore changes the view,
- * which every commit of a lock checks, and the {@link GrantNumberBase}, from which all members
- * learn that their cached records may belong to deleted records. Nothing is deleted while any
- * member does not support this ({@link Standing#awareness}). If such a member joins later, its
- * grant numbers may be lower than earlier numbers.
+ * <p>A recreated record's version starts again at 0. Each deletion therefore also changes the view and the {@link GrantNumberBase}. Every lock commit checks the version of the view. A changed {@link GrantNumberBase} tells all members that their cached records may be copies of deleted records. No record is deleted while any member lacks support for deletions ({@link Standing#awareness}). If a member without that support joins later, its grant numbers may be lower than earlier numbers.
  *
- * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the
- * original. A tombstone that outlives a record for a while would make the problem rarer but would
- * not eliminate it, because a member may be paused for longer.
+ * <p>ZooKeeper compares only versions, so a commit cannot distinguish a recreated record from the original. A temporary tombstone for each deleted record would make such confusion rarer but would not eliminate it, because a member may be paused for longer than the tombstone exists.
  */
 final class LockRecordCleaner {
   private static final int BATCH = 256;
@@ -40,24 +30,23 @@ final class LockRecordCleaner {
   /** A record is recreated after this many changes, so that grant numbers never wrap around. */
   static final int MAX_CHANGES = 1 << 30;
 
-  /** The maximum number of remembered resource names. Above it, all records are checked. */
+  /**
+   * The maximum number of resource names that the cleaner remembers. If there are more names, the cleaner checks all records instead.
+   */
   private static final int MAX_NAMES = 10_000;
 
   /**
-   * The size of the gap in grant numbers that is reserved for local grants of cached locks, which
-   * no commit counts.
+   * The size of the range of grant numbers that is reserved for local grants of cached locks. Local grants need their own numbers because they happen without a commit.
    */
   private static final long RESERVED_NUMBERS = 1L << 30;
 
   /**
-   * The delay per member between two cleanups. Each cleanup makes all other members reread their
-   * records, so it runs less often with more members.
+   * The delay between two cleanups, multiplied by the number of members. Each cleanup makes all other members reread their records, so cleanups run less often in a larger lockspace.
    */
   private static final Duration PAUSE_PER_MEMBER = Duration.ofSeconds(1);
 
   /**
-   * The delay per member between two reservations of grant numbers. It is shorter, because a
-   * program is waiting for the reservation.
+   * The delay between two reservations of grant numbers, multiplied by the number of members. This delay is shorter than the delay between cleanups, because a program is waiting for the reservation.
    */
   private static final Duration RESERVATION_PAUSE_PER_MEMBER = Duration.ofMillis(100);
 
@@ -70,8 +59,7 @@ final class LockRecordCleaner {
   private final Queue<String> listed = new ArrayDeque<>();
 
   /**
-   * The names that were written again while a pass was already examining them. That pass may have
-   * read the earlier record, so the next pass examines them again.
+   * The resources whose records were written again while a cleanup pass was examining them. The pass may have read the earlier record, so the next pass examines these resources again.
    */
   private final Set<String> rewritten = new LinkedHashSet<>();
 
@@ -277,7 +265,7 @@ final class LockRecordCleaner {
 
   private void remove(int version, Map<String, Optional<Entry>> reads) {
     if (follower.tracked().version() != version) {
-      work(); // The records that were read may have been recreated since.
+      work(); // The records may have been recreated since they were read.
       return;
     }
     List<StoreOp> changes = new ArrayList<>();

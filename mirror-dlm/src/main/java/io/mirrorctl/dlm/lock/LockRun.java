@@ -27,7 +27,9 @@ final class LockRun {
 
   private static final int MAX_BACKOFF_MILLIS = 16;
 
-  /** How long a node may take to report whether it is using a lock that it may only have cached. */
+  /**
+   * How long this node waits for another node to report whether a possibly cached lock is in use.
+   */
   private static final Duration PROBE_TIMEOUT = Duration.ofMillis(500);
 
   /** The number of full lock records that fit into one commit. */
@@ -51,7 +53,9 @@ final class LockRun {
   private LockOutcome whyCancelled = new LockOutcome.Cancelled();
   private Optional<LockOutcome> abandoned = Optional.empty();
 
-  /** This node's note at the time when the queued request was made. */
+  /**
+   * The note that this node had in the lock record before its request was queued.
+   */
   private Bytes noteBefore = Bytes.EMPTY;
 
   private int next;
@@ -105,8 +109,7 @@ final class LockRun {
   }
 
   /**
-   * Withdraws a request that was queued only to learn whether the lock is in use, once that is
-   * known.
+   * Withdraws a probe, which is a request that was queued only to learn whether the lock is in use. The run then ends with {@link LockOutcome.Busy}.
    */
   private void withdrawIfBusy(long asked) {
     if (queued
@@ -271,8 +274,7 @@ final class LockRun {
   }
 
   /**
-   * Records new grants. A lock that was granted a mode may already be waiting for its next mode, in
-   * which case it keeps its watch.
+   * Records new grants. A lock that was granted a mode keeps its watch if it is already waiting for its next mode.
    */
   private void granted(List<Grant> now) {
     int first = next;

@@ -24,10 +24,8 @@ public record LockTable(LockspaceView view, List<Resource> resources) {
   }
 
   /**
-   * A mode that is held, even while a conversion is waiting.
-   *
-   * @param since the time of the owner's request, or of the grant if the request had to wait,
-   *     according to the clock of the node that committed it
+   * A mode that an owner holds, including an owner that is waiting for a conversion.
+   * @param since the time of the owner's request, or of the grant if the request had to wait, according to the clock of the node that committed it
    */
   public record Held(Owner owner, LockMode mode, Instant since, Bytes note) {}
 

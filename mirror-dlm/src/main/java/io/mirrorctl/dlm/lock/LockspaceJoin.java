@@ -78,8 +78,7 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the view that results from the join. A refusal is confirmed against the current view,
-   * so that no node is refused because of a member that has left without this node knowing.
+   * Returns the view that results from the join. A refusal takes effect only after the store has confirmed that the cached view is current. Otherwise, this node could be refused because of a member that has already left.
    */
   private Optional<ViewRecord> next(ViewRecord now) {
     if (now.slotOf(incarnation).isPresent()) {
@@ -101,9 +100,7 @@ final class LockspaceJoin {
   }
 
   /**
-   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for
-   * a takeover, no member exists to take them over, so this node gets slot 0 and inherits whatever
-   * its last member left.
+   * Returns the slot to join, which is normally the lowest free slot. If all slots are waiting for a takeover, the lockspace has no member that could take them over. In that case, this node gets slot 0 and inherits the unfinished work of the slot's previous member.
    */
   private static OptionalInt chooseSlot(ViewRecord now) {
     OptionalInt free = now.lowestFree();

@@ -18,8 +18,7 @@ import java.util.function.Function;
 import java.util.random.RandomGenerator;
 
 /**
- * The implementation of {@link Lockspace}, which coordinates all activity of one lockspace on one
- * node. All of that activity runs on the node's loop.
+ * The implementation of {@link Lockspace}, which coordinates all activity of one lockspace on one node. All of that activity runs on the node's event loop.
  */
 final class LockspaceMember extends LoopComponent implements Lockspace {
 
@@ -131,7 +130,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   @Override
   public CompletableFuture<LeaveOutcome> leave(Leaving how) {
     CompletableFuture<LeaveOutcome> outcome = new CompletableFuture<>();
-    // This is permanent, because nothing is granted after this call.
+    // Caching of locks stops permanently, because no lock is granted after this call.
     eachLock(lock -> lock.kept().leave());
     onLoopUnlessEnded(() -> {
       if (begin(outcome)) {
@@ -243,8 +242,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task on the loop, or directly once this member has ended, because the loop may then be
-   * closed. At that point the task only reports an outcome.
+   * Runs a task on the event loop. Once this member has left or halted, the event loop may be closed, so the task runs on the calling thread and only reports an outcome.
    */
   private void onLoopUnlessEnded(Runnable task) {
     if (isEnded()) {
@@ -359,13 +357,15 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     return keptLocks;
   }
 
-  /** Returns the number of a grant that is shown in the given version of a record. */
+  /**
+   * Returns the grant number for a grant that appears in the given version of a lock record.
+   */
   long number(int version) {
     return follower.numbers().content() + Versions.changes(version);
   }
 
   /**
-   * Rereads all records, because the cached copies may belong to records that have been deleted.
+   * Rereads all lock records, because the cached copies may belong to records that have been deleted.
    */
   void recordsWereRemoved() {
     eachLock(HeldLock::refresh);
@@ -379,7 +379,9 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
     follower.refresh();
   }
 
-  /** Returns how many members precede this member when work has to be taken over. */
+  /**
+   * Returns this member's position in the order in which members take over unfinished work. The lowest position comes first.
+   */
   int rank() {
     return isJoined() ? owner.slot() : LockspaceSettings.MAX_SLOTS;
   }
@@ -417,8 +419,7 @@ final class LockspaceMember extends LoopComponent implements Lockspace {
   }
 
   /**
-   * Runs a task as soon as commits are possible, which requires a connection and a view that is
-   * known and not frozen.
+   * Runs a task as soon as commits are possible. Commits require a connection to the store, an up-to-date view, and that no purge of a dead member's locks is in progress.
    */
   void whenReady(Runnable task) {
     if (isReady()) {

@@ -19,8 +19,7 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A base class for a component whose tasks run on a loop until the component has ended. It defines
- * how errors in those tasks are handled.
+ * A base class for a component whose tasks run on an event loop until the component has ended. This class defines how errors in those tasks are handled.
  */
 abstract class LoopComponent {
   private final Loop loop;
@@ -49,8 +48,7 @@ abstract class LoopComponent {
   }
 
   /**
-   * Runs a callback of foreign code. Any exception is rethrown on the loop rather than in the
-   * caller.
+   * Runs a callback that a user of the component supplied. Any exception is rethrown on the event loop rather than in the caller.
    */
   final void runCallback(Runnable callback) {
     try {

@@ -3,12 +3,9 @@ package io.mirrorctl.dlm.lock;
 import java.util.List;
 
 /**
- * The result of a run of several steps.
- *
- * @param grants the grants of the leading steps that succeeded; they remain in effect regardless of
- *     later steps
- * @param last the outcome of the last step that was attempted, which is a grant only if all steps
- *     were granted
+ * The result of several lock requests (steps) that were submitted together.
+ * @param grants the grants of the leading steps that succeeded; they remain in effect regardless of later steps
+ * @param last the outcome of the last step that was attempted, which is a grant only if all steps were granted
  */
 public record RunOutcome(List<Grant> grants, LockOutcome last) {
   public RunOutcome {

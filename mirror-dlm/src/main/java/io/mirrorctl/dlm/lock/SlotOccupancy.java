@@ -11,15 +11,13 @@ import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * Reads which nodes occupy slots in the lockspaces of a store, for callers that are not a member of
- * any of them.
+ * A reader that determines which nodes occupy slots in the lockspaces of a store. The caller does not have to be a member of those lockspaces.
  */
 public final class SlotOccupancy {
   private SlotOccupancy() {}
 
   /**
-   * Reads the numbers of the nodes that occupy a slot, or whose former slot is waiting for a
-   * takeover, each with the names of the lockspaces. Fails with a {@link StoreException}.
+   * Reads a map from each node's number to the names of the lockspaces in which the node has a slot. A slot that is waiting for a takeover counts for its former node. On an error, the future fails with a {@link StoreException}.
    */
   public static CompletableFuture<Map<Integer, Set<String>>> read(Store store) {
     return store
@@ -52,9 +50,7 @@ public final class SlotOccupancy {
   }
 
   /**
-   * Reads the slots of one lockspace. The list is empty if the lockspace was never created. The
-   * result is at least as recent as anything that this session has seen. Fails with a {@link
-   * StoreException}.
+   * Reads the slots of one lockspace. The list is empty if the lockspace was never created. The result is at least as recent as anything that this session has seen. On an error, the future fails with a {@link StoreException}.
    */
   public static CompletableFuture<List<SlotState>> slots(Store store, String name) {
     return CachedEntry.once(store, new LockspaceZnodes(name).view(), ViewRecordCodec::decode)

@@ -1,6 +1,8 @@
 package io.mirrorctl.dlm.lock;
 
-/** The state of a lockspace slot. It is kept in the store, so that it outlives every node. */
+/**
+ * The state of a lockspace slot. The state is kept in the store, so that it outlives every node.
+ */
 public sealed interface SlotState {
 
   /** An unoccupied slot. The lowest free slot goes to the next node that joins. */
@@ -10,12 +12,7 @@ public sealed interface SlotState {
   record Member(int node, long incarnation) implements SlotState {}
 
   /**
-   * The slot of a member that died, or left with unfinished work. It is not reassigned until {@link
-   * Lockspace#takenOver} is called, with two exceptions. If all slots are waiting, no member exists
-   * to take them over, so slot 0 goes to the next node that joins, together with whatever its last
-   * member left. If members do not take slots over ({@link LockspaceListener#takesOver}), a waiting
-   * slot is reassigned when none is free.
-   *
+   * The slot of a member that died, or left with unfinished work. The slot is not reassigned until {@link Lockspace#takenOver} is called, with two exceptions. If all slots are waiting for a takeover, the next node to join gets slot 0 and inherits the unfinished work of that slot, because no member is left to take it over. If members do not take slots over ({@link LockspaceListener#takesOver}), a waiting slot is reassigned when no slot is free.
    * @param generation the generation in which the member died or left
    */
   record NeedsTakeover(int node, long incarnation, long generation) implements SlotState {}

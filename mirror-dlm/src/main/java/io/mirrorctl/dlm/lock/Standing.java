@@ -5,8 +5,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * This node's cluster membership, as far as its locks depend on it. The membership layer provides
- * this interface to the node's lockspaces. One instance represents one incarnation.
+ * The state of this node's cluster membership that its locks depend on. The membership layer provides this interface to the node's lockspaces. One instance represents one incarnation.
  */
 public interface Standing {
   /** Returns the node's configured, permanent number. */
@@ -19,21 +18,17 @@ public interface Standing {
   long incarnation();
 
   /**
-   * Returns the check that is part of every commit that changes a lock record. It succeeds only
-   * while this incarnation has neither been ejected nor ended.
+   * Returns the membership check that is included in every commit that changes a lock record. The check succeeds only while this incarnation has neither been ejected nor ended.
    */
   StoreOp.Check check();
 
   /**
-   * Returns the incarnations in the cluster's view as this node knows it. A missing incarnation can
-   * no longer do any harm, because it has left or its lease has certainly expired (invariant I4).
+   * Returns the incarnations in this node's latest view of the cluster. An incarnation that is missing from the view can no longer do any harm, because it has left or its lease has certainly expired (invariant I4).
    */
   Set<Long> view();
 
   /**
-   * Returns the lowest incarnation that had not been assigned in the cluster view that {@link
-   * #view} reflects. An incarnation at or above it belongs to a node that has joined since, not to
-   * a former member.
+   * Returns the next unassigned incarnation number at the time of the cluster view that {@link #view} returns. An incarnation with this number or a higher one belongs to a node that joined later, not to a former member.
    */
   long nextIncarnation();
 
@@ -46,17 +41,14 @@ public interface Standing {
   }
 
   /**
-   * Returns whether this node's lease is currently valid. While it is not, other nodes may have
-   * acquired this node's locks.
+   * Returns whether this node's lease is currently valid. While the lease is invalid, other nodes may have acquired this node's locks.
    */
   default boolean hasLease() {
     return true;
   }
 
   /**
-   * Returns the path of an entry that exists while the given incarnation has its session, provided
-   * that the incarnation supports the deletion and recreation of lock records. Returns empty if
-   * that cannot be determined.
+   * Returns the path of the store entry that shows that the given incarnation supports the deletion and recreation of lock records. The entry exists only while the session of such an incarnation lasts. Returns empty if the path cannot be determined.
    */
   default Optional<String> awareness(int node, long incarnation) {
     return Optional.empty();
@@ -79,8 +71,7 @@ public interface Standing {
   void overturned(String found);
 
   /**
-   * Reports that this node has dropped out of a lockspace although its incarnation has not ended.
-   * The node halts, because only then are its locks in that lockspace purged.
+   * Reports that this node has dropped out of a lockspace although its incarnation has not ended. The node then halts, because its locks in that lockspace are purged only after its incarnation ends.
    */
   default void lockspaceFailed(String why) {}
 }

@@ -21,10 +21,8 @@ final class ViewChange {
   private final List<CachedEntry<LockRecord>> zeroed = new ArrayList<>();
 
   /**
-   * Prepares a change.
-   *
-   * @param change computes the next view. It returns empty if no change is needed, or the same view
-   *     if no change is needed provided that the view is still current
+   * Prepares a change of the view.
+   * @param change computes the next view, or returns empty if no change is needed. Returning the same view also changes nothing, but makes the store confirm that the view is still current
    * @param done called with the resulting view
    */
   ViewChange(
@@ -64,7 +62,7 @@ final class ViewChange {
 
   private void commit(int version) {
     if (!zeroed.isEmpty() && follower.tracked().version() != version) {
-      // The records that were read may have been recreated since.
+      // The view has changed, so the lock records may have been recreated since they were read.
       zeroed.forEach(CachedEntry::invalidate);
       start();
       return;

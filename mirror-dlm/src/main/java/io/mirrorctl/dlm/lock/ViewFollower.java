@@ -5,7 +5,9 @@ import java.util.List;
 
 /** Tracks the lockspace's view, and reports its events to the listener in order. */
 final class ViewFollower {
-  /** A value outside the range of versions. */
+  /**
+   * The placeholder for an unknown version, which is outside the range of real versions.
+   */
   private static final long UNKNOWN = Long.MIN_VALUE;
 
   private final LockspaceMember member;
@@ -19,8 +21,7 @@ final class ViewFollower {
   private boolean delivering;
 
   /**
-   * The version of the view for which the grant number base is known. The base changes only
-   * together with the view.
+   * The version of the view to which the cached base for grant numbers belongs. The base changes only together with the view.
    */
   private long numbersOf = UNKNOWN;
 
@@ -117,7 +118,9 @@ final class ViewFollower {
     });
   }
 
-  /** Acts on the currently known view. */
+  /**
+   * Processes the cached view: notifies the listener of new events, continues any purge, and resumes waiting tasks. Rereads the view if the cached copy is stale.
+   */
   void accept() {
     if (member.isEnded() || delivering) {
       return;

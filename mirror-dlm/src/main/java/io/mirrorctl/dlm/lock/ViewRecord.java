@@ -78,8 +78,7 @@ record ViewRecord(
   }
 
   /**
-   * Returns this view with the settings of the next node to join. Applies only while there are no
-   * members. Slots that need a takeover keep that state if they exist under the new slot count.
+   * Returns a copy of this view with the settings of the next node to join. This method may be called only while the lockspace has no members. Slots that need a takeover keep that state if they exist under the new slot count.
    */
   ViewRecord withSettings(LockspaceSettings settings) {
     List<SlotState> next = new ArrayList<>(first(settings).slots());

@@ -58,7 +58,9 @@ final class WithdrawableRequest<T> {
         });
   }
 
-  /** Runs on the loop, so the cancellation cannot affect a different request. */
+  /**
+   * Cancels the request and restores the previous lock modes. This method runs on the event loop, so the cancellation cannot affect a different request.
+   */
   private CompletableFuture<Void> withdraw() {
     if (!outcome.isDone() && !steps.stream().allMatch(this::isRelease)) {
       locks.getFirst().internal().cancel();
@@ -66,7 +68,9 @@ final class WithdrawableRequest<T> {
     return outcome.thenCompose(_ -> forAll(this::restore));
   }
 
-  /** A release is never cancelled, because that would leave the lock held. */
+  /**
+   * Returns whether the step releases or downgrades a lock. Such a step is never cancelled, because cancelling it would leave the lock held.
+   */
   private boolean isRelease(Step step) {
     LockMode held = before.get(step.lock());
     return held != step.request().mode() && held.includes(step.request().mode());

@@ -77,7 +77,7 @@ final class Arbitration {
   }
 
   /**
-   * Ends the equaliser delay once a node has won, and abandons the vote when the regroup restarts.
+   * Handles a view change. Ends the equaliser delay, which gives the quorum owner a head start, once a node has won. Abandons the vote when the regroup restarts.
    */
   void viewChanged(View newer) {
     if (newer.epoch() != newest.epoch()) {

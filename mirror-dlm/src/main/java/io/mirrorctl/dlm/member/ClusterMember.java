@@ -20,12 +20,9 @@ import java.util.function.Function;
 import java.util.function.UnaryOperator;
 
 /**
- * The state machine of one incarnation of a node. It reacts to changes of the view, the peers and
- * its own lease, from the join until the incarnation ends. {@link Regroup} contains the rules for
- * regroups, and {@link MembershipOperations} implements the operations that callers can request.
+ * The state machine of one incarnation of a node. The state machine reacts to changes of the view, the peers and the node's own lease, from the join until the incarnation ends. {@link Regroup} contains the rules for regroups, and {@link MembershipOperations} implements the operations that callers can request.
  *
- * <p>Threading: confined to the event loop, except for the methods that {@link LoopMembership}
- * calls from other threads.
+ * <p>Threading: confined to the event loop, except for the methods that {@link LoopMembership} calls from other threads.
  */
 final class ClusterMember {
   private static final System.Logger LOG = DlmLogger.of(ClusterMember.class);
@@ -366,7 +363,8 @@ final class ClusterMember {
         ioEnded,
         (_, failure) -> {
           if (failure == null && code != HaltCode.SESSION_LOST) {
-            // A request that failed because its path broke may still be executed.
+            // Wait for the I/O margin, because a disk may still execute a request that failed when
+            // its path broke.
             loop.after(settings.ioMargin(), () -> services.recordHaltAndClose(link));
           } else {
             link.close();
@@ -375,9 +373,7 @@ final class ClusterMember {
   }
 
   /**
-   * Records when the I/O of this incarnation, whose lease has ended, is complete, so that the next
-   * incarnation can confirm that this one no longer writes. This works even if the event loop of
-   * this incarnation is closed by then.
+   * Records the moment at which all I/O of this incarnation has completed after its lease ended. The next incarnation uses the record to confirm that this incarnation no longer writes. The record is made even if this incarnation's event loop has already been closed.
    */
   private void vouchAfter(CompletionStage<Void> ioEnded) {
     CompletableFuture<Void> end =
@@ -425,8 +421,7 @@ final class ClusterMember {
   }
 
   /**
-   * Returns whether this node is leaving or stopping. Such a node must not start anything that
-   * other nodes would wait for.
+   * Returns whether this node is leaving or stopping. A leaving or stopping node must not start anything that other nodes would wait for.
    */
   boolean isLeavingOrStopping() {
     return phase == Phase.LEAVING || phase == Phase.STOPPING;

@@ -15,11 +15,7 @@ import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
- * The component that decides when a member that can no longer renew its lease is declared dead and
- * may be removed from the view. The lease must have expired for certain
- * (docs/protocols/membership.md, The lease), and a fence agent, or an operator in its place, must
- * have confirmed the fence. This class also decides how the regroups of the other members proceed
- * until then.
+ * The component that decides when an unreachable member is declared dead and may be removed from the view. Two conditions must hold. The member's lease must have expired for certain (docs/protocols/membership.md, The lease), and a fence agent or an operator must have confirmed the fence. This class also decides how regroups proceed while the member is neither reachable nor declared dead.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -32,34 +28,31 @@ final class DeathDetector {
       "fencing is required, and no node that is up has a fence agent";
 
   /**
-   * The clock rates of different nodes are assumed to differ by at most one part in this number.
+   * The divisor for the allowed clock drift. A value of 100 means that the clock rates of different nodes are assumed to differ by at most 1%.
    */
   private static final int CLOCK_DRIFT_DIVISOR = 100;
 
   /**
-   * The time that a live member has, after an outage that also affected other nodes, to return and
-   * vouch for its earlier incarnation before a fence agent is called. Nodes without an agent need
-   * not wait, because disk servers reject only the earlier incarnation.
+   * The delay before a fence agent is called for a member that was lost in an outage that also affected other nodes. During the delay, the member can return and confirm that its earlier incarnation can no longer write. Nodes without a fence agent skip the delay, because disk servers reject only the earlier incarnation.
    *
-   * <p>Nodes of the first release neither wait nor vouch, but they accept what other nodes vouch
-   * for.
+   * <p>Nodes of the first release neither observe the delay nor give such confirmations, but they accept the confirmations of other nodes.
    */
   static final Duration OUTAGE_GRACE_PERIOD = Duration.ofSeconds(20);
 
   /** The progress that this node has made in fencing a member. */
   private enum FenceState {
-    /** The agent has not been asked. Every member is in this state until its lease has expired. */
+    /**
+     * The fence agent has not been called. Every member is in this state until its lease has expired.
+     */
     NOT_ASKED,
 
     /**
-     * The member was lost in an outage and has {@link #OUTAGE_GRACE_PERIOD} to return and vouch for
-     * itself.
+     * The member was lost in an outage and has {@link #OUTAGE_GRACE_PERIOD} to return and confirm that its earlier incarnation can no longer write.
      */
     GRACE_PERIOD,
 
     /**
-     * The member is an earlier incarnation of this node with requests in flight. The agent is never
-     * asked about it.
+     * The member is an earlier incarnation of this node with requests in flight. The fence agent is never called for such a member.
      */
     WRITES_IN_FLIGHT,
 
@@ -72,7 +65,9 @@ final class DeathDetector {
     /** The agent has confirmed that the member can no longer write. */
     FENCED;
 
-    /** Returns whether it is still undecided if the agent will be asked. */
+    /**
+     * Returns whether this node has yet to decide whether to call the fence agent.
+     */
     boolean isUndecided() {
       return this == NOT_ASKED || this == GRACE_PERIOD;
     }
@@ -117,7 +112,9 @@ final class DeathDetector {
   private final Duration retry;
   private final Runnable progress;
 
-  /** An entry is removed when its member leaves the view. Late callbacks then have no effect. */
+  /**
+   * The fencing evidence for each member of the view. An entry is removed when its member leaves the view, so that late callbacks have no effect.
+   */
   private final Map<Incarnation, Evidence> evidence = new HashMap<>();
 
   private boolean closed;
@@ -163,8 +160,7 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the pending members that may be removed from the view. For the other pending members,
-   * starts the timers and the fencing that will allow their removal.
+   * Returns the unreachable members that may be removed from the view. For the other unreachable members, this method starts the timers and the fencing that will allow their removal.
    */
   Set<Incarnation> advanceAndGetDead(View view) {
     evidence.keySet().removeIf(id -> view.member(id).isEmpty());
@@ -176,19 +172,14 @@ final class DeathDetector {
   }
 
   /**
-   * Returns the next view, given the members that are unreachable or have left. Members that are
-   * declared dead are removed. A regroup either continues without members that are only quiet, or
-   * is postponed. Members that have to remain in the view are marked by {@link #marked}. Returns
-   * the same view if there is nothing to do.
+   * Returns the next view, given the members that are unreachable or have left. Members that are declared dead are removed. A regroup continues without the remaining unreachable members if all of them had already paused their I/O, and is otherwise postponed. Fenced members that have to remain in the view are flagged by {@link #marked}. Returns the same view if there is nothing to do.
    */
   View nextView(View now) {
     return marked(nextView(now, advanceAndGetDead(now)));
   }
 
   /**
-   * Returns the view with a mark on each member that can no longer write, as confirmed by this
-   * node's agent, or by this node for its own earlier incarnations. The other nodes, which may have
-   * no agent, then do not need to fence those members.
+   * Returns a view in which each member that can no longer write is flagged as fenced. The confirmation comes from this node's fence agent, or from this node itself for its own earlier incarnations. The other nodes, which may have no agent, then do not need to fence the flagged members.
    */
   View marked(View now) {
     View next = now;
@@ -204,7 +195,9 @@ final class DeathDetector {
     return !agent.isNone() && fenceState(id) == FenceState.FENCED;
   }
 
-  /** Returns the entry of a member of the view, and creates it if necessary. */
+  /**
+   * Returns the fencing evidence for a member of the view, and creates the entry if necessary.
+   */
   private Evidence evidenceOf(Incarnation id) {
     return evidence.computeIfAbsent(id, _ -> new Evidence());
   }
@@ -229,8 +222,7 @@ final class DeathDetector {
   }
 
   /**
-   * Starts waiting for the member's I/O to end if the member is an earlier incarnation of this
-   * node, which may not have ended yet.
+   * Starts waiting for the member's I/O to end, if the member is an earlier incarnation of this node. Such an incarnation may still have requests in flight.
    */
   private void awaitEnd(ViewMember member) {
     Incarnation id = member.id();
@@ -243,8 +235,7 @@ final class DeathDetector {
   }
 
   /**
-   * Records that an earlier incarnation can no longer write. Until now, a request that failed
-   * because its path broke could still have been executed.
+   * Records that an earlier incarnation can no longer write. This method is called only after the I/O margin has passed, because a disk may still execute a request that failed on a broken path.
    */
   private void markEnded(Incarnation id) {
     if (localIo(id) != LocalIo.UNKNOWN) {
@@ -335,7 +326,8 @@ final class DeathDetector {
    */
   private Duration gracePeriodLeft(ViewMember member) {
     Incarnation id = member.id();
-    // No other node could vouch for an earlier process of this node.
+    // The grace period is pointless for an earlier process of this node, because no returning
+    // incarnation could confirm that its I/O has ended.
     boolean canReturn = id.node() != node || past.end(member).isPresent();
     if (!agent.isNone() && canReturn && (isInGracePeriod(id) || peers.isOutage(id))) {
       evidenceOf(id).fence = FenceState.GRACE_PERIOD;
@@ -345,8 +337,7 @@ final class DeathDetector {
   }
 
   /**
-   * Returns whether this node's agent has fenced the member. Calls the agent if that is due and has
-   * not been done yet.
+   * Returns whether this node's fence agent has fenced the member. Calls the agent if fencing is due and has not been requested yet.
    */
   private boolean fenceIfDue(ViewMember member) {
     Incarnation id = member.id();
@@ -357,7 +348,8 @@ final class DeathDetector {
         return false;
       }
       if (!agent.isNone() && past.end(member).isPresent()) {
-        // An agent is reliable only for other hosts. For its own host it may confirm anything.
+        // A fence agent is reliable only for other hosts. For its own host, the agent may report
+        // success without stopping any writes.
         evidenceOf(id).fence = FenceState.WRITES_IN_FLIGHT;
         reportUnfenced(id, WRITES_IN_FLIGHT_REASON);
         return false;
@@ -402,8 +394,7 @@ final class DeathDetector {
   }
 
   /**
-   * Reads the view again, and calls the agent only if no node has vouched for the member. If this
-   * node was paused, another node's confirmation may have been stored but not yet reported.
+   * Reads the view again, and calls the fence agent only if no node has confirmed that the member can no longer write. If this node was paused, another node may have stored a confirmation that this node has not seen yet.
    */
   private void requestFenceUnlessVouched(Incarnation id) {
     loop.when(

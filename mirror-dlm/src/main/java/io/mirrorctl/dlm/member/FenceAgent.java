@@ -4,8 +4,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 
 /**
- * An agent that ensures that a node that is considered dead can no longer write, regardless of its
- * lease, for example by powering it off.
+ * An agent that prevents a node that is considered dead from writing, for example by powering the node off. The agent does not rely on the node's lease.
  */
 @FunctionalInterface
 public interface FenceAgent {
@@ -38,8 +37,7 @@ public interface FenceAgent {
   }
 
   /**
-   * Returns the placeholder for a node without a fence agent. The lease alone then decides, or the
-   * agents of other nodes if the cluster requires fencing.
+   * Returns the placeholder for a node without a fence agent. Such a node declares a peer dead when the peer's lease has expired. If the cluster requires fencing, the agent of another node must also confirm the fence.
    */
   static FenceAgent none() {
     return new FenceAgent() {

@@ -17,8 +17,7 @@ import java.util.stream.Collectors;
 record FencingChange(ClusterMember member, boolean required) {
 
   /**
-   * Computes the change for the given view. If nothing is to be changed, the attempt contains the
-   * same view and only a result.
+   * Computes the change for the given view. If nothing has to change, the returned attempt contains the unchanged view and the result for the caller.
    */
   Attempt<ServiceResult> attempt(View now) {
     FencingPolicy fencing = member.link().fencing();
@@ -57,8 +56,7 @@ record FencingChange(ClusterMember member, boolean required) {
   }
 
   /**
-   * Reports a dead member that has not been fenced, and whose removal would no longer wait for an
-   * agent after the change.
+   * Returns a transient refusal if a dead member has not been fenced yet. Disabling the fencing requirement would allow that member to be removed without a fence.
    */
   private Optional<ServiceResult> unfenced(View now) {
     return now.members().stream()
@@ -68,7 +66,9 @@ record FencingChange(ClusterMember member, boolean required) {
             dead -> new ServiceResult.Transient(dead.id() + " is dead and has to be fenced first"));
   }
 
-  /** Reports the nodes that have a fence agent, or may have one, and so keep fencing required. */
+  /**
+   * Returns a refusal if any node has, or may have, a fence agent. Fencing stays required while such a node is a member.
+   */
   private Optional<ServiceResult> agents(View now) {
     PeerLiveness peers = member.link().peers();
     if (now.active().stream().anyMatch(id -> peers.record(id).isEmpty())) {
@@ -84,7 +84,7 @@ record FencingChange(ClusterMember member, boolean required) {
         ? Optional.empty()
         : Optional.of(
             new ServiceResult.Refused(
-                "fencing stays required while a node has a fence agent, and these have one: "
+                "fencing stays required while a node has a fence agent, and these nodes" + " have one: "
                     + agents.stream()
                         .map(Incarnation::toString)
                         .collect(Collectors.joining(", "))));

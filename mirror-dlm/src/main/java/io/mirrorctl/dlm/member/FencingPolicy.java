@@ -8,13 +8,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * This node's copy of the cluster-wide setting that determines whether fencing is required. If it
- * is required, no node is declared dead until a node with a fence agent, or an operator, has
- * confirmed that the node can no longer write. The setting changes only together with the view, so
- * a node that commits a view change follows the latest setting.
+ * This node's copy of the cluster-wide setting that determines whether fencing is required. If fencing is required, a node is declared dead only after a fence agent or an operator has confirmed that the node can no longer write. The setting changes only together with the view, so a node that commits a view change follows the latest setting.
  *
- * <p>Nodes of the first release do not know this setting. Each of them waits for its own agent, and
- * does not wait if it has none. {@code mirrorctl nodes} and the log list such nodes.
+ * <p>Nodes of the first release ignore this setting. Such a node waits for its own fence agent, and does not wait if it has no agent. {@code mirrorctl nodes} and the log list such nodes.
  *
  * <p>Threading: confined to the event loop.
  */

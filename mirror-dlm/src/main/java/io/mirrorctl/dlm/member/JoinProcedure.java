@@ -22,10 +22,7 @@ import java.util.function.BiConsumer;
 import java.util.function.Consumer;
 
 /**
- * The procedure that takes a node from opening a session to entering the view. It stores or
- * inherits the cluster's settings, waits until dead nodes can be removed, and enters the view in a
- * single commit that also creates the node's member and lease entries. {@link ClusterMember}
- * handles everything after that.
+ * The procedure that takes a node from opening a ZooKeeper session to entering the view. The procedure stores or inherits the cluster's settings, and waits until dead nodes can be removed. The node then enters the view in a single commit, which also creates its member and lease entries. {@link ClusterMember} handles all later steps.
  *
  * <p>Threading: confined to the event loop.
  */
@@ -49,7 +46,7 @@ final class JoinProcedure {
     record Wait(String what) implements Step {}
 
     /**
-     * The attempt marked in the view the nodes that can no longer write, as confirmed by this node.
+     * The attempt recorded in the view which nodes this node has confirmed to be unable to write.
      */
     record Marked() implements Step {}
 
@@ -141,8 +138,7 @@ final class JoinProcedure {
   }
 
   /**
-   * Handles the expiry of the join timeout. A node that has nevertheless entered the view must
-   * leave when it learns of that.
+   * Handles the expiry of the join timeout. If the node later learns that it entered the view despite the timeout, the node must leave.
    */
   void timeout(Duration limit) {
     timeLimit = Optional.of(limit);
@@ -378,8 +374,7 @@ final class JoinProcedure {
           peers.hasRenewed(same.get())
               ? new Step.Fault(
                   same.get()
-                      + " is up: two nodes cannot have one number; stop one, or give it"
-                      + " another name")
+                      + " is up: two nodes cannot have the same number; stop one of them," + " or give it another name")
               : new Step.Wait(
                   same.get() + " has a session, but it is not known yet whether it is alive"));
     }

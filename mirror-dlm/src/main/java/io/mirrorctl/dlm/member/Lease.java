@@ -8,16 +8,9 @@ import java.time.InstantSource;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The
- * lease expires a fixed time after the last acknowledged renewal was <em>sent</em>, by the
- * monotonic clock or the wall clock, whichever expires it first. A process that was suspended
- * therefore finds its lease expired before it does anything else. Setting the wall clock back to
- * before that renewal also invalidates the lease until the next renewal, because the age of the
- * lease is then unknown.
+ * This node's time-limited permission to perform I/O (docs/protocols/membership.md, The lease). The lease expires a fixed time after the last acknowledged renewal was <em>sent</em>. That time is measured on both the monotonic clock and the wall clock, and the earlier expiry applies. A process that was suspended therefore finds its lease expired before it does anything else. Setting the wall clock back to before the last renewal also invalidates the lease until the next renewal, because the age of the lease is then unknown.
  *
- * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease
- * does not protect against a pause between the check and the system call, or against a machine
- * whose clocks were both stopped.
+ * <p>Threading: one thread renews the lease, and any thread may check it without locking. The lease does not protect against a pause between the check and the system call, or against a machine whose clocks were both stopped.
  */
 public final class Lease {
   private final Ticker ticker;
@@ -40,9 +33,7 @@ public final class Lease {
   }
 
   /**
-   * Returns the time until the lease expires unless it is renewed, or zero if it has expired. No
-   * other node acquires this node's locks before then. A leader that is about to start a step
-   * should therefore check that this time is longer than the step takes.
+   * Returns the time until the lease expires unless it is renewed, or zero if it has expired. No other node acquires this node's locks before the lease expires. Before starting an operation that relies on a lock, a caller should therefore check that the remaining time exceeds the duration of the operation.
    */
   public Duration remaining() {
     Moment sent = renewed;

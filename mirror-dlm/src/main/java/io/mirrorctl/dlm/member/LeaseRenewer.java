@@ -14,10 +14,9 @@ import java.time.Duration;
 import java.util.List;
 
 /**
- * Renews this node's lease periodically. A renewal writes the node's lease entry, and succeeds only
- * if the node's member entry is unmodified. At most one renewal is in flight at a time.
+ * The component that renews this node's lease periodically. A renewal writes the node's lease entry, and succeeds only if the node's member entry is unmodified. At most one renewal is in flight at a time.
  *
- * <p>Threading: confined to the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class LeaseRenewer {
   private static final System.Logger LOG = DlmLogger.of(LeaseRenewer.class);

@@ -10,13 +10,11 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * Tracks the version of each member's lease entry, and since when it has had that version.
+ * A tracker of the version of each member's lease entry, and of the time at which that version was first seen.
  *
- * <p>A node that reconnects to ZooKeeper may have missed renewals, so it would have to wait for a
- * whole lease again before a takeover. That is common, because a dead host often ran the node's
- * ZooKeeper server too. An unchanged version proves that no renewal was missed.
+ * <p>A node that reconnects to ZooKeeper may have missed renewals, so without this class it would have to wait for a whole lease again before a takeover. Such reconnections are common, because the dead host often ran the ZooKeeper server that the node was using. An unchanged version proves that no renewal was missed.
  *
- * <p>Threading: the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class LeaseVersions {
   private record Sighting(int version, long nanos) {}
@@ -27,11 +25,14 @@ final class LeaseVersions {
   private final Runnable changed;
   private final Map<Incarnation, Sighting> sightings = new HashMap<>();
 
-  /** The members whose entry was read on this connection, so that no renewal has been missed. */
+  /**
+   * The members whose lease entry has been read since the last reconnection. No renewal of these members has been missed.
+   */
   private final Set<Incarnation> current = new HashSet<>();
 
   /**
-   * @param changed called when a version turns out to have survived a reconnection
+   * Creates the tracker.
+   * @param changed called when a version is found to be unchanged after a reconnection
    */
   LeaseVersions(Store store, GuardedLoop loop, Ticker ticker, Runnable changed) {
     this.store = store;
@@ -40,7 +41,9 @@ final class LeaseVersions {
     this.changed = changed;
   }
 
-  /** Reads a member's version. Call this once on each connection. */
+  /**
+   * Reads the version of a member's lease entry. Call this method once after each connection to ZooKeeper.
+   */
   void read(Incarnation id) {
     loop.when(
         store.read(MembershipZnodes.lease(id)),
@@ -61,7 +64,9 @@ final class LeaseVersions {
     }
   }
 
-  /** Counts a renewal. The store reports it before the reply to any read that includes it. */
+  /**
+   * Records a member's renewal. The store reports a renewal before it replies to any read that reflects the renewal.
+   */
   void renewed(Incarnation id) {
     sightings.computeIfPresent(
         id, (_, last) -> new Sighting(Versions.next(last.version()), ticker.read()));
@@ -71,13 +76,17 @@ final class LeaseVersions {
     current.clear();
   }
 
-  /** Forgets all other members. */
+  /**
+   * Discards the state of all members except the given ones.
+   */
   void retain(Set<Incarnation> members) {
     sightings.keySet().retainAll(members);
     current.retainAll(members);
   }
 
-  /** Returns for how long the member has provably not renewed its lease, or zero. */
+  /**
+   * Returns how long the member has provably not renewed its lease, or zero if there is no proof.
+   */
   Duration unchangedFor(Incarnation id) {
     Sighting last = sightings.get(id);
     return last != null && current.contains(id)

@@ -35,8 +35,7 @@ final class LoopMembership implements Membership {
   }
 
   /**
-   * Catches up with the cluster and then runs a request that may be refused, so that it is not
-   * refused because of state that another node has just changed.
+   * Catches up with the cluster and then runs a request. Catching up prevents the request from being refused on the basis of outdated state.
    */
   private <R> CompletableFuture<R> callAfterCatchUp(Supplier<CompletableFuture<R>> service) {
     return callOnLoop(() -> {

@@ -8,9 +8,7 @@ import java.util.Optional;
 import java.util.SortedMap;
 
 /**
- * The content of a member's ephemeral entry. The member describes itself in it, and another node
- * adds to it when ejecting the member. See docs/reference/formats.md.
- *
+ * The content of a member's ephemeral entry. The member writes its own description into the entry, and a node that ejects the member adds the reason. See docs/reference/formats.md.
  * @param poison which node ejected the member and why; empty if the member has not been ejected
  */
 record MemberRecord(

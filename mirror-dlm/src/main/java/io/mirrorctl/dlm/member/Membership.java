@@ -66,9 +66,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> leave();
 
   /**
-   * Prepares for a shutdown of the host. This works like {@link #leave}, except that the node
-   * remains visible in the view until its session ends. The node loses its permission to take part
-   * in regroups, which it has had since its join completed, so other nodes no longer wait for it.
+   * Prepares for a shutdown of the host. This method works like {@link #leave}, except that the node remains visible in the view until its session ends. The node stops taking part in regroups, so other nodes no longer wait for it.
    */
   CompletableFuture<ServiceResult> shutdown();
 
@@ -99,10 +97,7 @@ public interface Membership extends AutoCloseable {
   void halt(String reason);
 
   /**
-   * Reports that this node cannot reach another node, and starts a regroup to test whether that
-   * node still responds. If it does not, it is ejected when the time limit for the stage expires.
-   * If the two nodes are the only members, or half of the view has been reported unreachable, the
-   * {@link Arbiter} decides.
+   * Reports that this node cannot reach another node, and starts a regroup to test whether that node still responds. A node that does not respond is ejected when the time limit for the stage expires. If the two nodes are the only members, or half of the view has been reported unreachable, the {@link Arbiter} decides which nodes keep running.
    */
   CompletableFuture<ServiceResult> nodeUnreachable(int node);
 
@@ -116,11 +111,7 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<ServiceResult> forceRegroup(String reason);
 
   /**
-   * Sets whether the whole cluster requires fencing. If it does, all nodes, including those without
-   * a fence agent, declare a node dead only after a fence agent or an operator has confirmed the
-   * fence. The requirement is enabled when a node with a fence agent joins, and remains enabled
-   * until this method disables it. Disabling it is rejected while any node has a fence agent.
-   *
+   * Sets whether the whole cluster requires fencing. If fencing is required, every node declares a peer dead only after a fence agent or an operator has confirmed the fence. This rule also applies to nodes without a fence agent. The requirement is enabled when a node with a fence agent joins, and remains enabled until this method disables it. A request to disable the requirement is rejected while any node has a fence agent.
    * @return a future that completes when all nodes apply the setting
    */
   CompletableFuture<ServiceResult> requireFencing(boolean required);
@@ -155,18 +146,12 @@ public interface Membership extends AutoCloseable {
   CompletableFuture<QuorumResult> arbitrationWinner(Wait wait);
 
   /**
-   * Makes a node the quorum owner, which is preferred in an arbitration that other nodes could also
-   * win. While there is no owner, any member can assign ownership to itself or to another active
-   * member. After that, only the owner can transfer it. If a regroup with an arbitration is in
-   * progress or intervenes, only the winner of that arbitration can become the owner; a request for
-   * another node is rejected, and the result names the winner.
+   * Makes a node the quorum owner, which is the node that wins an otherwise tied arbitration. While there is no owner, any member can assign ownership to itself or to another active member. Once there is an owner, only the owner can transfer ownership. If a regroup with an arbitration overlaps the request, only the winner of that arbitration can become the owner. A request for another node is then rejected, and the result names the winner.
    */
   CompletableFuture<QuorumResult> setQuorumOwner(int node, Wait wait);
 
   /**
-   * Releases ownership of the quorum, which then has no owner until a member claims it. The request
-   * is rejected if this node is not the owner, in which case the result names the owner. It is also
-   * rejected during a regroup that has not chosen a winner yet.
+   * Releases ownership of the quorum, which then has no owner until a member claims it. The request is rejected if this node is not the owner, in which case the result names the owner. The request is also rejected during a regroup that has not chosen a winner yet.
    */
   CompletableFuture<QuorumResult> giveUpQuorum(Wait wait);
 
@@ -189,16 +174,12 @@ public interface Membership extends AutoCloseable {
   Store store();
 
   /**
-   * Registers a task that runs on the loop after each future change of {@link Standing#view()}, and
-   * when this incarnation ends ({@link Standing#end}). This is how the node's lockspaces are
-   * notified, through {@code Lockspace::nodesGone}.
+   * Registers a task that runs on the event loop after each future change of {@link Standing#view()}, and when this incarnation ends ({@link Standing#end}). The node uses such a task to notify its lockspaces through {@code Lockspace::nodesGone}.
    */
   void onViewChange(Runnable task);
 
   /**
-   * Ends the session without leaving the cluster, so the other nodes treat this node as dead. Does
-   * nothing after a leave. It also does nothing after a halt, provided that all I/O has completed
-   * or completes soon.
+   * Ends the session without leaving the cluster, so the other nodes treat this node as dead. This method has no effect after a leave. After a halt, the method has no effect if all I/O has completed or completes soon.
    */
   @Override
   void close();

@@ -22,10 +22,9 @@ import java.util.function.Function;
 import java.util.stream.Collectors;
 
 /**
- * Implements the operations that callers can request from a member, such as leave, eject and
- * regroup.
+ * The implementation of the operations that callers can request from a cluster member, such as leave, eject and regroup.
  *
- * <p>Threading: confined to the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class MembershipOperations {
   private final ClusterMember member;
@@ -138,9 +137,7 @@ final class MembershipOperations {
   }
 
   /**
-   * Records the halt in the view, so that no other node has to wait for the lease to expire. Called
-   * after a halt, once no I/O can take effect any more. Ends the session even if the halt can no
-   * longer be recorded.
+   * Records the halt in the view, so that no other node has to wait for this node's lease to expire, and then ends the session. This method is called after a halt, once no I/O can take effect any more. The session ends even if the halt cannot be recorded.
    */
   void recordHaltAndClose(MembershipSession link) {
     Incarnation self = member.self().orElseThrow();
@@ -204,7 +201,7 @@ final class MembershipOperations {
   }
 
   /**
-   * Marks the victim's member entry as ejected, so that the victim can no longer renew its lease.
+   * Marks the entry of the given member as ejected, so that the member can no longer renew its lease.
    */
   CompletableFuture<ServiceResult> poison(Incarnation victim, String why) {
     var result = new CompletableFuture<ServiceResult>();

@@ -78,8 +78,7 @@ final class MembershipSession {
   }
 
   /**
-   * Starts watching the cluster's entries. The result completes when no change can be missed any
-   * more, and the view is read at that point.
+   * Starts watching the cluster's entries. The returned future completes once the watch is registered, so that no change can be missed. A read of the view starts at that point.
    */
   CompletableFuture<Void> open() {
     return store
@@ -91,8 +90,7 @@ final class MembershipSession {
   }
 
   /**
-   * Returns a future that completes when this node knows of every change that happened before this
-   * call, including changes that only other nodes had observed, or when the session has ended.
+   * Returns a future that completes when this node has seen every change that happened before this call, including changes that only other nodes had observed. The future also completes when the session ends.
    */
   CompletableFuture<Void> catchUp() {
     var done = new CompletableFuture<Void>();
@@ -101,8 +99,7 @@ final class MembershipSession {
   }
 
   /**
-   * Waits for the reads that earlier changes triggered. They were sent before this method's read,
-   * so they complete before it.
+   * Waits for the reads that earlier changes triggered. This method sends one more read and waits for it, which suffices because reads complete in order.
    */
   private void awaitReads(CompletableFuture<Void> done) {
     loop.when(

@@ -17,10 +17,7 @@ final class MembershipZnodes {
   private MembershipZnodes() {}
 
   /**
-   * Returns the path of the marker entry by which an incarnation declares that it supports two
-   * things: entries may be removed and recreated, and a node number may be assigned to another
-   * name. The marker exists as long as the incarnation's session does. Nodes of the first release
-   * do not create it.
+   * Returns the path of the marker entry by which an incarnation declares its support for two features. The features are the removal and recreation of entries, and the reassignment of a node number to another name. The marker exists as long as the incarnation's session does. Nodes of the first release do not create the marker.
    */
   static String aware(Incarnation id) {
     return CLUSTER + "/" + AWARE + name(id);

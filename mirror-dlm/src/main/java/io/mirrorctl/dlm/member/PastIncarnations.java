@@ -6,9 +6,7 @@ import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
 /**
- * A record of a node's earlier incarnations in this process, and of when the last I/O request of
- * each completed. With it, the node itself can confirm that an earlier incarnation no longer
- * writes, so that no fence agent is needed. The record outlives incarnations, but not the process.
+ * A record of a node's earlier incarnations in this process, which tracks when the last I/O request of each incarnation completed. The node uses this record to confirm that an earlier incarnation no longer writes, so that no fence agent is needed. The record outlives incarnations, but not the process.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -16,8 +14,7 @@ public final class PastIncarnations {
   private static final int MAX_INCARNATIONS = 100;
 
   /**
-   * Identifies an incarnation. The session distinguishes it from an incarnation with the same
-   * numbers in another ZooKeeper ensemble.
+   * The key that identifies an incarnation. The session ID distinguishes incarnations that have the same numbers in different ZooKeeper ensembles.
    */
   private record IncarnationKey(Incarnation id, long session) {}
 

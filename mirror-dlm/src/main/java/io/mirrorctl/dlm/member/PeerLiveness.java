@@ -14,27 +14,20 @@ import java.util.Set;
 import java.util.stream.Collectors;
 
 /**
- * Tracks the liveness of the members as seen by this node: when each member last renewed its lease,
- * and which members can no longer renew because their session has ended or they were ejected.
+ * A tracker of the members' liveness as seen by this node. The tracker records when each member last renewed its lease, and which members can no longer renew because their session has ended or they were ejected.
  *
- * <p>A renewal is always sent before its change notification arrives here, and any renewal that
- * this node may have missed was sent before this node connected or reconnected. A lease has
- * therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the
- * lease.
+ * <p>A member always sends a renewal before this node is notified of that renewal. Any renewal that this node may have missed was sent before this node connected or reconnected. A lease has therefore expired, by any accurate clock, once {@link #sinceRenewal} reaches the length of the lease.
  *
- * <p>The end of a session does not imply that the lease has expired. For writes that arrive through
- * a follower, the ZooKeeper leader restarts the session timer late or not at all, so it may end a
- * session whose lease is still valid.
+ * <p>The end of a session does not imply that the lease has expired. For writes that arrive through a follower, the ZooKeeper leader restarts the session timer late or not at all, so the leader may end a session whose lease is still valid.
  *
- * <p>Threading: confined to the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class PeerLiveness {
   private static final class PeerState {
     private long seenNanos;
 
     /**
-     * The longest interval between renewals that counts as normal. It is unlimited for a member
-     * that has announced its own departure.
+     * The longest interval between lease renewals that counts as normal. The interval is unlimited for a member that has announced its own departure.
      */
     private long maxSilenceNanos = Long.MAX_VALUE;
 
@@ -214,8 +207,7 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns the time since this node saw, during the current connection, that the member can no
-   * longer renew its lease.
+   * Returns how long ago this node noticed that the member can no longer renew its lease. Only observations during the current connection count.
    */
   Duration sinceUnableToRenew(Incarnation id) {
     return Optional.ofNullable(tracks.get(id))
@@ -225,10 +217,7 @@ final class PeerLiveness {
   }
 
   /**
-   * Returns whether the loss of this member may be due to an outage that also affected other nodes.
-   * That is the case if another member or this node has missed renewals since the member's last
-   * renewal. It is also the case if this node has seen no renewal by the member since it joined or
-   * reconnected.
+   * Returns whether the given member may have been lost in an outage that also affected other nodes. An outage is assumed if another member or this node has missed renewals since the given member's last renewal. An outage is also assumed if this node has seen no renewal by the given member since this node joined or reconnected.
    */
   boolean isOutage(Incarnation id) {
     PeerState dead = tracks.get(id);
@@ -277,7 +266,9 @@ final class PeerLiveness {
     return track != null && track.renewals > 0;
   }
 
-  /** Returns the minimum age of the member's lease, which can span a reconnection of this node. */
+  /**
+   * Returns a lower bound for the time since the member last renewed its lease. Unlike {@link #sinceRenewal}, the result can include time before this node reconnected.
+   */
   Duration leaseAge(Incarnation id) {
     return Comparators.max(sinceRenewal(id), versions.unchangedFor(id));
   }

@@ -11,9 +11,9 @@ import java.util.function.Function;
 import java.util.function.Supplier;
 
 /**
- * Implements the operations that query the arbitration winner and change the quorum owner.
+ * The implementation of the operations that query the arbitration winner and change the quorum owner.
  *
- * <p>Threading: confined to the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class QuorumOperations {
   private final ClusterMember member;

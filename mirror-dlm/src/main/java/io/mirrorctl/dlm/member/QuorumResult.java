@@ -19,10 +19,7 @@ public sealed interface QuorumResult {
   String text();
 
   /**
-   * The request succeeded. After a query, {@code node} is the arbitration winner, or empty if there
-   * was no arbitration. After a change, it is the new quorum owner, or empty if ownership was
-   * released.
-   *
+   * The result of a successful request. After a query, {@code node} is the arbitration winner, or empty if there was no arbitration. After a change, {@code node} is the new quorum owner, or empty if ownership was released.
    * @param epoch the epoch of the regroup to which the result applies
    */
   record Chosen(Optional<Incarnation> node, long epoch) implements QuorumResult {

@@ -13,8 +13,7 @@ import java.util.function.Function;
 final class RecordText {
 
   /**
-   * The maximum size of a record. Even a record with more than the maximum number of nodes would be
-   * smaller.
+   * The maximum size of a record in bytes. A record that lists the maximum number of nodes is smaller than this.
    */
   private static final int MAX_BYTES = 512 * 1024;
 

@@ -31,17 +31,14 @@ final class Regroup {
 
   /**
    * Restarts the current regroup.
-   *
-   * @param quiet the members to put into the state {@link ViewMember.State#QUIET}
+   * @param quiet the members that became unreachable after pausing their I/O, which get the state {@link ViewMember.State#QUIET}
    */
   static View restart(View now, Set<Incarnation> dead, Set<Incarnation> quiet, String cause) {
     return begin(now, dead, quiet, Optional.empty(), List.of(), cause);
   }
 
   /**
-   * Postpones the regroup by ending the HOLD stage without a new view. I/O continues under the
-   * previous view until the regroup is restarted. This is allowed only if the view has not {@link
-   * View#reached} a later stage.
+   * Postpones the regroup by ending the HOLD stage without a new view. I/O continues under the previous view until the regroup is restarted. A regroup may be postponed only if the view has not {@link View#reached} a stage after HOLD.
    */
   static View postpone(View now, Set<Incarnation> quiet, String cause) {
     return restart(now, Set.of(), quiet, cause).at(Stage.PUT_OFF);
@@ -138,10 +135,8 @@ final class Regroup {
   }
 
   /**
-   * Returns the view with the decision whether the arbiters must be consulted.
-   *
-   * @param before the previous view. A node that won there against all nodes that are now missing
-   *     also wins in the new view
+   * Returns a copy of the view that records whether the arbiters must be consulted.
+   * @param before the previous view. If a node won the previous view's arbitration against all nodes that are now missing, that node also wins in the new view
    */
   private static View arbitrated(View view, View before) {
     Set<Incarnation> up = new HashSet<>(view.ids(m -> m.state() == ViewMember.State.UP));
@@ -161,8 +156,7 @@ final class Regroup {
   }
 
   /**
-   * Records that a member has completed a stage. If it was the last member to do so, the next stage
-   * begins.
+   * Records that a member has completed a regroup stage. If all participating members have now completed the stage, the next stage begins.
    */
   static View passed(View now, Incarnation who, long epoch, Stage stage, ViewMember.Vote vote) {
     Optional<ViewMember> member = now.member(who);
@@ -209,9 +203,7 @@ final class Regroup {
   }
 
   /**
-   * Continues after a member has stopped taking part. The regroup restarts if some members may
-   * already have begun the SETTLE stage with that member, or under a view in which it takes part,
-   * because the remaining members would settle without it.
+   * Continues the regroup after a member has stopped taking part. The regroup restarts if some members may already have begun the SETTLE stage under a view that includes the departed member. Without a restart, the remaining members would settle with a different set of participants.
    */
   private static View without(View next, String cause) {
     return switch (next.stage()) {
@@ -226,9 +218,7 @@ final class Regroup {
   }
 
   /**
-   * Records a member's report that it cannot reach another member. If the other member has already
-   * reported the reverse, and the arbiters have been consulted about the two, the arbiters are not
-   * consulted again.
+   * Records a member's report that it cannot reach another member. The arbiters are not consulted again if the other member has already made the opposite report and the arbiters have been consulted about the two members.
    */
   static View accused(View now, Incarnation by, Incarnation of) {
     Accusation accusation = new Accusation(by, of);
@@ -262,8 +252,7 @@ final class Regroup {
   }
 
   /**
-   * Returns whether the arbitration of this regroup went against the member. That is the case if
-   * the member lost, another member won, and one of the two has reported the other as unreachable.
+   * Returns whether the arbitration of this regroup went against the given member. The result is true if that member lost, another member won, and one of the two has reported the other as unreachable.
    */
   static boolean lostBy(View view, Incarnation who) {
     return view.arbitrate()
@@ -293,10 +282,7 @@ final class Regroup {
   }
 
   /**
-   * Returns whether a member that can no longer renew its lease has paused its I/O and will not
-   * resume it. That is the case if the member has confirmed the pause and has not been instructed
-   * to resume since. The member's work in the SETTLE stage also counts as I/O, although it is not
-   * subject to the pause.
+   * Returns whether a member that can no longer renew its lease has paused its I/O and will not resume it. The result is true if the member has confirmed the pause and has not been instructed to resume since. The member's writes in the SETTLE stage also count as I/O, although the pause does not stop them.
    */
   static boolean isQuiet(View view, ViewMember member) {
     return switch (view.stage()) {
@@ -308,8 +294,7 @@ final class Regroup {
   }
 
   /**
-   * Returns whether the regroup has reached a stage in which every member has paused its I/O or
-   * never started any, and no member has begun to settle.
+   * Returns whether the regroup has reached the NEW_VIEW stage but not the SETTLE stage. Between these stages, every member has paused its I/O or never started any.
    */
   private static boolean reachedNewView(View view) {
     return view.reached().covers(Stage.NEW_VIEW) && !view.reached().covers(Stage.SETTLE);

@@ -11,10 +11,9 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * Performs this node's work in each stage of a regroup, one stage at a time. Each membership change
- * in a view is reported once, in the order of the view, no matter how often the regroup restarts.
+ * The component that performs this node's work in each stage of a regroup, one stage at a time. Each membership change in a view is reported once, in the order of the view, no matter how often the regroup restarts.
  *
- * <p>Threading: confined to the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class RegroupStageRunner {
   private final Incarnation self;
@@ -89,8 +88,7 @@ final class RegroupStageRunner {
   }
 
   /**
-   * Returns a stage that completes, on any thread, when no settle callback is running. Pausing I/O
-   * does not stop the I/O of that callback.
+   * Returns a stage that completes, on any thread, when no {@link MembershipListener#settle} callback is running. Pausing I/O does not stop the I/O of that callback.
    */
   CompletionStage<Void> settled() {
     return settled;

@@ -17,8 +17,7 @@ public sealed interface ServiceResult {
   String text();
 
   /**
-   * The operation succeeded. The epoch is that of the view that reflects, or will reflect, the
-   * change.
+   * The result of a successful operation. The epoch identifies the view that reflects, or will reflect, the change.
    */
   record Done(long epoch, String text) implements ServiceResult {}
 

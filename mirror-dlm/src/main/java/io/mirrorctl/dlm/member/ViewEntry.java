@@ -18,12 +18,9 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * This node's cached copy of the stored view, and the only means of changing that view. Changes are
- * applied one at a time by compare-and-set. Each is retried on the latest view until it succeeds or
- * no longer applies. A change whose response was lost is also retried, and must detect that it has
- * already been applied.
+ * This node's cached copy of the stored view, and the only means of changing that view. Changes are applied one at a time by compare-and-set. Each change is retried on the latest view until it succeeds or no longer applies. A change whose response was lost is also retried, and must detect that it has already been applied.
  *
- * <p>Threading: confined to the loop.
+ * <p>Threading: confined to the event loop.
  */
 final class ViewEntry {
 

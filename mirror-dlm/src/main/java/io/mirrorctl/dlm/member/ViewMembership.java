@@ -15,9 +15,7 @@ import java.util.concurrent.CompletionStage;
 import java.util.stream.Collectors;
 
 /**
- * This node's membership in the view. It renews the node's lease, performs the node's part of each
- * regroup stage, ejects members that fall behind, and removes from the view the members that are
- * confirmed dead or have left.
+ * This node's membership in the view. This class renews the node's lease, performs the node's part of each regroup stage, and ejects members that fall behind. It also removes members from the view once they are confirmed dead or have left.
  *
  * <p>Threading: runs on the loop; the methods that lockspaces call may be called from any thread.
  */
@@ -40,8 +38,7 @@ final class ViewMembership implements Standing {
   private Stage stage = Stage.STABLE;
 
   /**
-   * The members that have not passed the view's current stage, each with the time since which this
-   * node has seen no progress from it.
+   * The members that have not completed the view's current stage, each with the time at which this node last saw the member make progress.
    */
   private final Map<Incarnation, PendingStage> pendingStages = new HashMap<>();
 
@@ -105,8 +102,7 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Returns a stage that completes, on any thread, when this node has no more work of the settle
-   * stage in progress.
+   * Returns a future that completes, on any thread, when this node has finished all work that it started for the settle stage.
    */
   CompletionStage<Void> settled() {
     return work.settled();
@@ -156,9 +152,7 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Ejects the members that were lagging when a renewal, which has now been answered, was sent. All
-   * events up to that time have been delivered. If this node was paused, later events may still be
-   * in the loop's queue behind the reply.
+   * Ejects the members that were lagging at the time when this node sent its latest acknowledged renewal. The send time is used because all events up to that time have been delivered. If this node was paused, later events may still be in the loop's queue behind the reply.
    */
   private void judge(long sent) {
     View view = link.view().view();
@@ -202,8 +196,7 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Updates the progress of each member. The restart of a regroup does not count as progress for
-   * members that made none in the previous regroup.
+   * Updates the recorded progress of each member. If a member made no progress in a regroup, a restart of that regroup does not reset the member's timer.
    */
   private void noteProgress(View newer, boolean sameEpoch) {
     long now = now();
@@ -263,7 +256,9 @@ final class ViewMembership implements Standing {
     act(newer);
   }
 
-  /** Performs this node's part of the current stage, unless it has already done so. */
+  /**
+   * Performs this node's part of the current regroup stage, unless that part is already running or complete.
+   */
   private void drive(View now) {
     Optional<ViewMember> me = now.member(self);
     if (working
@@ -294,8 +289,8 @@ final class ViewMembership implements Standing {
     loop.when(
         member.change(now -> Regroup.passed(now, self, at.epoch(), at.stage(), vote)),
         outcome -> {
-          // Otherwise this node's membership has ended, and other nodes may know that it has passed
-          // the stage, so it does no more work.
+          // Any other outcome means that this node's membership has ended. Other nodes may know
+          // that this node has completed the stage, so this node does no more work.
           if (outcome instanceof Outcome.Done) {
             working = false;
             if (!isOver()) {
@@ -306,8 +301,7 @@ final class ViewMembership implements Standing {
   }
 
   /**
-   * Removes members that are confirmed dead or have left from the view, and continues without
-   * unreachable members.
+   * Updates the view to exclude the members that are confirmed dead, have left or are unreachable.
    */
   void act(View now) {
     Optional<String> poison = link.peers().poison(self);

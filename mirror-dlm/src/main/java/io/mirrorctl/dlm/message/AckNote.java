@@ -6,9 +6,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * A receiver's answer, together with the sequence number of the message that it answers. It is
- * stored as the note of the receiver's entry on its {@code ack} resource; see
- * docs/reference/formats.md.
+ * A receiver's answer to a message, together with that message's sequence number. The answer is stored as the note of the receiver's lock entry on its {@code ack} resource; see docs/reference/formats.md.
  */
 record AckNote(int sequence, Answer answer) {
   private static final int AT_ANSWER = 4;

@@ -7,8 +7,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The response of a receiver that has processed a message. It is encoded in at most 36 bytes of the
- * note of the receiver's entry on its {@code ack} resource; see docs/reference/formats.md.
+ * The response of a receiver that has processed a message. The response is encoded in at most 36 bytes, and is stored in the note of the receiver's lock entry on its {@code ack} resource; see docs/reference/formats.md.
  */
 public sealed interface Answer {
   /** The maximum size of an encoded answer, in bytes. */
@@ -37,8 +36,7 @@ public sealed interface Answer {
   }
 
   /**
-   * The receiver has processed a {@link ClusterMessage.Hold} and reports failed members or missed
-   * writes, which the change of members must take into account.
+   * The answer of a receiver that has processed a {@link ClusterMessage.Hold} and has failed members or missed writes to report. The sender must take the report into account when it changes the array's members.
    */
   record Lost(MemberReport losses) implements Answer {
     /**
@@ -112,8 +110,7 @@ public sealed interface Answer {
   byte FAILING = 1;
 
   /**
-   * The first byte of a note that reports that a write did not reach every member. Its list of
-   * failing members may be empty.
+   * The first byte of a note that reports that a write did not reach every member. The list of failing members in such a note may be empty.
    */
   byte MISSED = 2;
 }

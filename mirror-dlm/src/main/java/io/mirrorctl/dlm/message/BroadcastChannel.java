@@ -12,29 +12,15 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 
 /**
- * A channel for broadcasting messages among the members of a lockspace. It uses the token, message
- * and ack lock protocol of Linux's md-cluster (docs/protocols/messages.md).
+ * A channel for broadcasting messages among the members of a lockspace. The channel uses the token, message and ack lock protocol of Linux's md-cluster (docs/protocols/messages.md).
  *
- * <p>Every member applies every message exactly once, in the same order, before the sender
- * continues (invariant I6). A node never receives while it is sending, and does not receive its own
- * messages. If a sender dies, a message that any member may have seen is delivered to all members
- * before the next message; if that message is a proposal, it is then undone. If a node dies during
- * a transaction, later transactions report this through {@link Transaction#interrupted}.
+ * <p>Every member applies every message exactly once, in the same order, before the sender continues (invariant I6). A node never receives while it is sending, and does not receive its own messages. If a sender dies after any member may have seen its message, that message is delivered to all members before the next message. If the redelivered message is a proposal, the proposal is then undone. If a node dies during a transaction, later transactions report this through {@link Transaction#interrupted}.
  *
- * <p>A node participates from {@link #join} onward. The channel must already receive the events of
- * its lockspace before that call: the caller forwards every {@link LockspaceListener} callback to
- * this object first.
+ * <p>A node participates from {@link #join} onward. The channel must receive the events of its lockspace even before {@code join} is called, so the caller forwards every {@link LockspaceListener} callback to this object first.
  *
- * <p>A sender waits for the token indefinitely, unless the request is cancelled. Members that delay
- * a message for longer than the timeout are reported for ejection, and the sender waits until they
- * are out of the lockspace. A node that has to stop during that wait, or during a transaction in
- * which it has sent a message, halts as a member of the cluster. Leaving the lockspace is not
- * sufficient, because that releases the token as if no work were incomplete, even if the node's
- * slot needs a takeover.
+ * <p>A sender waits for the token indefinitely, unless the request is cancelled. Members that delay a message for longer than the timeout are reported for ejection, and the sender waits until they are out of the lockspace. If a node has to stop while it waits for an ejection, or during a transaction in which it has sent a message, the node halts as a member of the cluster. Leaving only the lockspace would release the token as if all work were complete, even if the node's slot needs a takeover.
  *
- * <p>Methods may be called from any thread. Futures complete and the listener is called on the
- * event loop, which must be the loop of the lockspace. A channel that {@code LockManager} returns
- * uses callback threads instead.
+ * <p>Methods may be called from any thread. Futures complete and the listener is called on the event loop, which must be the loop of the lockspace. A channel that {@code LockManager} returns uses callback threads instead.
  */
 public final class BroadcastChannel implements LockspaceListener {
   private final ChannelState state;
@@ -76,10 +62,7 @@ public final class BroadcastChannel implements LockspaceListener {
   }
 
   /**
-   * Makes this node a participant of the channel and begins a transaction. In that transaction the
-   * node reads the state that it needs (view, superblocks, value blocks), so that nothing can
-   * change in the meantime. Once the transaction ends, the node receives messages and must answer
-   * them promptly.
+   * Makes this node a participant of the channel and begins a transaction. The node reads its initial state (view, superblocks, value blocks) inside this transaction, so that the state cannot change while it is read. Once the transaction ends, the node receives messages and must answer them promptly.
    */
   public Pending<Begun> join() {
     return begin(true);

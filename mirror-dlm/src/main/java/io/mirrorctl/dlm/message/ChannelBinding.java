@@ -21,26 +21,16 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The wiring between a lockspace, its broadcast channel and the node's cluster membership.
+ * The wiring between a lockspace, its broadcast channel and the node's cluster membership. <ul> <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer above. <li>A member that delays a message too long is ejected from the cluster. The ejection applies to the incarnation that holds the slot, never to a later incarnation of the same node. <li>A node halts ({@link Membership#halt}) if it cannot stay consistent with the other nodes, or if its participation in the lockspace has ended. Halting stops the node's I/O and causes its locks to be purged. <li>The lockspace is notified when members have left or died, and when this incarnation ends. </ul>
  *
- * <ul>
- *   <li>Lockspace callbacks are forwarded to the channel and then to the listener of the layer
- *       above.
- *   <li>A member that delays a message too long is ejected from the cluster. The ejection applies
- *       to the incarnation that holds the slot, never to a later incarnation of the same node.
- *   <li>A node that cannot stay consistent with the others, or whose participation in the lockspace
- *       has ended, halts as a member ({@link Membership#halt}), so that its I/O stops and its locks
- *       are purged.
- *   <li>The lockspace is notified when members are gone and when this incarnation ends.
- * </ul>
- *
- * <p>A binding serves one lockspace. No method blocks; all work runs on the event loop that the
- * membership and the lockspace share.
+ * <p>A binding serves one lockspace. No method blocks; all work runs on the event loop that the membership and the lockspace share.
  */
 public final class ChannelBinding {
   private static final System.Logger LOG = DlmLogger.of(ChannelBinding.class);
 
-  /** The delay before retrying an ejection request that did not reach the servers. */
+  /**
+   * The delay before retrying an ejection request that did not reach the ZooKeeper servers.
+   */
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   private final Membership membership;
@@ -69,9 +59,7 @@ public final class ChannelBinding {
   }
 
   /**
-   * Joins the lockspace. If the outcome is {@link JoinOutcome.Joined}, {@link #channel} returns the
-   * channel, which participates only once {@link BroadcastChannel#join} has been called on it.
-   *
+   * Joins the lockspace. If the outcome is {@link JoinOutcome.Joined}, {@link #channel} returns the broadcast channel. The caller must then call {@link BroadcastChannel#join} before the channel takes part in messaging.
    * @param limit the answer timeout; see {@link BroadcastChannel#of}
    */
   public CompletableFuture<JoinOutcome> join(

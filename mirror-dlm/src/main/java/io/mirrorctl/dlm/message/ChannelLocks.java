@@ -13,13 +13,17 @@ import java.util.concurrent.CompletableFuture;
  * The channel's interface to the locks of the message protocol. Futures complete on the event loop.
  */
 interface ChannelLocks {
-  /** The resource that determines the sender: only the node that holds it in EX mode may send. */
+  /**
+   * The name of the lock resource that serializes senders. Only the node that holds this lock in EX mode may send.
+   */
   String TOKEN = "token";
 
   /** The resource whose value block contains the message. */
   String MESSAGE = "message";
 
-  /** The name prefix of the resources that represent receivers. */
+  /**
+   * The name prefix of the lock resources through which receivers acknowledge messages.
+   */
   String ACK = "ack";
 
   /** A lock request for a named resource. */
@@ -65,8 +69,7 @@ interface ChannelLocks {
   void cancel(String resource);
 
   /**
-   * Returns the slots that block this node's requests for {@code message} or {@code ack}. The set
-   * is empty if no request is waiting.
+   * Returns the slots of the nodes that block this node's requests for the {@code message} lock or an {@code ack} lock. The set is empty if no request is waiting.
    */
   CompletableFuture<Set<Integer>> blockingSlots();
 

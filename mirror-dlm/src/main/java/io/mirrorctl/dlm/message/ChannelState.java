@@ -15,8 +15,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * The state that the sending and receiving sides of a node's channel share. It is accessed only on
- * the event loop.
+ * The state that the sending and receiving sides of a node's channel share. The state is accessed only on the event loop.
  */
 final class ChannelState {
   private final ChannelLocks locks;
@@ -59,8 +58,7 @@ final class ChannelState {
   }
 
   /**
-   * Returns whether it is certain that no dead sender has left a partly delivered message. The
-   * result is false from the death of a member until this node has held the token.
+   * Returns whether this node has verified that no dead sender left a partly delivered message. After a member dies, the result is false until this node has acquired the token and checked.
    */
   boolean verified() {
     return verified;
@@ -130,8 +128,7 @@ final class ChannelState {
   }
 
   /**
-   * Applies a message on this node and passes the answer to {@code next}. If the message is a fact
-   * that cannot be applied, the node halts instead.
+   * Applies a message on this node and passes the answer to {@code next}. If the message is a {@link Fact} and cannot be applied, the node halts instead.
    */
   void apply(Envelope envelope, Consumer<Answer> next) {
     CompletableFuture<Answer> applying;

@@ -2,10 +2,8 @@ package io.mirrorctl.dlm.message;
 
 /**
  * The failures of member disks that the receivers of a {@link ClusterMessage.Hold} report.
- *
  * @param failing the numbers of the members that are failing on the receivers as well
- * @param missed whether a write did not reach every member, in which case the change marks no
- *     member as in sync
+ * @param missed whether a write did not reach every member, in which case the change of members must not mark any member as in sync
  */
 public record MemberReport(Bits256 failing, boolean missed) {
   /** A report without failures. */

@@ -48,7 +48,9 @@ public final class MessageCodec {
   static final int AT_SENDER = 2;
   static final int AT_SEQUENCE = 4;
 
-  /** The lowest message kind that denotes a fact. */
+  /**
+   * The lowest message kind that denotes a {@link ClusterMessage.Fact}, which receivers cannot refuse.
+   */
   static final int FACTS = 0x80;
 
   // Numbers are never reused. 0x03 was ReAdd, which NewDisk replaces.

@@ -130,11 +130,8 @@ final class MessageDelivery {
   }
 
   /**
-   * Completes the delivery of a message whose sender died. Nodes that have already applied the
-   * message repeat their answer. A proposal is then undone, because no node would follow up on it.
-   *
-   * @param joined whether this node joined after the message was written, and therefore has nothing
-   *     to apply
+   * Completes the delivery of a message whose sender died. Nodes that have already applied the message repeat their answer. A proposal is undone afterwards, because its sender can no longer complete the proposed change.
+   * @param joined whether this node joined after the message was written, and therefore has nothing to apply
    */
   void complete(Bytes value, boolean exclusive, boolean joined, Runnable next) {
     switch (MessageCodec.decode(value)) {
@@ -214,8 +211,7 @@ final class MessageDelivery {
   }
 
   /**
-   * Ejects the members that refused a fact, and runs {@code next} once they are out of the
-   * lockspace.
+   * Ejects the members that refused a {@link Fact}, and runs {@code next} once those members are out of the lockspace.
    */
   private void ejectAndAwait(Map<Integer, String> refusals, Fact fact, Runnable next) {
     refusers.addAll(refusals.keySet());

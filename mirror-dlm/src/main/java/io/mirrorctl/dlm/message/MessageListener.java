@@ -3,17 +3,15 @@ package io.mirrorctl.dlm.message;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
-/** A listener that applies the messages of other nodes. It is called on the event loop. */
+/**
+ * A listener that applies the messages of other nodes. The listener is called on the event loop.
+ */
 @FunctionalInterface
 public interface MessageListener {
   /**
-   * Applies a message from another node, or refuses a proposal. The sender continues when the
-   * future has completed on every receiver; if the future does not complete, this node is ejected.
-   * If a fact is refused or its future fails, this node halts. If the future of a proposal fails,
-   * the proposal is refused.
+   * Applies a message from another node, or refuses a proposal. The sender continues when the future has completed on every receiver; if the future does not complete, this node is ejected. This node halts if it refuses a {@link ClusterMessage.Fact} or if the future for a fact fails. If the future for a proposal fails, the proposal is refused.
    *
-   * <p>Each message is delivered once and in the same order on all nodes. A message is never
-   * delivered while another is being applied, or during a transaction of this node.
+   * <p>Each message is delivered once and in the same order on all nodes. A message is never delivered while another is being applied, or during a transaction of this node.
    */
   CompletableFuture<Answer> receive(Envelope envelope);
 

@@ -6,10 +6,7 @@ import io.mirrorctl.dlm.message.MessageCodec.MessageRead;
 import java.util.List;
 
 /**
- * The receiving side of a broadcast channel. It runs one round whenever another node requests this
- * node's {@code ack} in EX mode. In each round the message is read, applied completely, and
- * answered. This node is notified of the next message before the sender of that message can mistake
- * the previous answer for a new one.
+ * The receiving side of a broadcast channel. The receiver runs one round whenever another node requests this node's {@code ack} lock in EX mode. In each round, the receiver reads the message, applies it completely, and answers. This node is always notified of the next message before the next sender could mistake the previous answer for a new one.
  */
 final class MessageReceiver {
   private enum Stage {
@@ -51,8 +48,7 @@ final class MessageReceiver {
   }
 
   /**
-   * Stops waiting for a sender that does not finish. The wait continues if the answer is more than
-   * a plain acceptance, because the sender still has to read it.
+   * Stops waiting for a sender that does not finish. The wait continues if this node's answer is anything other than a plain acceptance, because the sender still has to read that answer.
    */
   void stopWaiting() {
     if (stage == Stage.ANSWERED && state.answer() instanceof Answer.Accepted) {
@@ -89,8 +85,7 @@ final class MessageReceiver {
   }
 
   /**
-   * Returns whether the message is the next in sequence. Otherwise, this method repeats the answer
-   * to a duplicate, or halts the node if a message was missed.
+   * Returns whether the message is the next in sequence. If the message is a duplicate, this method repeats the previous answer. If a message was missed, this method halts the node.
    */
   private boolean isNew(int sequence) {
     if (sequence == state.sequence() + 1) {
@@ -102,8 +97,8 @@ final class MessageReceiver {
               .formatted(
                   Integer.toUnsignedLong(sequence), Integer.toUnsignedLong(state.sequence())));
     } else {
-      // The request is late, or was repeated by the node that completes the message for a dead
-      // sender.
+      // The request for an answer is late, or comes from a node that is completing the delivery for
+      // a dead sender.
       answer(state.answer());
     }
     return false;

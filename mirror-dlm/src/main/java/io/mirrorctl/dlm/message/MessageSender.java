@@ -15,13 +15,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * The sending side of a broadcast channel. It queues send requests and acquires the token for one
- * request at a time.
+ * The sending side of a broadcast channel. The sender queues send requests and acquires the token for one request at a time.
  *
- * <p>As long as no sender can have died unnoticed, a message is published in the same commit that
- * acquires the token. Otherwise the node first checks whether {@code message} holds a message that
- * not all members have answered, and completes that delivery before anything else. See
- * docs/protocols/messages.md.
+ * <p>Normally, a message is published in the same commit that acquires the token. If another sender may have died in the middle of a delivery, the node first checks the {@code message} lock for a message that some members have not answered. The node completes that delivery before sending anything else. See docs/protocols/messages.md.
  */
 final class MessageSender {
   private final ChannelState state;
@@ -103,7 +99,9 @@ final class MessageSender {
     }
   }
 
-  /** Cancels a send request if no node can have seen its message. */
+  /**
+   * Cancels a send request, unless another node may already have seen its message.
+   */
   void cancel(SendRequest turn) {
     if (queue.remove(turn)) {
       turn.notBegun("cancelled");
@@ -123,8 +121,7 @@ final class MessageSender {
   }
 
   /**
-   * Handles the death of a member. Its message may be partly delivered, unless this node is certain
-   * to hold the token.
+   * Handles the death of a member. The dead member may have left a partly delivered message, unless this node is certain to hold the token.
    */
   void onMemberDeath() {
     if (joined && (!holds || releasingToken)) {
@@ -176,8 +173,8 @@ final class MessageSender {
     asks = true;
     state.run(
         List.of(
-            // Conversions take precedence over new requests, so start in NL to avoid starvation by
-            // members that send continuously.
+            // Lock conversions take precedence over new requests. Acquire NL first and then
+            // convert, so that members that send continuously cannot starve this node.
             ResourceRequest.token(LockMode.NL),
             ResourceRequest.token(LockMode.EX),
             ResourceRequest.message(LockMode.NL),
@@ -201,8 +198,7 @@ final class MessageSender {
   }
 
   /**
-   * Requests the token and publishes the message in one batch. This is the common path, which takes
-   * one commit if the token is free.
+   * Requests the token and publishes the message in one batch. This common path takes a single commit if the token is free.
    */
   private void requestTokenAndPublish(ClusterMessage message) {
     asks = true;
@@ -232,8 +228,8 @@ final class MessageSender {
                   sequenceOf(grants.get(1).value().content()) == envelope.sequence() - 1,
                   "message %d overwrote an unexpected message",
                   envelope.sequence());
-              // The message was published before any death reported since then; otherwise it would
-              // have been cancelled.
+              // Any death reported in the meantime occurred after the publication, because an
+              // earlier death would have cancelled the request.
               state.verified(true);
               rounds.published(envelope, ran, this::answered);
             }
@@ -276,7 +272,7 @@ final class MessageSender {
   }
 
   /**
-   * Ensures that no message of a dead sender is partly delivered. This node must hold the token.
+   * Completes any partly delivered message that a dead sender has left. This node must hold the token.
    */
   private void verify() {
     if (state.end().isPresent()) {
@@ -375,8 +371,7 @@ final class MessageSender {
   }
 
   /**
-   * Releases the token and reports the outcome. A proposal is final only once the token is
-   * released, so its outcome is reported then.
+   * Releases the token and reports the outcome. The outcome of a proposal is reported only after the release, because the release makes the proposal final.
    */
   private void endTurn(ClusterMessage last, Runnable told) {
     boolean isProposal = last instanceof ClusterMessage.Proposal;

@@ -105,8 +105,7 @@ final class OpenTransaction implements Transaction, SendRequest {
   }
 
   /**
-   * Runs the task once the locks are idle. The locks of the previous message are still being
-   * released when its delivery is reported.
+   * Runs the task once the message locks are idle. The wait is needed because the delivery of the previous message is reported before its locks are released.
    */
   private void whenIdle(Runnable task) {
     if (busy) {

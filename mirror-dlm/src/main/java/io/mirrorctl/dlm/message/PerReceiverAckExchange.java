@@ -12,13 +12,9 @@ import java.util.Map;
 import java.util.function.Consumer;
 
 /**
- * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever
- * change the same record, so the cost does not grow with the number of receivers (decision 6).
+ * A message exchange that gives each receiver its own {@code ack} resource. No two receivers ever change the same record, so the cost does not grow with the number of receivers (decision 6).
  *
- * <p>A receiver needs no lock on {@code message}, because no node overwrites a message before the
- * receiver has answered it. A receiver may read a message before its answer is requested. An answer
- * therefore names the message that it belongs to, and a receiver repeats its answer when it is
- * asked about a message that it has already applied.
+ * <p>A receiver needs no lock on {@code message}, because no node overwrites a message before the receiver has answered it. A receiver may read a message before the sender requests an answer. Each answer therefore identifies its message, and a receiver repeats its answer when asked about a message that it has already applied.
  */
 final class PerReceiverAckExchange implements MessageExchange {
   private final ChannelState state;
@@ -95,8 +91,8 @@ final class PerReceiverAckExchange implements MessageExchange {
             requestAnswer(slot, again, sequence, answers, answered);
             return;
           }
-          // A receiver without a note has closed its channel, and its slot may not have been taken
-          // over yet.
+          // A receiver that left no answer has closed its channel, and its slot may not have been
+          // taken over yet.
           answers.put(slot, note.size() > 0 ? AckNote.answer(note) : Answer.Lost.UNTOLD);
           answered.run();
         });
@@ -123,8 +119,7 @@ final class PerReceiverAckExchange implements MessageExchange {
   }
 
   /**
-   * Returns the requests that repeat the last answer. The node that requested {@code ack} may have
-   * died; if the lock stayed unchanged, this node would not be notified of the next request.
+   * Returns the lock requests that repeat the last answer. The node that requested the {@code ack} lock may have died. If this node left the lock unchanged, it would not be notified of the next request.
    */
   @Override
   public List<ResourceRequest> skip() {

@@ -9,13 +9,9 @@ import java.util.List;
 import java.util.stream.IntStream;
 
 /**
- * The complete list of ranges that one node is resyncing (docs/protocols/array.md, Copying). Each
- * list replaces the previous list from the same node.
- *
- * @param ranges one or two non-overlapping ranges of 1 to 2^32 - 1 sectors each, with the most
- *     recently announced range last
- * @param mask the granules of the last range that are being resynced, numbered from 0; empty if the
- *     whole range is being resynced
+ * The complete list of ranges that one node is resyncing (docs/protocols/array.md, Copying). Each list replaces the previous list from the same node.
+ * @param ranges one or two non-overlapping ranges of 1 to 2^32 - 1 sectors each, with the most recently announced range last
+ * @param mask the parts of the last range that are being resynced, with one bit for each {@linkplain #granuleSectors granule}, numbered from 0; empty if the whole range is being resynced
  */
 public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   /** The maximum number of ranges per node. */
@@ -50,9 +46,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Creates the announcement for the given windows. The mask is derived from the parts of the last
-   * window. It covers those parts, and more where its granularity is coarser. The parts of the
-   * first window were announced when that window was the last.
+   * Creates the announcement for the given windows. The mask covers the parts of the last window, rounded outwards to whole granules. The first window needs no mask, because its parts were included in an earlier announcement.
    */
   public static ResyncWindows of(List<Window> windows) {
     Window last = windows.getLast();
@@ -78,8 +72,7 @@ public record ResyncWindows(List<SectorRange> ranges, Bits256 mask) {
   }
 
   /**
-   * Returns the number of sectors that one mask bit covers in a range of the given length. This is
-   * the smallest power of two for which 256 granules cover the range.
+   * Returns the size of a granule, which is the number of sectors that one mask bit covers in a range of the given length. The size is the smallest power of two for which 256 granules cover the range.
    */
   public static long granuleSectors(long rangeSectors) {
     long least = Math.ceilDiv(rangeSectors, (long) Bits256.SIZE);

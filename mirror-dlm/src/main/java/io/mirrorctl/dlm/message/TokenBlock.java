@@ -6,12 +6,9 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
 /**
- * The value block of the {@code token} lock, which each holder writes when it releases the token.
- * If its sequence number differs from the one in {@code message}, a sender died before all members
- * had answered.
- *
+ * The value block of the {@code token} lock, which each holder writes when it releases the token. If the sequence numbers in this block and in the {@code message} block differ, a sender died before all members had answered.
  * @param sequence the sequence number of the last message that every member has applied
- * @param interrupted whether a holder died and no node has yet settled its incomplete work
+ * @param interrupted whether a holder died and no node has yet resolved its incomplete work
  */
 record TokenBlock(int sequence, boolean interrupted) {
   private static final byte VERSION = 1;

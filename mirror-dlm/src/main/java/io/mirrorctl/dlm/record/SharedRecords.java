@@ -47,8 +47,7 @@ public final class SharedRecords {
   private final String parentPath;
 
   /**
-   * Creates access to the records of one kind.
-   *
+   * Creates an accessor for the records of one kind.
    * @param kind the name of the collection
    */
   public SharedRecords(Lockspace.Node node, String kind) {
@@ -175,8 +174,8 @@ public final class SharedRecords {
             if (failure == null) {
               then.accept(result);
             } else if (OutcomeUnknownException.isCauseOf(failure)) {
-              // Once a later commit has received its response, this commit can no longer take
-              // effect.
+              // Retry the commit. Once the retry has received its response, the first attempt can
+              // no longer take effect.
               mayBeDone = true;
               var _ = node.loop().after(RETRY_DELAY, this::submit);
             } else {

@@ -7,22 +7,13 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 
 /**
- * A small tree of versioned entries that several nodes share, accessed through one session of this
- * node. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation
- * decides how they map to locations below its own root.
+ * A small tree of versioned entries that several nodes share, accessed through one session of this node. Paths are absolute, such as {@code /a/b} (see {@link StorePath}). The implementation decides how paths map to locations below its own root.
  *
- * <p>The commits of all sessions are totally ordered. A session sees them in that order, but
- * possibly late. A read may miss commits of other sessions, but never misses the session's own
- * commits or anything that an earlier response or change notification in this session revealed.
+ * <p>The commits of all sessions are totally ordered. A session sees commits in that order, but possibly with a delay. A read may miss recent commits of other sessions. A read always reflects the session's own commits, and every commit that the session has already seen in a response or change notification.
  *
- * <p>An instance represents one session. When the session is lost, all requests in flight and all
- * later requests fail with {@link SessionLostException}. A new session requires a new instance.
+ * <p>An instance represents one session. When the session is lost, all requests in flight and all later requests fail with {@link SessionLostException}. A new session requires a new instance.
  *
- * <p>Threading: methods may be called from any thread. Futures complete, and changes and session
- * events are reported, on the event loop with which the store was created, in the order in which
- * they arrived from the servers. A change is reported before the response to any read that saw it,
- * and before the response to any later commit. A change made by this session's own commit is
- * reported before the response to that commit.
+ * <p>Threading: methods may be called from any thread. Futures complete, and changes and session events are reported, on the store's event loop. Responses and notifications are delivered in the order in which they arrived from the servers. A change is reported before the response to any read that saw it, and before the response to any later commit. A change made by this session's own commit is reported before the response to that commit.
  */
 public interface Store extends AutoCloseable {
   /**
@@ -41,8 +32,7 @@ public interface Store extends AutoCloseable {
   long sessionId();
 
   /**
-   * Returns how long the servers wait for a heartbeat before they expire the session. This is the
-   * negotiated timeout, not the requested one.
+   * Returns how long the servers wait for a heartbeat before they expire the session. The result is the negotiated timeout, which may differ from the requested timeout.
    */
   Duration sessionTimeout();
 
@@ -59,18 +49,11 @@ public interface Store extends AutoCloseable {
   CompletableFuture<List<String>> children(String path);
 
   /**
-   * Applies the operations atomically, as one commit. The store never retries a commit. If the
-   * connection is lost before the response arrives, the future fails with {@link
-   * OutcomeUnknownException}. The caller determines the outcome by reading once the session is
-   * {@link SessionEvent#RECONNECTED}; from then on the commit can no longer take effect. A commit
-   * that is requested while the connection is down fails immediately with the same exception.
+   * Applies the operations atomically, as one commit. The store never retries a commit. If the connection is lost before the response arrives, the future fails with {@link OutcomeUnknownException}. To learn the outcome, the caller reads the entries after the session has {@link SessionEvent#RECONNECTED}; by then, the commit has either been applied or never will be. A commit that is requested while the connection is down fails immediately, also with {@code OutcomeUnknownException}.
    *
-   * <p>An operation may depend on earlier operations in the list. For example, if an entry is put
-   * twice, its version has advanced by one between the two operations.
-   *
+   * <p>An operation may depend on earlier operations in the list. For example, if an entry is put twice, its version has advanced by one between the two operations.
    * @param ops at least one operation
-   * @throws IllegalArgumentException if there is no operation, an operation has the version {@link
-   *     Versions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
+   * @throws IllegalArgumentException if there is no operation, an operation has the version {@link Versions#NONE}, or the total size exceeds {@link #COMMIT_BYTES}
    */
   CompletableFuture<CommitResult> commit(List<StoreOp> ops);
 

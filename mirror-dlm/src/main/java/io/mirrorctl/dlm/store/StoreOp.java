@@ -66,8 +66,7 @@ public sealed interface StoreOp {
     /** The entry exists until it is deleted. */
     PERSISTENT,
     /**
-     * The entry exists until it is deleted or the session that created it ends. It cannot have
-     * children.
+     * The entry exists until it is deleted or the session that created it ends. An ephemeral entry cannot have children.
      */
     EPHEMERAL
   }

@@ -6,8 +6,7 @@ package io.mirrorctl.dlm.store;
  */
 public final class StorePath {
   /**
-   * The root path. It can be watched and its children can be listed, but it cannot be read or
-   * changed.
+   * The root path. The root can be watched and its children can be listed, but it cannot be read or changed.
    */
   public static final String ROOT = "/";
 

@@ -3,9 +3,7 @@ package io.mirrorctl.dlm.store;
 /**
  * Arithmetic on the versions of entries.
  *
- * <p>A version is ZooKeeper's 32-bit change counter. It becomes negative after 2^31 changes, and
- * eventually returns to 0. A store skips -1, because ZooKeeper treats an expected version of -1 as
- * "any version", which would make a conditional write unconditional.
+ * <p>A version is ZooKeeper's 32-bit change counter. The counter becomes negative after 2^31 changes, and eventually wraps around to 0. A store skips -1, because ZooKeeper treats an expected version of -1 as "any version", which would make a conditional write unconditional.
  */
 public final class Versions {
   /** The only value that is never the version of an entry. */
@@ -22,8 +20,7 @@ public final class Versions {
   }
 
   /**
-   * Returns whether a version precedes another one that is fewer than 2^31 changes away. {@link
-   * #NONE} precedes all versions.
+   * Returns whether {@code version} precedes {@code other}, assuming that they are fewer than 2^31 changes apart. {@link #NONE} precedes all versions.
    */
   public static boolean isBefore(int version, int other) {
     return other != NONE && (version == NONE || version - other < 0);

@@ -10,16 +10,11 @@ import org.apache.zookeeper.server.quorum.Vote;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A ZooKeeper server that does not vote with an empty data directory, unless the whole ensemble is
- * new.
+ * A ZooKeeper server that does not vote with an empty data directory, unless the whole ensemble is new.
  *
- * <p>A reinstalled server has lost the transactions that it acknowledged. If it formed a majority
- * with a server that had missed them, they would be discarded. It therefore abstains until the
- * other servers have elected a leader without it, and it has synchronized with that leader.
+ * <p>A reinstalled server has lost the transactions that it acknowledged. If the reinstalled server formed a majority with a lagging server, the ensemble would discard those transactions. A server without data therefore abstains until the other servers have elected a leader and it has synchronized with that leader.
  *
- * <p>ZooKeeper already ignores the vote of a server whose last transaction ID is -1, but it relies
- * on the operator to say whether an ensemble is new. This class infers that from the elected
- * candidate.
+ * <p>ZooKeeper already ignores the vote of a server whose last transaction ID is -1, but it relies on the operator to say whether an ensemble is new. This class infers whether the ensemble is new from the elected candidate's last transaction ID.
  */
 final class AbstainingPeer extends QuorumPeer {
   private static final System.Logger LOG = DlmLogger.of(AbstainingPeer.class);

@@ -24,18 +24,18 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.proto.CreateRequest;
 
 /**
- * The current session of an application's ZooKeeper client. The session outlives the store, so
- * closing the store removes its ephemeral znodes and watches explicitly.
+ * The current session of an application's ZooKeeper client. The session outlives the store, so closing the store removes its ephemeral znodes and watches explicitly.
  *
- * <p>No other store may create an ephemeral znode at a path where this store has tried to create
- * one.
+ * <p>Once this store has tried to create an ephemeral znode at a path, no other store may create an ephemeral znode at that path.
  */
 final class BorrowedSession implements SessionHandle {
   private static final Executor RETRY =
       CompletableFuture.delayedExecutor(200, TimeUnit.MILLISECONDS);
   private static final VoidCallback IGNORED = (_, _, _) -> {};
 
-  /** A server keeps one watch per session and znode, which only the last user may remove. */
+  /**
+   * Identifies a watch on the server. The server keeps one watch per session and znode, so only the last store that uses the watch may remove it.
+   */
   private record ServerWatch(long session, String znode) {}
 
   private static final SetMultimap<ServerWatch, BorrowedSession> WATCH_USERS =
@@ -144,7 +144,9 @@ final class BorrowedSession implements SessionHandle {
     }
   }
 
-  /** Deletes the newest znode first, because an older one may reserve the names of newer ones. */
+  /**
+   * Deletes znodes from newest to oldest, because an older znode may reserve the names of newer znodes.
+   */
   private void delete(List<String> znodes) {
     if (znodes.isEmpty() || !session.getState().isAlive()) {
       closed.complete(null);

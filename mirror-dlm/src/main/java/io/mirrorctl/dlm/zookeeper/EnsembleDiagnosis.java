@@ -39,8 +39,7 @@ final class EnsembleDiagnosis {
   private static final Pattern VERSION = Pattern.compile("version: ([0-9.]+)");
 
   /**
-   * Matches the TLS alerts about certificates. Servers send one of many alerts; {@code unknown_ca}
-   * is the only one that does not contain the word "certificate".
+   * Matches the TLS alerts about certificates. Servers use many different alerts, and all except {@code unknown_ca} contain the word "certificate".
    */
   private static final Pattern CERTIFICATE_ALERT =
       Pattern.compile("fatal alert: (\\w*certificate\\w*|unknown_ca)");
@@ -105,14 +104,15 @@ final class EnsembleDiagnosis {
   }
 
   /**
-   * Returns whether a ZooKeeper server with which this node can communicate is running at the
-   * address.
+   * Returns whether a ZooKeeper server is running at the address and this node can communicate with it.
    */
   boolean isUp(String server) {
     return probe(server).server == Server.UP;
   }
 
-  /** Returns whether the server responds and does not report that it is outside the quorum. */
+  /**
+   * Returns whether the server responds and does not report a lack of quorum.
+   */
   boolean isServing(String server) {
     Finding finding = probe(server);
     return finding.server == Server.UP && !finding.text.equals(NO_QUORUM);
@@ -162,12 +162,12 @@ final class EnsembleDiagnosis {
       socket.setSoTimeout(TIMEOUT_MILLIS);
       socket.connect(address, TIMEOUT_MILLIS);
       if (queryStatus(socket).server == Server.UP) {
-        return new Finding(Server.DISTRUST, "TLS failed: it answers without TLS");
+        return new Finding(Server.DISTRUST, "TLS failed: the server answers without TLS");
       }
     } catch (IOException _) {
       // The server has become unreachable in the meantime.
     }
-    return new Finding(Server.AWAY, "TLS failed: it closed the connection; its log may say why");
+    return new Finding(Server.AWAY, "TLS failed: the server closed the connection; its log may say why");
   }
 
   private String reason(IOException failure) {
@@ -178,10 +178,10 @@ final class EnsembleDiagnosis {
           .formatted(options.tls().orElseThrow().trustStore());
     }
     if (words.contains("alert: protocol_version")) {
-      return "it accepts neither TLS 1.3 nor TLS 1.2";
+      return "the server accepts neither TLS 1.3 nor TLS 1.2";
     }
     Matcher alert = CERTIFICATE_ALERT.matcher(words);
-    return alert.find() ? "it %s (%s)".formatted(certificateProblem(), alert.group(1)) : words;
+    return alert.find() ? "the server %s (%s)".formatted(certificateProblem(), alert.group(1)) : words;
   }
 
   private String certificateProblem() {
@@ -230,7 +230,7 @@ final class EnsembleDiagnosis {
       String reason =
           server(e) == Server.DISTRUST
               ? reason(e)
-              : "perhaps it %s (%s)".formatted(certificateProblem(), rootCauseMessage(e));
+              : "perhaps the server %s (%s)".formatted(certificateProblem(), rootCauseMessage(e));
       return new Finding(server(e), "TLS failed: " + reason);
     }
   }

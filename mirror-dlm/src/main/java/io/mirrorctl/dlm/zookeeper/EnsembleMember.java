@@ -17,8 +17,7 @@ import org.apache.zookeeper.server.quorum.QuorumPeerConfig;
 import org.apache.zookeeper.server.quorum.QuorumPeerMain;
 
 /**
- * One server of an Apache ZooKeeper ensemble. Unlike {@link EmbeddedZooKeeper}, it needs a process
- * of its own, because ZooKeeper exits when continuing could make the replicas diverge.
+ * One server of an Apache ZooKeeper ensemble. Unlike {@link EmbeddedZooKeeper}, an ensemble server needs a process of its own, because ZooKeeper exits the process on errors that could make the replicas diverge.
  */
 public final class EnsembleMember implements Closeable {
   private final AbstainingPeer peer;

@@ -9,7 +9,9 @@ import java.util.Map;
 public final class EnsembleProbe {
   private EnsembleProbe() {}
 
-  /** Returns, by {@code host:port}, whether each server is serving. It can block for seconds. */
+  /**
+   * Returns, by {@code host:port}, whether each server is serving. This method can block for several seconds.
+   */
   public static Map<String, Boolean> serving(ZooKeeperOptions options) throws IOException {
     try {
       var diagnosis = new EnsembleDiagnosis(options, ZooKeeperConnector.config(options));

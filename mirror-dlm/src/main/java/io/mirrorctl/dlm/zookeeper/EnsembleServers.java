@@ -89,8 +89,8 @@ final class EnsembleServers {
             String text = new String(data, StandardCharsets.UTF_8);
             Thread.ofPlatform().name("zookeeper-servers").daemon(true).start(() -> learn(text));
           } else if (code == Code.CONNECTIONLOSS.intValue() && session.getState().isAlive()) {
-            // The retry waits for the next connection. Without it, no further change would be
-            // reported.
+            // The retry waits for the next connection. Without a retry, no further configuration
+            // change would be reported.
             follow();
           }
         },

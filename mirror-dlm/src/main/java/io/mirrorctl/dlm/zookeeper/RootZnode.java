@@ -12,7 +12,9 @@ import org.apache.zookeeper.KeeperException;
 import org.apache.zookeeper.data.ACL;
 import org.apache.zookeeper.data.Stat;
 
-/** The znode below which a store keeps its entries. Its data identifies it as a mirrorctl store. */
+/**
+ * The znode below which a store keeps its entries. The znode's data marks it as the root of a mirrorctl store.
+ */
 record RootZnode(String path) {
   private static final String MAGIC = "mirrorctl store";
   private static final String MARK = MAGIC + " 1\n";
@@ -58,8 +60,7 @@ record RootZnode(String path) {
   }
 
   /**
-   * Creates a znode and any missing ancestors. Existing ancestors may be inaccessible to this user,
-   * so they are not accessed unless they are missing.
+   * Creates a znode and any missing ancestors. Existing ancestors are never accessed, because this user may lack permission for them.
    */
   private static void createWithParents(
       CuratorFramework curator, String znode, Function<String, List<ACL>> owner, byte[] data)

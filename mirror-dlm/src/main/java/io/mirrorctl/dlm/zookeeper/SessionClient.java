@@ -25,10 +25,7 @@ import org.apache.zookeeper.ZooKeeper;
 import org.apache.zookeeper.client.ZKClientConfig;
 
 /**
- * A Curator client that is bound to one session. Curator receives exactly one ZooKeeper handle, so
- * that no request can be sent on a later session (CURATOR-604). Curator manages connections,
- * authentication, and the expiry of a session whose servers have been silent for too long. The end
- * of the session is reported only to this class, not to Curator.
+ * A Curator client that is bound to one session. Curator receives exactly one ZooKeeper handle, so that no request can be sent on a later session (CURATOR-604). Curator manages connections and authentication, and expires the session if the servers have been silent for too long. The end of the session is reported only to this class, not to Curator.
  */
 final class SessionClient implements SessionHandle {
   private static final int RETRY_PAUSE_MILLIS = 200;

@@ -10,7 +10,9 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 import org.apache.zookeeper.ZooKeeper;
 
-/** The ZooKeeper session of a store, which either owns it or borrows it from an application. */
+/**
+ * The ZooKeeper session of a store. The store either owns the session or borrows it from an application.
+ */
 interface SessionHandle {
   /** Returns the client, which is bound to one session. */
   ZooKeeper session();
@@ -26,12 +28,16 @@ interface SessionHandle {
   /** Removes all of this store's watches on a znode. */
   void removeWatches(String znode);
 
-  /** Sets the listener for session events. It is notified even if the session has already ended. */
+  /**
+   * Sets the listener for session events. The listener is notified even if the session has already ended.
+   */
   void tellTo(Consumer<WatchedEvent> events);
 
   /** Starts to remove the store's ephemeral znodes and watches, and returns immediately. */
   void close();
 
-  /** Completes when the work of {@link #close} is finished. */
+  /**
+   * Returns a future that completes when the cleanup started by {@link #close} has finished.
+   */
   CompletableFuture<Void> closed();
 }

@@ -90,7 +90,7 @@ final class TlsSettings {
     } catch (IOException | GeneralSecurityException | RuntimeException e) {
       throw file.unusable(e);
     }
-    if (!trustsAnybody) { // This is the case when "openssl pkcs12" has exported a CA certificate.
+    if (!trustsAnybody) { // A trust store has no trusted certificate if, for example, it is a CA certificate that "openssl pkcs12" has exported.
       throw file.unusable(
           "has no certificate that Java would trust; use the authority's certificate as a .pem file");
     }

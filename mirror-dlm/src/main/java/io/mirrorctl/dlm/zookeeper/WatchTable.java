@@ -15,9 +15,7 @@ import org.apache.zookeeper.WatchedEvent;
 import org.apache.zookeeper.Watcher;
 
 /**
- * The table of a session's watches. The servers keep one watch for each path and depth, regardless
- * of the number of listeners. This is necessary because ZooKeeper's client can remove one of
- * several watchers from a path only locally, and the servers would keep sending events.
+ * The table of a session's watches. The servers keep one watch for each path and depth, regardless of the number of listeners. Listeners must share a watch, because ZooKeeper's client can remove one of several watchers from a path only locally, and the servers would keep sending events.
  *
  * <p>Threading: the table is confined to the event loop.
  */

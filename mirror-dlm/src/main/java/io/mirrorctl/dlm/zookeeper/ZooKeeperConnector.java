@@ -145,8 +145,7 @@ final class ZooKeeperConnector {
   }
 
   /**
-   * Verifies that the servers support persistent watches. Old servers reject only this request, so
-   * without the check a node would fail after it has already become a member.
+   * Verifies that the servers support persistent watches. Old servers accept every other request, so without this check a node would fail only after joining the cluster.
    */
   private static void checkPersistentWatchSupport(SessionClient connection, RootZnode root)
       throws Exception {
@@ -217,8 +216,8 @@ final class ZooKeeperConnector {
     if (options.sasl()) {
       config.setProperty(ZKClientConfig.LOGIN_CONTEXT_NAME_KEY, JAAS_SECTION);
       if (hasDigest() && System.getProperty(X509Util.FIPS_MODE_PROPERTY) == null) {
-        // Otherwise ZooKeeper's client disables DIGEST-MD5 and has no other mechanism with which to
-        // log in.
+        // In FIPS mode, ZooKeeper's client disables DIGEST-MD5 and has no other mechanism with
+        // which to log in.
         config.setProperty(X509Util.FIPS_MODE_PROPERTY, "false");
       }
     }
@@ -231,7 +230,7 @@ final class ZooKeeperConnector {
     try {
       AppConfigurationEntry[] logins =
           Configuration.getConfiguration().getAppConfigurationEntry(JAAS_SECTION);
-      if (logins == null) { // ZooKeeper's client would continue unauthenticated.
+      if (logins == null) { // Without this section, ZooKeeper's client would continue unauthenticated.
         throw new StoreException(
             Kind.FILE_UNUSABLE,
             "JAAS configuration %s has no section %s".formatted(file, JAAS_SECTION));

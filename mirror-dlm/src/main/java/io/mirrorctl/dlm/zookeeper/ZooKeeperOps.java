@@ -22,11 +22,9 @@ final class ZooKeeperOps {
   private ZooKeeperOps() {}
 
   /**
-   * Translates a commit. A write that would leave its znode at version -1 is repeated at the end of
-   * the transaction, so that no client sees that version and the parts keep their indices.
+   * Translates a commit into ZooKeeper operations. A write that would leave its znode at version -1 is repeated, so that no client sees that version. The repeated write goes at the end of the transaction, so that the other operations keep their indices.
    *
-   * <p>Servers that skip -1 themselves (ZOOKEEPER-4743) arrive at version 1 instead of 0. To the
-   * writer, that looks like a concurrent change that stored the same data.
+   * <p>On servers that skip version -1 themselves (ZOOKEEPER-4743), the znode ends up at version 1 instead of 0. The writer then sees what looks like a concurrent change that stored the same data.
    */
   static List<org.apache.zookeeper.Op> toZooKeeper(
       List<StoreOp> ops, RootZnode root, Function<String, List<ACL>> owner) {

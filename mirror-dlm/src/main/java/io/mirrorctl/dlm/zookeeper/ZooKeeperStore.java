@@ -42,29 +42,11 @@ import org.apache.zookeeper.data.Stat;
 /**
  * A {@link Store} that is backed by one ZooKeeper session.
  *
- * <p>Reads are retried after a lost connection; commits never are. After a lost connection, a
- * commit that changes nothing is sent before any other request, and {@link
- * SessionEvent#RECONNECTED} is reported when its response arrives. From then on, all reads see
- * everything that was committed earlier by any session, which ZooKeeper's {@code sync} does not
- * guarantee during a leader change. In addition, every request that this session sent earlier has
- * either been applied or never will be.
+ * <p>Reads are retried after a lost connection; commits never are. After a lost connection, the store sends a barrier, which is a commit that changes nothing, before any other request. {@link SessionEvent#RECONNECTED} is reported when the barrier's response arrives. After the barrier, all reads see everything that any session committed earlier; ZooKeeper's {@code sync} does not guarantee this during a leader change. In addition, every request that this session sent before the barrier has either been applied or never will be.
  *
- * <p>The guarantees of {@link Store} rest on these properties of ZooKeeper:
+ * <p>The guarantees of {@link Store} rest on these properties of ZooKeeper: <ul> <li>Every commit passes through the leader's log, even a commit that fails. The response to a commit therefore follows all earlier changes. <li>On one connection, a server sends watch events before later responses. <li>A server refuses sessions that have seen a newer state than its own, so no session sees the tree revert. <li>The leader refuses requests from sessions that have ended, and requests that arrive through a server that the session has left. <li>After reconnecting, the client registers its watches again before it sends anything else. </ul>
  *
- * <ul>
- *   <li>Every commit passes through the leader's log, even a commit that fails. Its response
- *       therefore follows all earlier changes.
- *   <li>On one connection, a server sends watch events before later responses.
- *   <li>A server refuses sessions that have seen a newer state than its own, so no session sees the
- *       tree revert.
- *   <li>The leader refuses requests from sessions that have ended, and requests that arrive through
- *       a server that the session has left.
- *   <li>After reconnecting, the client registers its watches again before it sends anything else.
- * </ul>
- *
- * <p>Threading: all state is confined to the event loop. A request from another thread is first
- * passed to the loop. Responses and events from the servers pass through ZooKeeper's single event
- * thread and reach the loop in the same order.
+ * <p>Threading: all state is confined to the event loop. A request from another thread is first passed to the loop. Responses and events from the servers pass through ZooKeeper's single event thread and reach the loop in the same order.
  */
 public final class ZooKeeperStore implements Store {
   private enum State {
@@ -75,8 +57,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * The session timeout divided by this number is the retry delay after overloaded servers have
-   * throttled a request.
+   * The divisor that is applied to the session timeout to obtain the retry delay for a request that overloaded servers have throttled.
    */
   private static final int RETRIES_PER_SESSION_TIMEOUT = 20;
 
@@ -94,8 +75,7 @@ public final class ZooKeeperStore implements Store {
   private boolean closed;
 
   /**
-   * The number of the most recent check. The responses to earlier checks prove nothing about the
-   * requests that were sent after them.
+   * The sequence number of the most recent barrier. Responses to earlier barriers are ignored, because they prove nothing about requests that were sent later.
    */
   private int lastCheck;
 
@@ -185,8 +165,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Advances a znode to version 0 and reads it again. This is needed if another program has left
-   * the znode at version -1, which no commit could check.
+   * Advances a znode to version 0 and reads it again. This step is needed if another program has left the znode at version -1, because ZooKeeper treats -1 as "any version" and a commit could not check it.
    */
   private void advanceAndRead(String znode, byte[] data, PendingRequest<Optional<Entry>> asked) {
     connection.commit(
@@ -420,8 +399,7 @@ public final class ZooKeeperStore implements Store {
   }
 
   /**
-   * Sends a check that always succeeds through the whole ensemble. After a lost connection, this
-   * check precedes all other requests.
+   * Sends a barrier, which is a transaction that always succeeds and passes through the whole ensemble. After a lost connection, the barrier precedes all other requests.
    */
   private void sendBarrier() {
     if (state == State.SUSPENDED) {

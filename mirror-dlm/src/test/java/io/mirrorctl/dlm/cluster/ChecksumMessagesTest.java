@@ -15,7 +15,9 @@ import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
 class ChecksumMessagesTest {
-  /** The node of slot 2. It has written blocks 1,300 and 1,309, and has room for 1,000 sectors. */
+  /**
+   * The node in slot 2, which has written blocks 1,300 and 1,309, and has room for 1,000 sectors.
+   */
   private static final class Peer implements ChecksumControl {
     @Override
     public int slot() {

@@ -178,7 +178,7 @@ class FencingPolicyTest {
     assertThat(diagnostics(one).fencingRequired()).isTrue();
     assertThat(requireFencing(one, false))
         .isInstanceOf(ServiceResult.Refused.class)
-        .returns(true, refused -> refused.text().endsWith("these have one: " + two.id()));
+        .returns(true, refused -> refused.text().endsWith("these nodes have one: " + two.id()));
     two.answer(two.membership().leave());
     SimulatedMember twoAgain = without(2).joinNow();
     run(1);

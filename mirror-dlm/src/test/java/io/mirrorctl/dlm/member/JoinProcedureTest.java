@@ -118,8 +118,8 @@ class JoinProcedureTest extends MemberSetup {
     assertThat(twin.joined().orElseThrow())
         .isEqualTo(
             new JoinResult.Fault(
-                "node 1 cannot join: node 1 (incarnation 1) is up: two nodes cannot have one"
-                    + " number; stop one, or give it another name"));
+                "node 1 cannot join: node 1 (incarnation 1) is up: two nodes cannot have"
+                    + " the same number; stop one of them, or give it another name"));
   }
 
   @Test

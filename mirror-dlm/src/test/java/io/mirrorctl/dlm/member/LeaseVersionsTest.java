@@ -14,7 +14,9 @@ import java.util.List;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
-/** A survivor reconnects to ZooKeeper, and works out how old a dead node's lease is. */
+/**
+ * Tests how a survivor that reconnects to ZooKeeper determines the age of a dead node's lease.
+ */
 class LeaseVersionsTest {
   private static final Incarnation PEER = new Incarnation(2, 7);
   private static final String LEASE = MembershipZnodes.lease(PEER);

@@ -220,7 +220,7 @@ class MembershipEnsembleTest {
   void aSecondNodeOfOneNumberIsRefused() {
     RealMember one = joined(ensemble.connectString(), 1, FAST);
     RealMember twin = member(1, FAST);
-    assertThat(twin.join().text()).contains("is up: two nodes cannot have one number");
+    assertThat(twin.join().text()).contains("is up: two nodes cannot have the same number");
     until(one::mayWrite);
   }
 

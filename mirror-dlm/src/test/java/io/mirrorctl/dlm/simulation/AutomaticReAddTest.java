@@ -31,7 +31,9 @@ import org.junit.jupiter.api.extension.ExtendWith;
 class AutomaticReAddTest {
   private static final Duration LIMIT = Duration.ofMinutes(1);
 
-  /** Several times as long as a re-add takes after a first failure. */
+  /**
+   * A duration that is several times as long as a re-add takes after a first failure.
+   */
   private static final Duration LONG_ENOUGH = Duration.ofSeconds(16);
 
   private static final SectorRange DATA =

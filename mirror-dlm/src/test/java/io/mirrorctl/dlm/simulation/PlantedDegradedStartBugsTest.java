@@ -9,7 +9,9 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.Arguments;
 import org.junit.jupiter.params.provider.MethodSource;
 
-/** Removes each guard of an automatic degraded start. */
+/**
+ * Plants bugs that each remove one guard of an automatic degraded start.
+ */
 @Tag("slow")
 @ExtendWith(SuppressLogging.class)
 class PlantedDegradedStartBugsTest {

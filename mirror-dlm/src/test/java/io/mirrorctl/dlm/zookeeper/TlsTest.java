@@ -167,7 +167,7 @@ class TlsTest {
               refusal(
                   Kind.TLS_REFUSED, options(plain.connectString(), serverTrust, Optional.empty())))
           .contains(plain.connectString() + ": TLS failed")
-          .contains("it answers without TLS");
+          .contains("the server answers without TLS");
     }
   }
 }

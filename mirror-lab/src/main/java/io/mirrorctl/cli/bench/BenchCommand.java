@@ -80,7 +80,7 @@ public final class BenchCommand extends Subcommand {
         MoreFiles.deleteRecursively(files, RecursiveDeleteOption.ALLOW_INSECURE);
       }
     } catch (IOException e) {
-      // The name of the leftover directory shows where it came from.
+      // Ignore the error. The name of the leftover directory shows that the benchmark created it.
     }
   }
 

@@ -41,8 +41,7 @@ final class LoadGenerator {
       AioEngine.ofProcess().map(AioEngine::batchThatMayWait).orElseGet(Batch::withoutFiles);
 
   /**
-   * How long this thread waits for completions. Few requests take longer, and another thread waits
-   * for those.
+   * How long the calling thread waits for completions. A request that takes longer is rare, and another thread waits for it.
    */
   private static final long COMPLETION_WAIT_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
@@ -110,7 +109,7 @@ final class LoadGenerator {
           if (outcome.equals(Transfer.Outcome.DONE)) {
             ended(data);
           } else {
-            // The blocking call either succeeds or reports the error.
+            // Retry with a blocking call, which either succeeds or reports the error.
             env.io().execute(() -> execute(at, data));
           }
         };
@@ -158,7 +157,8 @@ final class LoadGenerator {
         hasPendingCompletions = batch.submitAndDeliverSome(COMPLETION_WAIT_NANOS);
       } else {
         LockSupport.park(this);
-        interrupted |= Thread.interrupted(); // Otherwise park would no longer block.
+        // Clear the interrupt status, because park does not block while it is set.
+        interrupted |= Thread.interrupted();
       }
       data = free.poll();
     }

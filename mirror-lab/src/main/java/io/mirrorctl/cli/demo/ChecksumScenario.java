@@ -17,8 +17,7 @@ import java.util.OptionalLong;
 import java.util.stream.LongStream;
 
 /**
- * The checksum demo. It corrupts bytes of one disk, and shows that the client reads the correct
- * data and that the disk is repaired.
+ * The checksum demo. The demo corrupts bytes of one disk, and shows that the client reads the correct data and that the disk is repaired.
  */
 record ChecksumScenario(DemoInput input, DemoSteps scenes) {
 

@@ -90,7 +90,8 @@ record Demo(DemoInput input, Optional<Path> keep, Console console) {
   }
 
   private static void checkRoom(Path place, long bytes) throws IOException {
-    long room = place.toFile().getUsableSpace(); // A FileStore is not available in a chroot.
+    // Use File instead of FileStore, because a FileStore is not available in a chroot.
+    long room = place.toFile().getUsableSpace();
     long needed = 2 * bytes + 16 * MIB;
     if (room < needed) {
       throw new CommandException(

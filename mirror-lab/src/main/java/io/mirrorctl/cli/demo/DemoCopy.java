@@ -12,8 +12,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * A writer that copies data to the mirror, several blocks at a time, and tracks which blocks have
- * been sent and which of those the mirror has acknowledged.
+ * A writer that copies data to the mirror, several blocks at a time. The writer tracks which blocks have been sent and which blocks the mirror has acknowledged.
  */
 final class DemoCopy {
   static final int BLOCK = 256 << 10;
@@ -52,9 +51,8 @@ final class DemoCopy {
   }
 
   /**
-   * Writes all unacknowledged blocks, and runs the killer while other writes are in flight.
-   *
-   * @param killAt the number of acknowledged bytes at which the killer runs
+   * Writes all unacknowledged blocks, and runs {@code killer}, which kills a node, while other writes are in flight.
+   * @param killAt the number of acknowledged bytes at which {@code killer} runs
    */
   void finish(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();
@@ -68,8 +66,7 @@ final class DemoCopy {
   }
 
   /**
-   * Writes to a mirror that does not survive the killer, and returns when the writes fail as a
-   * result.
+   * Writes through a node until {@code killer} kills that node, and returns when the writes fail as a result.
    */
   void writeUntilKilled(Sink mirror, long killAt, Runnable killer) throws IOException {
     AtomicBoolean killed = new AtomicBoolean();

@@ -13,7 +13,9 @@ import java.util.HexFormat;
  */
 @FunctionalInterface
 interface DemoData {
-  /** The granularity of requests in bytes, which a mirror of any disks accepts. */
+  /**
+   * The granularity of requests in bytes. Every mirror accepts this granularity, whatever the sector size of its disks.
+   */
   int UNIT = 4096;
 
   int PIECE = 1 << 20;

@@ -192,7 +192,9 @@ final class DemoInitiator implements Closeable {
     }
   }
 
-  /** Sends the data that was not sent with the command. The target requests all of it at once. */
+  /**
+   * Sends the data that was not sent with the command. The target requests all remaining data with a single R2T.
+   */
   private void sendRest(ByteBuffer ready, ByteBuffer out) throws IOException {
     int offset = ready.getInt(40);
     ByteBuffer header = header(DATA_OUT, FINAL, ready.getInt(16));
@@ -210,7 +212,9 @@ final class DemoInitiator implements Closeable {
     return data.remaining() < 16 ? "" : "%x/%04x".formatted(data.get(4) & 0xf, data.getShort(14));
   }
 
-  /** Answers a ping. A target whose pings are not answered starts no writes. */
+  /**
+   * Answers a ping. The target starts no writes while its pings are unanswered.
+   */
   private void answerPing(ByteBuffer ping) throws IOException {
     int tag = ping.getInt(20);
     if (tag != NO_TAG) {

@@ -50,10 +50,14 @@ final class DemoMultipath implements Closeable {
     private final String initiator;
     private final int number;
 
-    /** Changed under the lock of the path, but readable by any thread. */
+    /**
+     * The path's session, or empty if the path is down. The field is changed under the path's lock, but any thread may read it.
+     */
     private volatile Optional<DemoInitiator> session = Optional.empty();
 
-    /** Guarded by the enclosing multipath client. */
+    /**
+     * The number of commands that are using this path. Guarded by the enclosing multipath client.
+     */
     private int commands;
 
     Path(InetSocketAddress portal, String target, String initiator, int number) {

@@ -34,8 +34,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 
 /**
- * The steps that the demo scenarios share. They set up a mirror and nodes, of which the last
- * survives the others.
+ * The steps that the demo scenarios share. The steps set up a mirror and its nodes. The last node is the one that keeps running.
  */
 final class DemoSteps {
   static final List<String> NODES = List.of("n1", "n2");
@@ -102,7 +101,9 @@ final class DemoSteps {
         disks.files().getFirst(), disks.files().getLast(), ByteSize.text(arrayBytes));
   }
 
-  /** A supplier of a node's options in addition to the common ones. */
+  /**
+   * A supplier of the options that a node needs in addition to the common options.
+   */
   @FunctionalInterface
   interface Options {
     List<String> of(String node) throws IOException;
@@ -151,7 +152,9 @@ final class DemoSteps {
     }
   }
 
-  /** Connects to the mirror through a node. Requests that the node does not serve fail. */
+  /**
+   * Connects to the mirror through a node. If the node stops serving, requests fail without being retried.
+   */
   NbdDevice connect(DemoNode node) throws IOException {
     var uri = new NbdUri(false, new Endpoint.Unix(node.nbd()), ARRAY, Optional.empty());
     return NbdDevice.connect(uri, NbdClientConfig.DEFAULT.withRetryLimit(Duration.ZERO), env);

@@ -67,8 +67,7 @@ final class IscsiFailoverScenario {
   }
 
   /**
-   * Returns a free port at a random loopback address. No other process is likely to use that
-   * address, so none takes the port before the node opens it, which happens once there is a target.
+   * Returns a free port at a random loopback address. The node opens the port only once a target exists. No other process is likely to take the port before then, because no other process is likely to use that address.
    */
   private String portal() throws IOException {
     byte[] address = {127, part(), part(), part()};

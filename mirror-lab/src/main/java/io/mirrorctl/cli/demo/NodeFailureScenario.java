@@ -24,8 +24,7 @@ final class NodeFailureScenario {
   private static final int SECONDS_TO_WATCH = 2;
 
   /**
-   * The minimum speed limit, which is above the minimum resync speed that an array maintains while
-   * clients are active.
+   * The lowest speed limit that the demo sets. The value is above the minimum resync speed that an array maintains while clients are active.
    */
   private static final long MIN_SPEED = 16L << 20;
 

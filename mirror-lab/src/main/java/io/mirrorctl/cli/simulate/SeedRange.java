@@ -10,8 +10,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A runner for the simulations of a range of seeds. It uses all processors and stops at the first
- * finding.
+ * A runner for the simulations of a range of seeds. The runner uses all processors and stops at the first run that finds a violation.
  */
 final class SeedRange {
   private final Optional<Profile> profile;

@@ -20,13 +20,14 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The nodes {@code n1}, {@code n2} and so on that share an array, accessed as their clients access
- * them: through their sockets. Nodes are numbered from 0 in this class.
+ * The test nodes {@code n1}, {@code n2} and so on that share an array. This class accesses the nodes through their sockets, as clients do. Nodes are numbered from 0 in this class.
  *
  * <p>Threading: queries may come from any thread.
  */
 public abstract class ArrayNodes implements AutoCloseable {
-  /** A timeout that only a hang exceeds, however busy the machine is. */
+  /**
+   * A timeout that is long enough that only a hang exceeds it, even on a busy machine.
+   */
   public static final Duration TIMEOUT = Duration.ofMinutes(5);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -96,7 +97,7 @@ public abstract class ArrayNodes implements AutoCloseable {
    */
   public final <T> T ask(int node, NodeRequest<T> request)
       throws IOException, InterruptedException {
-    // A stalled node does not even close its socket.
+    // The query needs a timeout, because a stalled node does not even close its socket.
     var asking = new FutureTask<>(() -> new NodeClient(control(node)).ask(request));
     Thread.ofVirtual().start(asking);
     try {
@@ -107,7 +108,9 @@ public abstract class ArrayNodes implements AutoCloseable {
     }
   }
 
-  /** Makes a node change the array or the cluster, without a timeout. */
+  /**
+   * Sends a node a request that changes the array or the cluster, and waits for the response without a timeout.
+   */
   public final <T> T change(int node, NodeRequest<T> request)
       throws IOException, InterruptedException {
     return new NodeClient(control(node)).ask(request);
@@ -135,8 +138,7 @@ public abstract class ArrayNodes implements AutoCloseable {
   }
 
   /**
-   * Returns whether another node reports that this incarnation no longer accesses the array,
-   * because it is no longer a member of the cluster or has abandoned the array.
+   * Returns whether another node reports that the given incarnation no longer accesses the array. An incarnation stops accessing the array when it leaves the cluster or abandons the array.
    */
   public final boolean isOut(Incarnation incarnation) throws InterruptedException {
     for (int other = 0; other < count(); other++) {
@@ -164,8 +166,7 @@ public abstract class ArrayNodes implements AutoCloseable {
   }
 
   /**
-   * Returns whether a node shares the array among the given number of nodes, including itself, and
-   * no slot is waiting for a takeover.
+   * Returns whether a node reports that the given number of nodes, including itself, share the array, and that no slot is waiting for a takeover.
    */
   public final boolean sharesWith(int node, int count) throws InterruptedException {
     try {
@@ -183,8 +184,7 @@ public abstract class ArrayNodes implements AutoCloseable {
   }
 
   /**
-   * Returns whether every node reports that all nodes share the array. A node that was cut off may
-   * report stale state for a while, but the other nodes then do not.
+   * Returns whether every node reports that all nodes share the array. Every node is queried, because a node that was cut off from the cluster may report stale state for a while.
    */
   private boolean isSharedByAll() throws InterruptedException {
     for (int node = 0; node < count(); node++) {
@@ -196,8 +196,7 @@ public abstract class ArrayNodes implements AutoCloseable {
   }
 
   /**
-   * Returns whether a client can connect through a node. A node reports an array a moment before
-   * clients can connect to it.
+   * Returns whether a client can connect through a node. A node reports an array shortly before clients can connect to the array.
    */
   private boolean isServedBy(int node) {
     try (NbdDevice _ = open(node)) {

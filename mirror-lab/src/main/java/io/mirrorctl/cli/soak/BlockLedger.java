@@ -6,13 +6,9 @@ import java.util.HexFormat;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * A record of what one client wrote to each block, and of what a read may return. Every write of a
- * block carries a higher sequence number than the previous one, and only one write of a block is in
- * flight at a time. Through any node, a sector must hold the last acknowledged number or a newer
- * one that was sent, and never an older number than an earlier read returned.
+ * A record of what one client wrote to each block, and of what a read may return. Every write of a block carries a higher sequence number than the previous write, and only one write of a block is in flight at a time. A read through any node must return the last acknowledged sequence number or a newer number that was sent. A read must never return an older number than an earlier read returned.
  *
- * <p>The blocks are striped across the array, so that each chunk of the bitmap contains blocks of
- * several clients.
+ * <p>The blocks are striped across the array, so that each chunk of the bitmap contains blocks of several clients.
  *
  * <p>Threading: any thread.
  */
@@ -110,8 +106,8 @@ public final class BlockLedger {
   public record Floor(int first, ImmutableLongArray numbers) {}
 
   /**
-   * Verifies the data from a read that started after the floor was taken.
-   *
+   * Verifies the data from a read.
+   * @param floor the oldest permitted sequence numbers, obtained before the read started
    * @param through the node through which the data was read, for the error message
    * @throws Violation if the data is incorrect
    */

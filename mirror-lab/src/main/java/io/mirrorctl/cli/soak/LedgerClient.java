@@ -13,9 +13,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A client that writes its blocks from several threads over one connection, and records which
- * writes were acknowledged. It sends plain writes, durable writes and flushes. After each visit to
- * a node, it reads all its blocks through another node.
+ * A client that writes its blocks from several threads over one connection, and records which writes were acknowledged. The client sends plain writes, durable writes and flushes. After disconnecting from a node, the client reads all its blocks through another node.
  */
 public final class LedgerClient extends RovingClient {
   private static final int THREADS = 4;
@@ -59,7 +57,9 @@ public final class LedgerClient extends RovingClient {
     private final SplittableGenerator chance;
     private final long end;
 
-    /** The pause between two requests. One visit in four has no pause. */
+    /**
+     * The pause between two requests. One connection in four has no pause.
+     */
     private final int restMillis;
 
     private volatile boolean failed;
@@ -121,8 +121,7 @@ public final class LedgerClient extends RovingClient {
     }
 
     /**
-     * Stops writing, but keeps the connection open until the node has resumed or died. The node
-     * must not execute the requests that it then finds in its socket.
+     * Stops writing, but keeps the connection open until the node has resumed or died. A node that resumes must not execute the requests that are still queued in its socket.
      */
     @Override
     public void abandon() {

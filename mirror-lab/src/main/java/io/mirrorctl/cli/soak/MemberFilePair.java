@@ -88,15 +88,14 @@ public final class MemberFilePair {
   }
 
   /**
-   * The state of the disks, which is valid only if no client was writing.
-   *
+   * The result of inspecting the disks. The result is valid only if no client was writing.
    * @param chunks the total number of chunks in the bitmap
    * @param dirty the chunks that the on-disk bitmaps mark as dirty
    * @param differing the chunks in which the disks differ
    */
   public record Inspection(long chunks, BitSet dirty, BitSet differing) {
     /**
-     * Returns the chunks that differ although all bitmaps mark them as clean. There must be none.
+     * Returns the chunks that differ although all bitmaps mark them as clean. Any such chunk indicates a bug.
      */
     public BitSet unmarkedMismatches() {
       BitSet forgotten = (BitSet) differing.clone();
@@ -106,8 +105,7 @@ public final class MemberFilePair {
   }
 
   /**
-   * Reads the bitmaps of all nodes and then compares the disks. In this order, a concurrent resync
-   * cannot cause a false alarm.
+   * Reads the bitmaps of all nodes and then compares the disks. Reading the bitmaps first ensures that a concurrent resync cannot cause a false alarm.
    */
   public Inspection inspect() throws IOException {
     try (BlockDevice a = FileDevice.open(files.get(0), new DeviceAccess.ReadOnly());

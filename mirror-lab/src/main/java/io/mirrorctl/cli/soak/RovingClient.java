@@ -10,16 +10,13 @@ import java.util.concurrent.CompletionException;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A test client that moves from node to node. If a node fails its requests, the client switches to
- * another node, but only after the other nodes report that the incarnation that served it has left
- * the cluster. Until then, its last requests may still be executed.
+ * A test client that moves from node to node. If a node fails the client's requests, the client switches to another node. Before switching, the client waits until the other nodes report that the failed node's incarnation has left the cluster. Until that report, the failed node may still execute the client's last requests.
  */
 public abstract class RovingClient implements AutoCloseable {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   /**
-   * The duration of a visit after which the client starts checking whether the node has left the
-   * cluster.
+   * The time after connecting to a node at which the client starts checking whether the node has left the cluster.
    */
   private static final long LONG_VISIT_MILLIS = 5_000;
 
@@ -111,7 +108,8 @@ public abstract class RovingClient implements AutoCloseable {
     }
     try (visit) {
       if (!nodes.incarnation(host.node()).equals(Optional.of(host))) {
-        // It is unknown which incarnation this connection belongs to. Nothing has been sent.
+        // The node's incarnation may have changed while the client was connecting. Nothing has been
+        // sent yet.
         return;
       }
       var working = CompletableFuture.supplyAsync(() -> work(visit), env.io());

@@ -13,9 +13,7 @@ import java.util.function.Consumer;
 import java.util.random.RandomGenerator.SplittableGenerator;
 
 /**
- * A soak test that runs three nodes on a shared array under load and injected faults. It verifies
- * that every node returns all acknowledged data, that nothing hangs, and that the disks are
- * identical at the end.
+ * A soak test that runs three nodes on a shared array under load and injected faults. The test verifies that every node returns all acknowledged data, that nothing hangs, and that the disks are identical at the end.
  */
 final class Soak {
   private static final int CLIENTS = 3;

@@ -31,7 +31,9 @@ final class SoakFaults {
   private final Map<Integer, Incarnation> incarnations = new HashMap<>();
   private int takeovers;
 
-  /** The faults, under the names with which they are reported. */
+  /**
+   * The kinds of fault. The names of the constants appear in the report.
+   */
   enum Fault {
     NODE_KILLED,
     TWO_NODES_KILLED,
@@ -135,7 +137,8 @@ final class SoakFaults {
     if (status.isEmpty()) {
       throw new Violation("process %d did not exit after SIGTERM", process.pid());
     }
-    // A node that has lost ZooKeeper cannot leave cleanly, and reports that in its exit status.
+    // A node that has lost its ZooKeeper connection cannot leave cleanly, and exits with a nonzero
+    // status.
     if (status.get() == 0) {
       incarnations.remove(node);
     }
@@ -151,8 +154,7 @@ final class SoakFaults {
   }
 
   /**
-   * Kills a disk server and restarts it after all nodes have stopped using the disk. If all nodes
-   * lose the array at that time because they lose ZooKeeper, the array waits for all its disks.
+   * Kills a disk server and restarts it after all nodes have stopped using the disk. The nodes may also lose ZooKeeper and stop the array in the meantime, in which case the array waits for all its disks.
    */
   private void fail(int node, int disk) throws IOException, InterruptedException {
     mend();
@@ -193,8 +195,7 @@ final class SoakFaults {
   }
 
   /**
-   * Sends a command that may be refused because of the injected faults. Its effects are verified
-   * later.
+   * Sends a command that may be refused because of the injected faults. The command's effects are verified later.
    */
   private <T> Optional<T> command(int node, NodeRequest<T> request) throws InterruptedException {
     try {
@@ -228,7 +229,7 @@ final class SoakFaults {
       }
       return true;
     } catch (IOException e) {
-      return false; // A node that was just ejected may have noticed that only now.
+      return false; // A node that was just ejected may only now have noticed the ejection.
     }
   }
 

@@ -43,7 +43,7 @@ public record CommandFailure(ExitCode code, String text) {
       case IOException i -> failed(i.getMessage() == null ? i.toString() : i.getMessage());
       default ->
           failed(
-              "internal error: %s; this is a bug, please report it with what --debug prints"
+              "internal error: %s; this is a bug, please report it with the output of --debug"
                   .formatted(e));
     };
   }
@@ -63,7 +63,7 @@ public record CommandFailure(ExitCode code, String text) {
       return message;
     }
     if (e.isNoSuchFile()) {
-      return message + "; check the name (a file is made with truncate -s SIZE FILE)";
+      return message + "; check the name (to create a file, run truncate -s SIZE FILE)";
     }
     return switch (e.failure()) {
       case NO_SPACE -> message + "; free some space on the underlying file system and try again";
@@ -72,12 +72,12 @@ public record CommandFailure(ExitCode code, String text) {
               + (e.isReadOnlyFileSystem()
                   ? "; remount the file system read-write, or use the disk read-only"
                       + " (assemble --readonly)"
-                  : "; run as a user who may write it, often root");
+                  : "; run as a user with write permission, often root");
       case MEDIUM ->
           message + "; the disk is failing at that location, or its file system is damaged";
       case BUSY -> message + "; first stop the program that is using it";
       case GONE -> message + "; see whether the disk, or its server, is reachable";
-      case TIMEOUT -> message + "; see whether the disk, or the server it is on, still works";
+      case TIMEOUT -> message + "; see whether the disk, or its server, still works";
       case VOLATILE_LOSS, NOT_SUPPORTED, INVALID, CLOSED, OTHER -> message;
     };
   }

@@ -25,7 +25,9 @@ public enum ExitCode {
       "the state could not be determined (only with --test)",
       "With --test, exit status 1 always means that an array is degraded or worse"
           + " (status), or that the members differ (compare, check)."),
-  /** The launcher and {@code OutOfMemoryExit} also use this number. */
+  /**
+   * The process ran out of memory. The launcher and {@code OutOfMemoryExit} also use this exit status.
+   */
   NO_MEMORY(
       16, "out of memory", "Increase the Java heap, for example with MIRRORCTL_JAVA_OPTS=-Xmx2g.");
 

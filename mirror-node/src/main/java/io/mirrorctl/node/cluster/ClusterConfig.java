@@ -131,7 +131,7 @@ public record ClusterConfig(
   static String checkCluster(String name) {
     checkArgument(
         CLUSTER.matcher(name).matches(),
-        "\"%s\" cannot be a cluster's name: 1 to 64 letters, digits and . _ -, a letter or digit first",
+        "\"%s\" cannot be a cluster's name: a name consists of 1 to 64 letters, digits" + " and . _ -, and starts with a letter or digit",
         name);
     return name;
   }
@@ -145,7 +145,7 @@ public record ClusterConfig(
     long millis = session.orElse(DEFAULT_SESSION).toMillis();
     checkArgument(
         millis >= 1_000 && millis <= 600_000,
-        "a session timeout of %s ms: it must be 1 s to 10 min",
+        "a session timeout of %s ms is out of range: it must be 1 s to 10 min",
         millis);
     int send = (int) Math.ceilDiv(millis, (long) RENEWALS * MAX_TICK_MILLIS);
     return new Heartbeat((int) Math.ceilDiv(millis, (long) send * RENEWALS), send, RENEWALS);

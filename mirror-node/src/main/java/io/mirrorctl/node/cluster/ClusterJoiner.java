@@ -57,7 +57,7 @@ record ClusterJoiner(
     Loop loop =
         Loop.start(
             "mirror-claim",
-            (_, e) -> LOG.log(Level.ERROR, "finding the node's number: a callback failed", e));
+            (_, e) -> LOG.log(Level.ERROR, "a callback failed while finding the node's number", e));
     try (loop) {
       CompletableFuture<ZooKeeperStore> connecting = ZooKeeperStore.connect(session(), loop);
       try (Store store = connecting.get()) {

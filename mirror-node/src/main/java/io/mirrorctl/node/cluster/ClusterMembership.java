@@ -30,8 +30,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's membership in a cluster. When its incarnation ends because the node lost its session
- * or was ejected, the node rejoins as a new incarnation, and retries until this object is closed.
+ * This node's membership in a cluster. An incarnation ends when the node loses its session or is ejected. The node then tries to rejoin as a new incarnation, until it succeeds or this object is closed.
  *
  * <p>Threading: thread-safe; methods that declare exceptions block.
  */
@@ -43,8 +42,7 @@ public final class ClusterMembership implements Closeable {
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(5);
 
   /**
-   * A component that uses the cluster. It is notified, on a single thread, when the membership is
-   * lost and when it is regained.
+   * A component that uses the cluster. The component is notified, on a single thread, when the membership is lost and when the membership is regained.
    */
   public interface Tenant {
     /**
@@ -184,8 +182,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the reason why the first incarnation has ended, if its session expired or the other
-   * nodes continued without it. Must be called before {@link #startAutoRejoin}.
+   * Returns why the first incarnation has ended, if the node's session expired or the other nodes continued without this node. Must be called before {@link #startAutoRejoin}.
    */
   public Optional<String> putOut() {
     return state instanceof MembershipState.In(var _, IncarnationListener life) && life.isPutOut()
@@ -194,8 +191,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Waits until no disk request of the ended first incarnation can take effect any more.
-   *
+   * Waits, after the first incarnation has ended, until none of its disk requests can take effect any more.
    * @throws IOException if disks have not responded after several seconds
    */
   public void awaitSilence() throws IOException {
@@ -206,8 +202,7 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Starts rejoining automatically whenever an incarnation ends.
-   *
-   * @param tenants the components, each listed after those that it depends on
+   * @param tenants the components that use the cluster, each listed after its dependencies
    */
   public void startAutoRejoin(List<Tenant> tenants) {
     keeper =
@@ -256,7 +251,9 @@ public final class ClusterMembership implements Closeable {
     return true;
   }
 
-  /** Adopts a new incarnation, unless a close has already determined which incarnation leaves. */
+  /**
+   * Adopts a new incarnation. If this membership is already being closed, closes the new incarnation instead and returns false.
+   */
   private boolean admit(IncarnationStarter.Joined next) {
     lock.lock();
     try {
@@ -292,7 +289,9 @@ public final class ClusterMembership implements Closeable {
     return ZooKeeperLocation.of(servers).toString();
   }
 
-  /** Returns, by {@code host:port}, whether each ZooKeeper server is serving. It blocks. */
+  /**
+   * Returns, by {@code host:port}, whether each ZooKeeper server is serving. This method blocks.
+   */
   public Map<String, Boolean> probeZooKeeper() throws IOException {
     return EnsembleProbe.serving(servers);
   }
@@ -325,8 +324,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Returns the current state. An ended incarnation counts as out immediately, even before the
-   * rejoin thread has noticed.
+   * Returns the current membership state. When an incarnation has ended, the node counts as out of the cluster immediately, even before the rejoin thread has noticed.
    */
   private MembershipState now() {
     MembershipState now = state;
@@ -432,8 +430,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Prepares the node to leave. It no longer rejoins, and if the remaining steps take too long or
-   * ZooKeeper is unreachable, it stops without leaving cleanly.
+   * Prepares the node to leave the cluster, and disables automatic rejoining. If the remaining steps take too long or ZooKeeper is unreachable, the node stops without leaving cleanly.
    */
   public void prepareToLeave() {
     lock.lock();
@@ -448,8 +445,7 @@ public final class ClusterMembership implements Closeable {
 
   /**
    * Leaves the cluster permanently. The node's arrays must be stopped first.
-   *
-   * @throws IOException if the node is out of the cluster but the other nodes treat it as dead
+   * @throws IOException if the node did not leave cleanly, so that the other nodes treat it as dead
    */
   public void leave() throws IOException {
     depart(node -> {
@@ -501,9 +497,7 @@ public final class ClusterMembership implements Closeable {
   }
 
   /**
-   * Ends this node's membership immediately, without leaving. No further I/O starts on its
-   * clustered arrays, and the other nodes treat it as dead. A subsequent close only stops the
-   * embedded ZooKeeper.
+   * Ends this node's membership immediately, without leaving cleanly. No further I/O starts on the node's clustered arrays, and the other nodes treat this node as dead. A subsequent close only stops the embedded ZooKeeper.
    */
   public void kill() {
     closing.complete(null);

@@ -33,9 +33,7 @@ public final class ClusterOperations {
   }
 
   /**
-   * Ejects a node, unless it has already died. In either case the cluster no longer waits for it to
-   * return.
-   *
+   * Ejects a node, unless it has already died. In either case, the cluster no longer waits for the node to return.
    * @param named the name or number of the node
    * @param fenced whether the operator asserts that the node can no longer write
    * @return a human-readable description of what was done

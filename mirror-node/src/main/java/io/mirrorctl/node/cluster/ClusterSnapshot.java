@@ -12,12 +12,10 @@ import java.util.TreeMap;
 import java.util.function.IntFunction;
 
 /**
- * A snapshot of a node's cluster membership, including anything that it is waiting for. Times are
- * in milliseconds.
- *
+ * A snapshot of a node's cluster membership, including anything that the node is waiting for. Times are in milliseconds.
  * @param zookeeper the addresses of the ZooKeeper servers
- * @param out the reason why the node is not in the cluster, if it is not
- * @param hold the reason why its I/O is held, if it is
+ * @param out the reason why the node is not in the cluster; empty if the node is in the cluster
+ * @param hold the reason why the node's I/O is paused; empty if I/O is not paused
  * @param lease the lease, while the node is in the cluster
  * @param peers the other nodes in the view
  * @param view the view, while the node is in the cluster
@@ -30,7 +28,9 @@ public record ClusterSnapshot(
     Optional<LeaseStatus> lease,
     List<Peer> peers,
     Optional<View> view) {
-  /** Without a fence command, disk servers fence a node within this time and need no operator. */
+  /**
+   * The time within which disk servers fence a dead node automatically in a cluster that has no fence command.
+   */
   private static final long DISK_FENCING_MILLIS = 30_000;
 
   /**
@@ -54,7 +54,9 @@ public record ClusterSnapshot(
    */
   public record Out(String reason, long millis, boolean returns) {}
 
-  /** A hold on all I/O to clustered arrays. */
+  /**
+   * A pause of all I/O to clustered arrays, with its cause and duration.
+   */
   public record Hold(HoldCause cause, long millis) {}
 
   /**
@@ -68,10 +70,9 @@ public record ClusterSnapshot(
   public record LeaseStatus(long leftMillis, long sinceRenewalMillis, boolean zookeeperSilent) {}
 
   /**
-   * Another node.
-   *
-   * @param silentMillis the time since its last sign of life was seen, or could have been missed
-   * @param isSilent whether that time is longer than expected
+   * The status of another node in the view.
+   * @param silentMillis the time since the node's last lease renewal was seen, or could have been missed
+   * @param isSilent whether the node has been silent for longer than expected
    * @param waiting what must happen before the node leaves the view
    * @param needsFencing whether the takeover is blocked until the node has been fenced
    */

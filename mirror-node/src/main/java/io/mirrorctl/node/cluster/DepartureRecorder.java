@@ -22,10 +22,7 @@ import java.util.Set;
 import java.util.function.UnaryOperator;
 
 /**
- * Records when a node departed and whether it died. Operators need that information, and the node's
- * number must not be reassigned while it may just be restarting. The methods block. A failure is
- * harmless: the number is reassigned sooner, and the node is not reported as missing.
- *
+ * A recorder of when each node departed and whether the node died. Operators need this information. The record also prevents a node's number from being reassigned while the node may just be restarting. The methods block. A failure to record a departure is harmless: the number is reassigned sooner, and the node is not reported as missing.
  * @param own the number of this node
  */
 record DepartureRecorder(Store store, int own, InstantSource clock) {
@@ -34,8 +31,7 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   private static final String WHAT = "the last-seen times of the nodes";
 
   /**
-   * Records the death of another node. Only one of the survivors writes the record; nodes of
-   * earlier releases never do.
+   * Records the death of another node. Only one of the surviving nodes writes the record, and nodes of earlier releases never write it.
    */
   void died(Incarnation dead) {
     int number = dead.node();
@@ -44,7 +40,8 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
       Set<Integer> keepers = Sets.difference(roll.nodes(), roll.unaware());
       if (keepers.stream().min(Integer::compare).equals(Optional.of(own))) {
         update(seen -> seen.withLost(number, clock.millis()));
-        // Both this method and ejected write and then read, so one of them sees the other's write.
+        // This method and ejected() both write and then read, so at least one of the two sees the
+        // other's write.
         if (Await.answer(store.read(ejection(dead)), LIMIT, WHAT).isPresent()) {
           var _ = clearLost(number);
         }
@@ -55,8 +52,7 @@ record DepartureRecorder(Store store, int own, InstantSource clock) {
   }
 
   /**
-   * Records that an operator has ejected a node. Its return is not expected, whether its death is
-   * recorded earlier or later.
+   * Records that an operator has ejected a node. The node is then not expected to return, even if its death is recorded after this call.
    */
   void ejected(Incarnation victim) {
     try {

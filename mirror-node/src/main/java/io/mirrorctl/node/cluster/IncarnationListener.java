@@ -16,8 +16,7 @@ import java.util.function.Consumer;
 import java.util.function.IntFunction;
 
 /**
- * The listener for one incarnation of the node, which forwards its events in the order in which
- * they occurred.
+ * The listener for one incarnation of the node. The listener forwards the incarnation's events in the order in which they occurred.
  */
 final class IncarnationListener implements ClusterNode.Listener {
   private static final Set<HaltCode> PUT_OUT =
@@ -40,7 +39,9 @@ final class IncarnationListener implements ClusterNode.Listener {
   private volatile boolean joined;
   private volatile Optional<HaltCode> code = Optional.empty();
 
-  /** The cause and start time of the current I/O hold. */
+  /**
+   * The cause and start time of the current I/O pause.
+   */
   private volatile Optional<Held> hold = Optional.empty();
 
   private record Held(HoldCause cause, long sinceMillis) {}
@@ -70,7 +71,9 @@ final class IncarnationListener implements ClusterNode.Listener {
     this.sequence = sequence;
   }
 
-  /** Returns a future that completes with the reason when the incarnation ends without leaving. */
+  /**
+   * Returns a future that completes with the reason when the incarnation ends without leaving the cluster cleanly.
+   */
   CompletableFuture<String> halted() {
     return halted;
   }
@@ -81,8 +84,7 @@ final class IncarnationListener implements ClusterNode.Listener {
   }
 
   /**
-   * Returns whether the incarnation ended because its session expired or the other nodes continued
-   * without it.
+   * Returns whether the incarnation ended because its session expired or the other nodes continued without this node.
    */
   boolean isPutOut() {
     return code.filter(PUT_OUT::contains).isPresent();
@@ -93,21 +95,20 @@ final class IncarnationListener implements ClusterNode.Listener {
   }
 
   /**
-   * Returns the exception for a failed join, with advice on how to join if no node fences the dead
-   * nodes.
+   * Returns the exception for a failed join. If unfenced dead nodes blocked the join, the message includes advice on how to proceed.
    */
   IOException notJoined(IOException failure) {
     return unfenced.isEmpty()
         ? failure
         : new IOException(
-            ("%s; first start a node that has --fence, or, if you are certain that"
-                    + " nothing is written any more by %s, start this node once with --fence"
-                    + " exec:true")
+            ("%s; first start a node that has --fence, or, if you are certain that %s" + " can no longer write, start this node once with --fence exec:true")
                 .formatted(failure.getMessage(), String.join(" and ", unfenced)),
             failure);
   }
 
-  /** Returns the reason why I/O is held, if it is. */
+  /**
+   * Returns the reason why I/O is paused, or empty if I/O is not paused.
+   */
   Optional<ClusterSnapshot.Hold> hold() {
     return hold.map(now -> new ClusterSnapshot.Hold(now.cause(), env.millis() - now.sinceMillis()));
   }
@@ -144,7 +145,7 @@ final class IncarnationListener implements ClusterNode.Listener {
   public void ioHeld(Optional<HoldCause> cause) {
     hold = cause.map(why -> new Held(why, env.millis()));
     if (cause.filter(c -> c == HoldCause.JOINING || c == HoldCause.LEAVING).isPresent()) {
-      return; // A hold is expected while joining or leaving.
+      return; // An I/O pause is expected while the node is joining or leaving.
     }
     sequence.execute(() -> {
       if (cause.isPresent()) {

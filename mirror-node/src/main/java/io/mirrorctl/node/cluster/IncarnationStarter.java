@@ -22,17 +22,16 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * Starts the successive incarnations of this node, and keeps the state that outlasts them: the
- * node's number and the names of all nodes. The caller that obtains an incarnation is responsible
- * for ending it.
+ * The component that starts the successive incarnations of this node. It also keeps the state that outlasts an incarnation: the node's number and the names of all nodes. The caller that obtains an incarnation is responsible for ending it.
  *
- * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time;
- * the other methods are thread-safe.
+ * <p>Threading: {@link #first} and {@link #next} block and must be called by one thread at a time; the other methods are thread-safe.
  */
 final class IncarnationStarter {
   private static final System.Logger LOG = System.getLogger(ClusterMembership.class.getName());
 
-  /** The limit is well within the grace period after which the other nodes fence this one. */
+  /**
+   * The delays between attempts to rejoin. The longest delay is well within the grace period after which the other nodes fence this node.
+   */
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /** A new incarnation that has joined the cluster. */
@@ -46,7 +45,9 @@ final class IncarnationStarter {
   private final NodeNames names = new NodeNames();
   private volatile int number;
 
-  /** False after a lost arbitration, until the arbiter lets this node join again. */
+  /**
+   * Whether this node may rejoin without asking the arbiter. False after a lost arbitration, until the arbiter lets this node join again.
+   */
   private boolean mayReturn = true;
 
   /**
@@ -181,15 +182,16 @@ final class IncarnationStarter {
     return new Joined(node, life);
   }
 
-  /** Returns the exception for a failed join. Its type shows whether a retry may succeed. */
+  /**
+   * Returns the exception for a failed join. The exception is a {@link MembershipLostException} if a retry may succeed.
+   */
   private IOException failed(IncarnationListener life, IOException why) {
     mayReturn = !life.hasLostArbitration();
     return life.isPutOut() ? new MembershipLostException(why.getMessage(), why) : why;
   }
 
   /**
-   * Leaves the cluster cleanly. A node that fenced this node as dead would use the name that now
-   * belongs to this node's number.
+   * Leaves the cluster cleanly. If this node were declared dead instead, the other nodes would fence it by name, and its number may now belong to a different node's name.
    */
   private void leaveImmediately(ClusterNode node) {
     try (var _ = LeaveWatchdog.start(node, config.node(), env)) {
@@ -217,7 +219,9 @@ final class IncarnationStarter {
     }
   }
 
-  /** Logs where the rules of the cluster override the node's configuration. */
+  /**
+   * Logs the session timeout, and warns about cluster settings that override or conflict with the node's configuration.
+   */
   private void logRules(Diagnostics joined) {
     logTimeout(joined.sessionTimeout());
     logFencing(FencingReport.of(joined, names::of));
@@ -265,8 +269,7 @@ final class IncarnationStarter {
   }
 
   /**
-   * Returns the name of a node that is to be fenced. This also works while this node is still
-   * joining.
+   * Returns the name of a node that is to be fenced. The lookup works even while this node is still joining.
    */
   private String nameOfVictim(int node) {
     try {
@@ -280,7 +283,9 @@ final class IncarnationStarter {
     return names;
   }
 
-  /** Returns the recorder of node departures that uses the store of the current incarnation. */
+  /**
+   * Returns a recorder of node departures that writes to the given store of the current incarnation.
+   */
   DepartureRecorder farewell(Store present) {
     return new DepartureRecorder(present, number, env.wallClock());
   }

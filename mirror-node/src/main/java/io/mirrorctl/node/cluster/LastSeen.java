@@ -7,10 +7,7 @@ import java.util.SortedMap;
 import java.util.TreeMap;
 
 /**
- * The times at which nodes were last known to be in the cluster. A time is recorded when a node
- * leaves or dies, and whenever another node starts while it is a member. The times are stored in
- * one entry; see docs/reference/formats.md.
- *
+ * The times at which nodes were last known to be in the cluster. A node's time is recorded when the node leaves or dies. The times of all members are also recorded whenever a node starts. The times are stored in one entry; see docs/reference/formats.md.
  * @param sights the times by node number
  */
 record LastSeen(SortedMap<Integer, Sighting> sights) {
@@ -20,7 +17,9 @@ record LastSeen(SortedMap<Integer, Sighting> sights) {
   private static final String HEADER = "mirrorctl-seen 1";
   private static final String LOST = " lost";
 
-  /** The value in which no node has been seen. */
+  /**
+   * The empty record, in which no node has been seen.
+   */
   static final LastSeen NONE = new LastSeen(new TreeMap<>());
 
   /**

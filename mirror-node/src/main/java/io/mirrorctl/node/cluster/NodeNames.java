@@ -21,7 +21,7 @@ final class NodeNames {
   private volatile NodeNumbers known = NodeNumbers.NONE;
 
   /**
-   * Sets the store from which names are read. There is none while the node is out of the cluster.
+   * Sets the store from which names are read. The store is empty while the node is out of the cluster.
    */
   void use(Optional<Store> now) {
     store = now;

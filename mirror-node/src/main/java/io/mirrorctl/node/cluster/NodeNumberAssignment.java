@@ -21,8 +21,7 @@ import java.util.TreeSet;
 import java.util.function.Function;
 
 /**
- * The procedure that looks up a node's number by its name, or assigns a number to the name. It
- * blocks.
+ * The blocking procedure that looks up a node's number by its name, or assigns a number to the name.
  */
 record NodeNumberAssignment(Store store, String name, OptionalInt wanted, InstantSource clock) {
   private static final String WHAT = "the node's number";

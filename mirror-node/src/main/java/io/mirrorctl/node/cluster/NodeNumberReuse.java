@@ -13,11 +13,7 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * The policy that decides which number may be reassigned to a new name when all numbers are taken.
- * A number is eligible if its node is offline and has left no work behind, and the node that has
- * been offline longest is chosen first. A later node with the same number has a higher incarnation,
- * so anything that has fenced the earlier incarnations admits it.
- *
+ * The policy that decides which node number may be reassigned to a new name when all numbers are taken. A number is eligible if its node is offline and has no slot that needs a takeover. The node that has been offline longest is chosen first. The new node has a higher incarnation number than the old node, so a fence against the old node does not block the new node.
  * @param roll the nodes in the cluster; a node remains listed until it is confirmed dead and fenced
  * @param tenures the arrays in which each node has a slot, or has left a slot that needs a takeover
  * @param now the wall-clock time in milliseconds
@@ -29,7 +25,9 @@ record NodeNumberReuse(
     LastSeen seen,
     long now) {
 
-  /** A node that was present within this period may merely be restarting. */
+  /**
+   * How long a node must be offline before its number is reassigned. A node that was seen more recently may merely be restarting.
+   */
   static final Duration RESTART = Duration.ofSeconds(30);
 
   /** The reason why a number cannot be reassigned. */

@@ -19,9 +19,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
 /**
- * A shell command that is used as a yes-or-no check, where exit status 0 means yes. It receives no
- * input, and its output is discarded except for the last line of its standard error.
- *
+ * A shell command that is used as a yes-or-no check, where exit status 0 means yes. The command receives no input, and its output is discarded except for the last line of its standard error.
  * @param name the name of the command in messages, as in "the fence command"
  * @param limit the timeout after which the command and all its descendants are killed
  * @param io the executor that reads the command's standard error

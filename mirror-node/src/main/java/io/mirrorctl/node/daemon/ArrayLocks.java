@@ -24,18 +24,14 @@ import java.util.function.IntFunction;
 public record ArrayLocks(String name, String lockspace, long generation, List<Entry> locks) {
 
   /**
-   * One node's lock or request on a resource. Durations compare the owner's clock with that of the
-   * queried node, so they are only as accurate as those clocks agree. They are never negative.
-   *
+   * One node's lock or request on a resource. Durations are computed from the owner's clock and the queried node's clock, so their accuracy depends on how well those clocks agree. Durations are never negative.
    * @param node the owner's name, or empty if the owner is dead and its slot has been reassigned
    * @param state granted, converting (holds one mode while waiting for another) or waiting
    * @param place the position in the queue, starting at 1
-   * @param valueValid whether the resource's value block is valid; false after the death of a node
-   *     that could write it
+   * @param valueValid whether the resource's value block is valid; false after the death of a node that could write the block
    * @param waitMillis the time since the request was queued
-   * @param heldAtLeastMillis the time since the owner's last request for the resource took effect
-   *     or was queued; what the owner held before that is unknown
-   * @param behind the nodes that must first release the resource or be granted it
+   * @param heldAtLeastMillis the time since the owner's last request for the resource took effect or was queued; the owner may have held the lock for longer
+   * @param behind the nodes that hold the resource or are ahead in the queue, and therefore block this request
    */
   @JsonInclude(JsonInclude.Include.ALWAYS)
   public record Entry(

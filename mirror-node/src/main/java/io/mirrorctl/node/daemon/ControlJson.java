@@ -12,7 +12,9 @@ public final class ControlJson {
 
   private static final int MAX_DEPTH = 16;
 
-  /** The mapper for both the client and the node. It rejects unknown keys. */
+  /**
+   * The JSON mapper for both the client and the node. The mapper rejects unknown keys.
+   */
   public static final JsonMapper MAPPER =
       JsonMapper.builder(
               JsonFactory.builder()

@@ -6,10 +6,8 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The findings that are recorded on an array's members.
- *
- * @param wrongBlocks the number of corrupt 4096-byte blocks that each current member has ever
- *     returned, by path
+ * A report of the damaged, differing and uncertain sectors that are recorded on an array's members.
+ * @param wrongBlocks the number of corrupt 4096-byte blocks that each current member has ever returned, by path
  * @param checkPositionBytes the offset at which an interrupted check continues, or 0
  * @param savedCopies the directory in which this node has saved discarded copies, if it has any
  */
@@ -18,7 +16,9 @@ public record DamageReport(
     Map<String, Long> wrongBlocks,
     long checkPositionBytes,
     Optional<String> savedCopies) {
-  /** The report of a node whose release records nothing. */
+  /**
+   * The empty report, which is used for a node whose release does not record damage.
+   */
   public static final DamageReport EMPTY =
       new DamageReport(List.of(), Map.of(), 0, Optional.empty());
 
@@ -28,7 +28,9 @@ public record DamageReport(
     DAMAGED,
     /** The members differ and have not been repaired. */
     DIFFERING,
-    /** A recovery chose between different copies without proof. */
+    /**
+     * A recovery had to choose between differing copies and could not verify which copy was correct.
+     */
     UNCERTAIN
   }
 

@@ -24,21 +24,16 @@ import java.util.OptionalLong;
 import java.util.Set;
 
 /**
- * A request that a client sends to a node over its control socket. It is encoded as one line of
- * JSON whose {@code do} key names the request. Disks are named by absolute paths or URLs.
+ * A request that a client sends to a node over the node's control socket. A request is encoded as one line of JSON whose {@code do} key names the request. Disks are named by absolute paths or URLs.
  *
- * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the
- * type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the
- * records because the interface is sealed.
- *
+ * <p>Each record declares everything about its request: the wire name ({@link JsonTypeName}), the type of the response, and whether it is a {@link Query} or {@link Previewable}. Jackson finds the records because the interface is sealed.
  * @param <A> the type of the node's response
  */
 @JsonTypeInfo(use = JsonTypeInfo.Id.NAME, property = "do")
 public sealed interface NodeRequest<A> {
 
   /**
-   * A request that changes nothing. {@code mirrorctl why} does not list it as a running command,
-   * even if it waits.
+   * A request that changes nothing. {@code mirrorctl why} does not list a query as a running command, even if the query waits.
    */
   sealed interface Query<A> extends NodeRequest<A> {}
 
@@ -72,7 +67,9 @@ public sealed interface NodeRequest<A> {
       return new Assemble(array, disks, value, readOnly, force, coherent);
     }
 
-    /** Returns a copy that sets whether nothing is written to the disks. */
+    /**
+     * Returns a copy that sets whether the array is assembled read-only, so that nothing is written to the disks.
+     */
     public Assemble withReadOnly(boolean value) {
       return new Assemble(array, disks, run, value, force, coherent);
     }
@@ -82,7 +79,9 @@ public sealed interface NodeRequest<A> {
       return new Assemble(array, disks, run, readOnly, value, coherent);
     }
 
-    /** Returns a copy that sets whether the requests of different nodes are ordered. */
+    /**
+     * Returns a copy that sets whether overlapping requests from different nodes are serialized.
+     */
     public Assemble withCoherent(boolean value) {
       return new Assemble(array, disks, run, readOnly, force, value);
     }
@@ -92,7 +91,9 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("scan")
   record Scan() implements NodeRequest<ScanResult> {}
 
-  /** Records a running array, so that it starts automatically: on all nodes, if it is shared. */
+  /**
+   * Records a running array so that it starts automatically. A shared array then starts on all nodes.
+   */
   @JsonTypeName("remember")
   record Remember(String array) implements NodeRequest<Nothing> {
     public Remember {
@@ -137,9 +138,7 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Lists all arrays.
-   *
-   * @param setNames whether to include the names in their superblocks. Clients of the first release
-   *     reject those names, and its nodes reject this key
+   * @param setNames whether to include the name that is stored in each array's superblocks. Clients of the first release reject these names, and nodes of the first release reject this key
    */
   @JsonTypeName("status")
   record Status(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean setNames)
@@ -200,7 +199,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Rebuilds {@code with} while {@code disk} stays in use, and then replaces {@code disk} with it.
+   * Replaces the member {@code disk} with the disk {@code with}. The old member stays in use until the new disk has been rebuilt.
    */
   @JsonTypeName("replace")
   record Replace(String array, String disk, String with, boolean force)
@@ -234,11 +233,9 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Changes the kind of the array's bitmap.
-   *
-   * @param chunkBytes the size that one bit covers; if omitted, the previous size or one that fits
+   * @param chunkBytes the size that one bit covers; if omitted, the previous size or a size that fits
    * @param slots the number of slots of a clustered bitmap; the default number if omitted
-   * @param force whether to accept disks on which other nodes might not see the same data; released
-   *     nodes do not know this key
+   * @param force whether to accept disks on which other nodes might not see the same data; nodes of earlier releases reject this key
    */
   @JsonTypeName("change-bitmap")
   record ChangeBitmap(
@@ -279,9 +276,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Turns checksums on or off, or changes which reads are verified. Released nodes do not know this
-   * request.
-   *
+   * Turns checksums on or off, or changes which reads are verified. Nodes of earlier releases reject this request.
    * @param on whether to enable checksums; empty to leave them unchanged
    * @param verifyReads the reads to verify; if omitted, the previous setting or cached
    */
@@ -297,12 +292,9 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Compares all members and, if requested, makes them identical. The operation stops when its
-   * client disconnects. Progress is reported as {@link SyncState}.
-   *
+   * Compares all members and, if requested, makes them identical. The operation stops when its client disconnects. Progress is reported as {@link SyncState}.
    * @param from the member to copy from; only with {@code repair}
-   * @param mend whether a check rewrites data that checksums prove incorrect; released nodes do not
-   *     know this key
+   * @param mend whether a check rewrites data that checksums prove incorrect; nodes of earlier releases reject this key
    */
   @JsonTypeName("scrub")
   record Scrub(
@@ -327,7 +319,9 @@ public sealed interface NodeRequest<A> {
       return new Scrub(array, true, from, false);
     }
 
-    /** Returns a copy that sets whether a check rewrites what checksums prove wrong. */
+    /**
+     * Returns a copy that sets whether a check rewrites data that checksums prove incorrect.
+     */
     public Scrub withMend(boolean value) {
       return new Scrub(array, repair, from, value);
     }
@@ -347,8 +341,7 @@ public sealed interface NodeRequest<A> {
   }
 
   /**
-   * Queries the recorded findings of an array.
-   *
+   * Queries the damage that is recorded for an array.
    * @param acknowledge whether to clear the uncertain sectors and delete the saved copies first
    */
   @JsonTypeName("damage")
@@ -410,16 +403,16 @@ public sealed interface NodeRequest<A> {
       IDLE,
       /** The array is idle, and every role has an in-sync member. */
       IN_SYNC,
-      /** The array is idle, and all data has checksums. Released nodes do not know this value. */
+      /**
+       * The array is idle, and all data has checksums. Nodes of earlier releases reject this value.
+       */
       CHECKSUMS
     }
   }
 
   /**
    * Streams events as progress messages of type {@link NodeEvent}. There is no final response.
-   *
-   * @param states whether to begin with the existing problems, as events with {@link
-   *     NodeEvent#state} set, which older clients do not know
+   * @param states whether the stream begins with the existing problems, as events with {@link NodeEvent#state} set; older clients do not support such events
    */
   @JsonTypeName("monitor")
   record Monitor(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean states)
@@ -442,8 +435,7 @@ public sealed interface NodeRequest<A> {
   record Members() implements Query<ClusterMembers> {}
 
   /**
-   * Lists the nodes that were in the cluster and no longer are. Released nodes do not know this
-   * request.
+   * Lists the nodes that were members of the cluster and are now absent. Nodes of earlier releases reject this request.
    */
   @JsonTypeName("away-nodes")
   record AwayNodes() implements Query<List<AwayNode>> {}
@@ -483,9 +475,8 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Ejects another node from the cluster.
-   *
-   * @param node its name or number
-   * @param fenced whether the operator confirms that it can no longer write
+   * @param node the name or number of the node to eject
+   * @param fenced whether the operator confirms that the node can no longer write
    */
   @JsonTypeName("eject")
   record Eject(String node, boolean fenced) implements Previewable<Outcome> {
@@ -502,7 +493,9 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("require-fencing")
   record RequireFencing(boolean required) implements NodeRequest<Outcome> {}
 
-  /** Reports that this node cannot reach another, by its name or number. */
+  /**
+   * Reports that this node cannot reach another node, which is identified by its name or number.
+   */
   @JsonTypeName("unreachable")
   record Unreachable(String node) implements NodeRequest<Outcome> {
     public Unreachable {
@@ -510,7 +503,9 @@ public sealed interface NodeRequest<A> {
     }
   }
 
-  /** Gives the quorum to a node, by its name or number, or to none. */
+  /**
+   * Makes a node, identified by its name or number, the quorum owner. If no node is given, the request releases the ownership.
+   */
   @JsonTypeName("set-quorum-owner")
   record SetQuorumOwner(Optional<String> node) implements NodeRequest<Outcome> {
     public SetQuorumOwner {
@@ -520,9 +515,7 @@ public sealed interface NodeRequest<A> {
 
   /**
    * Stops the clustered arrays and leaves the cluster.
-   *
-   * @param shutdown whether the host is about to shut down, in which case the other nodes list this
-   *     node until its process exits; released nodes do not know this key
+   * @param shutdown whether the host is about to shut down, in which case the other nodes list this node until its process exits; nodes of earlier releases reject this key
    */
   @JsonTypeName("leave")
   record Leave(@JsonInclude(JsonInclude.Include.NON_DEFAULT) boolean shutdown)
@@ -583,7 +576,9 @@ public sealed interface NodeRequest<A> {
   @JsonTypeName("risks")
   record Risks() implements Query<Map<String, List<String>>> {}
 
-  /** Reports how requests are submitted to local disks. Released nodes do not know this request. */
+  /**
+   * Reports how requests are submitted to local disks. Nodes of earlier releases reject this request.
+   */
   @JsonTypeName("disk-io")
   record DiskIo() implements Query<DiskIoReport> {}
 

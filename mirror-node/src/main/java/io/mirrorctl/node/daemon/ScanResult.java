@@ -19,7 +19,9 @@ public record ScanResult(int disks, List<Entry> arrays, List<String> unreadable)
     unreadable = List.copyOf(unreadable);
   }
 
-  /** The outcome for one array. The constant's name is the word that reports it. */
+  /**
+   * The outcome of a scan for one array. Command output uses the name of the constant.
+   */
   public enum Outcome {
     /** The scan has started the array. */
     ASSEMBLED,

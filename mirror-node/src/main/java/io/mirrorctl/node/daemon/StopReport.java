@@ -4,10 +4,9 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Whether a node's host can be stopped now.
- *
- * @param reasons why it must keep running; empty if it can be stopped
- * @param notes consequences of a stop that no amount of waiting would avoid
+ * A report of whether a node's host can be stopped now.
+ * @param reasons the reasons why the host must keep running; empty if it can be stopped
+ * @param notes the consequences of stopping the host that waiting would not avoid
  */
 public record StopReport(List<Reason> reasons, List<String> notes) {
   /**

@@ -30,8 +30,7 @@ public record SyncState(
   }
 
   /**
-   * Returns the action and, if another node performs it, that node: "recovery by n1". The control
-   * socket carries this form, because earlier releases reject additional keys.
+   * Returns the action, followed by the name of the node that performs it if that is another node, as in "recovery by n1". The control socket carries this combined form, because earlier releases reject additional keys.
    */
   @JsonProperty("action")
   public String description() {
@@ -43,7 +42,9 @@ public record SyncState(
     return action();
   }
 
-  /** Returns resync, recovery, check, repair or checksums, whichever node does the work. */
+  /**
+   * Returns the action without the name of the node that performs it: resync, recovery, check, repair or checksums.
+   */
   @Override
   public String action() {
     int by = action.indexOf(BY);

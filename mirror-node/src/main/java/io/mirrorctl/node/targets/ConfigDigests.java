@@ -11,15 +11,16 @@ import java.util.Set;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * Records with which target entries each head of a cluster last started. A head's record has one
- * line for each target, with its name and a digest of its entry (docs/reference/formats.md).
+ * The digests of the target configuration with which each head of a cluster last started. A head's record has one line for each target, with the target's name and a digest of its configuration entry (docs/reference/formats.md).
  */
 final class ConfigDigests {
   private static final String HEADER = "mirrorctl-configured 1\n";
 
   private ConfigDigests() {}
 
-  /** Returns the targets whose entries are unchanged on this node and differ on another one. */
+  /**
+   * Returns the targets whose configuration entry is unchanged on this node but differs from the entry on another node.
+   */
   static Set<String> disputed(SharedTargets shared, String node, List<WantedTarget> entries)
       throws IOException {
     Map<String, String> records = shared.configDigests();

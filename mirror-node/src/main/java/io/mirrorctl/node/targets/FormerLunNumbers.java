@@ -18,10 +18,7 @@ import java.util.UUID;
 import java.util.stream.IntStream;
 
 /**
- * The LUN numbers of a target that belonged to arrays that have since been unmapped. A host that
- * was connected at the time may still have such a disk open, and would write to whichever array has
- * its number now.
- *
+ * The LUN numbers that a target used for arrays that have since been unmapped. A host that was connected during the unmapping may still have the old disk open. If the number were reused, that host would write to the wrong array.
  * @param former the released numbers, oldest first; each number appears once
  */
 record FormerLunNumbers(ImmutableList<Former> former) {
@@ -48,10 +45,7 @@ record FormerLunNumbers(ImmutableList<Former> former) {
   }
 
   /**
-   * Chooses a LUN number for an array. The first choice is the array's previous number, then a
-   * number that was never used, and then the oldest released number that no connected initiator can
-   * still have open. Returns empty if there is no such number.
-   *
+   * Chooses a LUN number for an array. The first choice is the array's previous number, and the second is a number that was never used. The last choice is the oldest released number that no connected initiator can still have open. Returns empty if no number qualifies.
    * @param taken the numbers of the current LUNs
    * @param connected the connected initiators
    */

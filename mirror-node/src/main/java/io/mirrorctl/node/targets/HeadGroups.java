@@ -27,8 +27,7 @@ final class HeadGroups implements PortGroups {
       new CachedGroups(Heads.NONE, HeadRoles.NONE, false, false, List.of());
 
   /**
-   * The cached port groups and the inputs from which they were derived. They are consulted for each
-   * command.
+   * The cached port groups and the inputs from which they were derived. The cache exists because every SCSI command needs the port groups.
    */
   private record CachedGroups(
       Heads heads, HeadRoles roles, boolean linked, boolean isMaster, List<PortGroup> groups) {}
@@ -80,17 +79,15 @@ final class HeadGroups implements PortGroups {
         isMaster
             ? AccessState.OPTIMIZED
             : serves(head, now, roles, linked) ? mode.others() : AccessState.UNAVAILABLE;
-    // If another head were the master, initiators would move to the preferred head and undo that
-    // choice.
+    // Report a head as preferred only while it is the master. Otherwise initiators would move to
+    // the preferred head and undo the choice of another master.
     boolean isPreferred = isMaster && roles.preferred().filter(one -> one == tag).isPresent();
     return new PortGroup(tag, state, isPreferred, List.of(tag));
   }
 
   /**
-   * Returns whether a head that is not the master can do what its mode requires.
-   *
-   * @param linked whether the interlink is up; a head that is not one of its two ends cannot know
-   *     this, and assumes that it is up
+   * Returns whether a head that is not the master can serve the LUN as the target's mode requires.
+   * @param linked whether the interlink is up; a head that is not an end of the interlink cannot know its state, and assumes that it is up
    */
   private boolean serves(Heads.Head head, Heads now, HeadRoles roles, boolean linked) {
     if (mode != TargetMode.PROXY) {
@@ -100,7 +97,7 @@ final class HeadGroups implements PortGroups {
     return linked
         && now.isLinked(head.entry().group())
         && (master.isEmpty() || now.isLinked(master.get().entry().group()))
-        && now.haveAny(array); // It does not matter whether this head has the array itself.
+        && now.haveAny(array); // In proxy mode, the head does not need to have the array itself.
   }
 
   @Override

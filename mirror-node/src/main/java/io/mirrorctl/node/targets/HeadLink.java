@@ -195,7 +195,8 @@ public final class HeadLink implements LinkView, Closeable {
   private LinkTerms.Unit unit(TargetRecord target, TargetRecord.Lun lun) {
     UUID array = lun.arrayUuid();
     LogicalUnitFactory.Unit unit = served.units().get(array);
-    // Otherwise one head does not know the size.
+    // Report the size only if all heads have the array, because a head without the array does not
+    // know the size.
     boolean isKnown = unit != null && heads.get().haveAll(array);
     UnitProperties shape = lun.shape();
     String flags =

@@ -73,7 +73,9 @@ public final class HeadOperations {
 
   /** Transfers the mastership of all of this head's LUNs to other heads. */
   public String failOver() throws CommandException {
-    masters.abstain(); // This head may have returned less than half a minute ago.
+    // Abstain first, because this head may have rejoined less than half a minute ago and may be
+    // about to become the master again.
+    masters.abstain();
     List<String> led = masteredLuns();
     if (led.isEmpty()) {
       return "%s is not the master of any LUN".formatted(node);
@@ -134,7 +136,8 @@ public final class HeadOperations {
     LogicalUnitFactory.Unit lun = lun(array);
     HeadEntry to = find(head).entry();
     HeadRoles before = lun.state().record().roles();
-    // The head may have given up the mastership.
+    // A head that is already preferred may have given up the mastership, in which case the LUN
+    // fails back to that head.
     boolean isOld = before.preferred().equals(Optional.of(to.group()));
     Optional<String> why =
         make(

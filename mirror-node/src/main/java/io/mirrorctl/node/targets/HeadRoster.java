@@ -13,7 +13,9 @@ final class HeadRoster {
   private final SharedTargets store;
   private volatile Heads heads = Heads.NONE;
 
-  /** The entry that the other heads know for this head. */
+  /**
+   * The entry that this head last published to the other heads.
+   */
   private Optional<HeadEntry> published = Optional.empty();
 
   /**
@@ -27,14 +29,15 @@ final class HeadRoster {
   }
 
   /**
-   * Returns the heads. The same object is returned as long as nothing has changed, because each
-   * command checks for changes.
+   * Returns the current snapshot of the heads. The same object is returned as long as nothing has changed, because each SCSI command checks for changes.
    */
   Heads heads() {
     return heads;
   }
 
-  /** Returns the heads, updated with the deaths since the last refresh. */
+  /**
+   * Returns a snapshot of the heads that also reflects the nodes that have died since the last refresh.
+   */
   Heads living() {
     return heads.without(store::isGone);
   }

@@ -53,8 +53,7 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the names of the heads that serve alongside others but listen on the wildcard address,
-   * so that the others cannot advertise them to hosts.
+   * Returns the names of the serving heads that listen only on the wildcard address, and that the other heads therefore cannot advertise to hosts. The list is empty if fewer than two heads are serving.
    */
   List<String> withoutAddress() {
     return serving().count() < 2
@@ -69,9 +68,7 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the two heads whose interlinks connect to each other, or the single head that is
-   * waiting for a second. These are the heads that have been in the cluster longest, so that a
-   * newcomer breaks no connection. All heads compute the same result.
+   * Returns the two heads that the interlink connects, or the single head that is waiting for a peer. The heads that have been in the cluster longest are chosen, so that a new head does not break an existing connection. All heads compute the same result.
    */
   List<Head> linked() {
     return all.values().stream()
@@ -86,8 +83,7 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns whether an interlink connects two other heads, so that no head can reach the given one
-   * through it.
+   * Returns whether the interlink connects two other heads, so that the given head cannot be reached through the interlink.
    */
   boolean isInReserve(int group) {
     return linked().size() == 2 && !isLinked(group);
@@ -114,7 +110,9 @@ record Heads(SortedMap<Integer, Head> all) {
                 .toList());
   }
 
-  /** Returns this snapshot with the given entry for its head. */
+  /**
+   * Returns a copy of this snapshot in which the given entry replaces the previous entry of the same head.
+   */
   Heads with(HeadEntry entry) {
     var next = new TreeMap<>(all);
     next.put(entry.group(), new Head(entry, true));
@@ -140,7 +138,9 @@ record Heads(SortedMap<Integer, Head> all) {
     return Optional.ofNullable(all.get(group)).filter(head -> head.has(array));
   }
 
-  /** Returns the master of a LUN, if it is able to remain the master. */
+  /**
+   * Returns the recorded master of a LUN, provided that the same incarnation of that head is still up and has the array in use.
+   */
   Optional<Head> master(HeadRoles roles, UUID array) {
     return roles
         .master()
@@ -160,9 +160,7 @@ record Heads(SortedMap<Integer, Head> all) {
   }
 
   /**
-   * Returns the next master of a LUN that has none: the preferred head, or else the first
-   * candidate.
-   *
+   * Returns the next master of a LUN that has no master. The preferred head is chosen if it is eligible, and otherwise the first candidate.
    * @param byLink whether the other heads can reach the master only through an interlink
    */
   Optional<Head> successor(HeadRoles roles, UUID array, boolean byLink) {

@@ -143,8 +143,8 @@ final class HeadsStatusBuilder {
         waiting.isPresent() && !states.isEmpty()
             ? Set.of(
                 AccessState
-                    // This overrides what the other heads have to report until the death is
-                    // confirmed.
+                    // Show a dying head as unavailable, although the other heads must report its
+                    // previous state to initiators until the death is confirmed.
                     .UNAVAILABLE)
             : states.getOrDefault(group, Set.of());
     return new HeadsStatus.Head(

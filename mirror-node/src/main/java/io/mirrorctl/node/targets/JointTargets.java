@@ -29,11 +29,9 @@ import java.util.function.BiFunction;
 import java.util.function.BooleanSupplier;
 
 /**
- * One head's part in serving the targets that the heads of a cluster serve jointly; see
- * docs/protocols/heads.md. An instance serves one incarnation of the node.
+ * The service on one head for the multi-head targets, which several heads of a cluster serve together; see docs/protocols/heads.md. An instance serves one incarnation of the node.
  *
- * <p>Threading: safe to call from any thread. A thread that changes the targets holds the lock of
- * {@link NodeTargets}.
+ * <p>Threading: safe to call from any thread. A thread that changes the targets holds the lock of {@link NodeTargets}.
  */
 public final class JointTargets implements Closeable {
   private static final System.Logger LOG = System.getLogger(JointTargets.class.getName());
@@ -63,14 +61,15 @@ public final class JointTargets implements Closeable {
   private final HeadLink link;
 
   /**
-   * The components stop in reverse order. Other heads become the masters of this head's LUNs before
-   * its portals close, and then learn that it no longer has any arrays.
+   * The components of this head, which stop in reverse order. On a stop, other heads first become the masters of this head's LUNs. The portals then close, and finally the other heads learn that this head no longer has any arrays.
    */
   private final HeadComponents components;
 
   private final Env env;
 
-  /** Held by the thread that publishes this head's entry. */
+  /**
+   * The lock that a thread holds while it publishes this head's entry.
+   */
   private final ReentrantLock publishLock = new ReentrantLock();
 
   private volatile List<String> portals = List.of();
@@ -78,9 +77,8 @@ public final class JointTargets implements Closeable {
   private boolean begun;
 
   /**
-   * Creates the joint targets of this head.
-   *
-   * @param changes the lock that is held by the thread that changes what this node serves
+   * Creates the service for the multi-head targets on this head.
+   * @param changes the lock that serializes changes to the targets that this node serves
    * @param group the tag of this node's portal group
    * @param follow makes this node apply the changes of other heads
    * @param interlink the interlink settings of this node
@@ -160,9 +158,7 @@ public final class JointTargets implements Closeable {
   // Changes
 
   /**
-   * Makes a change while no other head makes one, after applying all earlier changes of other
-   * heads.
-   *
+   * Changes the targets under the cluster-wide change lock, after applying all earlier changes of other heads.
    * @param concernsAll whether all heads must know about the change before this method returns
    */
   String inTurn(BooleanSupplier concernsAll, Await.Task<String> change) throws IOException {
@@ -193,8 +189,7 @@ public final class JointTargets implements Closeable {
   }
 
   /**
-   * Waits until a LUN is ready. Its array may first have to be taken over from a dead node, which
-   * does not take long.
+   * Waits until a LUN is ready. A dead node's work on the LUN's array may have to be taken over first, which does not take long.
    */
   private void awaitReady(LogicalUnitFactory.Unit lun) throws IOException {
     long until = env.ticker().read() + TAKEOVER_TIMEOUT.toNanos();
@@ -217,7 +212,7 @@ public final class JointTargets implements Closeable {
         .filter(session ->
             !session
                 .head()
-                .equals(node)) // The local sessions are known more accurately from another source.
+                .equals(node)) // The sessions of this node are excluded, because its own targets have more current data on them.
         .map(session -> "%s (at %s)".formatted(session.initiator(), session.head()))
         .distinct()
         .toList();
@@ -234,8 +229,7 @@ public final class JointTargets implements Closeable {
   }
 
   /**
-   * Removes the stored state of arrays that are no longer LUNs. Called once all heads know about a
-   * change.
+   * Removes the stored state of arrays that are no longer LUNs. Called once all heads know about a change to the targets.
    */
   private void forgetFormerLuns() throws IOException {
     Set<UUID> luns =
@@ -256,21 +250,23 @@ public final class JointTargets implements Closeable {
     served.follow(records);
     settle();
     if (begun) {
-      // The head that made a change may rely on knowing which initiators are connected here.
+      // Publish this head's sessions now, because the head that changed the targets may need to
+      // know which initiators are connected here.
       refresh();
     }
   }
 
   /**
-   * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another
-   * head. A LUN that is waiting for an operator also counts as ready.
+   * Returns whether the arrays of all LUNs are in use on this head or, in proxy mode, on another head. A LUN whose record is lost also counts as ready, because only an operator can fix it.
    */
   public boolean isReady() {
     return served.units().values().stream()
         .allMatch(unit -> unit.isReady() || unit.state().isLost() || isElsewhere(unit));
   }
 
-  /** Returns whether the interlink connects two other heads. */
+  /**
+   * Returns whether this head is in reserve, meaning that the interlink connects two other heads.
+   */
   public boolean isInReserve() {
     return heads().isInReserve(group);
   }
@@ -291,7 +287,9 @@ public final class JointTargets implements Closeable {
     components.startThrough(MASTERSHIP);
   }
 
-  /** Starts accepting initiators whenever there is a target to serve. */
+  /**
+   * Allows the portals to open. From now on, this head accepts initiators whenever it has a target to serve.
+   */
   private void openPortals() throws IOException {
     changes.lock();
     try {
@@ -366,8 +364,7 @@ public final class JointTargets implements Closeable {
   }
 
   /**
-   * Publishes that an array has been assembled or stopped. The other heads can see the change when
-   * this method returns.
+   * Publishes this head's list of arrays after an array has been assembled or stopped. The other heads can see the new list when this method returns.
    */
   void arraysChanged() {
     if (open) {
@@ -437,8 +434,7 @@ public final class JointTargets implements Closeable {
   }
 
   /**
-   * Transfers the mastership to other heads while continuing to serve. This is the first step when
-   * this head stops.
+   * Makes other heads the masters of this head's LUNs, while this head continues to serve initiators. This handover is the first step in stopping a head.
    */
   void endMastership() throws IOException {
     components.stopThrough(MASTERSHIP);
@@ -456,7 +452,7 @@ public final class JointTargets implements Closeable {
   private void publishIdle() {
     publishLock.lock();
     try {
-      if (gates.hasLease()) { // Otherwise the other heads know that this head is offline.
+      if (gates.hasLease()) { // Without a lease, the other heads already treat this head as offline.
         store.publish(entry(List.of(), Map.of()));
       }
     } catch (IOException e) {
@@ -470,7 +466,9 @@ public final class JointTargets implements Closeable {
     }
   }
 
-  /** Stops following the changes of other heads. */
+  /**
+   * Stops applying the target changes that other heads make.
+   */
   void endFollowing() {
     turn.end();
   }

@@ -15,8 +15,7 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A node's registry of iSCSI targets: the targets that it serves and, in a cluster, the targets of
- * the other nodes.
+ * A node's registry of iSCSI targets: the targets that it serves and, in a cluster, the targets of the other nodes. A failover target has no {@code TargetMode} and is served by one head at a time. A multi-head target has a mode and is served by several heads together.
  *
  * <p>Threading: one thread at a time modifies the registry, and any thread may read it.
  */
@@ -25,22 +24,29 @@ public final class KnownTargets {
   private final boolean isShared;
   private final LunArrays arrays;
 
-  /** The targets without a mode, or null while another node of the cluster may serve them. */
+  /**
+   * The failover targets, which one head serves at a time; null while another node of the cluster may be serving them.
+   */
   private volatile @Nullable ServedTargets single;
 
-  /** The targets with a mode, or null while this node is not one of several heads. */
+  /**
+   * The multi-head targets; null while this node is not one of their heads.
+   */
   private volatile @Nullable JointTargets joint;
 
-  /** Whether this node has been one of several heads, and therefore will be again. */
+  /**
+   * Whether this node has ever been a head of the multi-head targets. Such a node becomes a head again when it rejoins the cluster.
+   */
   private volatile boolean isHead;
 
   /**
-   * The lease check of the incarnation that served last. Like sessions and logins, it outlives the
-   * targets of that incarnation.
+   * The lease check of the incarnation that served targets most recently. The check is kept after those targets are closed, because sessions and logins can outlive them.
    */
   private volatile BooleanSupplier hasLease = () -> true;
 
-  /** The display name of the node that serves the targets without a mode, if there is one. */
+  /**
+   * The display name of the node that serves the failover targets, if there is one.
+   */
   private volatile Supplier<Optional<String>> head = Optional::empty;
 
   /** The cluster's targets as of the last time that this node read them. */
@@ -85,7 +91,7 @@ public final class KnownTargets {
   void endSingle(ServedTargets ours) {
     single = null;
     head = Optional::empty;
-    if (ours.isLoaded()) { // Otherwise the earlier records are more complete than the loaded ones.
+    if (ours.isLoaded()) { // If loading did not finish, keep the earlier records, which are more complete.
       records =
           Stream.concat(records.stream().filter(TargetRecord::hasMode), ours.records().stream())
               .toList();
@@ -106,7 +112,9 @@ public final class KnownTargets {
     head = now;
   }
 
-  /** Sets the cluster's targets, and the heads that serve some of them together. */
+  /**
+   * Sets the cluster's targets, and the heads that serve the multi-head targets.
+   */
   void setClusterTargets(List<TargetRecord> now, Supplier<Heads> by) {
     records = List.copyOf(now);
     heads = by;
@@ -131,8 +139,7 @@ public final class KnownTargets {
   }
 
   /**
-   * Returns whether it is certain that no other node has changed the targets that this node serves,
-   * or served last.
+   * Returns whether this node's lease is valid. A valid lease guarantees that no other node has changed the targets that this node serves or most recently served.
    */
   boolean hasLease() {
     return hasLease.getAsBoolean() && served().allMatch(ServedTargets::mayAnswer);
@@ -147,12 +154,11 @@ public final class KnownTargets {
   }
 
   /**
-   * Returns the targets without a mode.
-   *
+   * Returns the failover targets, which one head serves at a time.
    * @throws CommandException if they cannot be changed on this node
    */
   ServedTargets requireSingle() throws CommandException {
-    // This node has just stopped serving.
+    // This node may still be listed as the head if it has just stopped serving.
     Optional<String> other = head().filter(name -> !name.equals(node));
     return single()
         .orElseThrow(() ->
@@ -164,8 +170,7 @@ public final class KnownTargets {
   }
 
   /**
-   * Returns the targets with a mode.
-   *
+   * Returns the multi-head targets.
    * @throws CommandException if they cannot be changed on this node
    */
   JointTargets requireJoint() throws CommandException {
@@ -185,7 +190,9 @@ public final class KnownTargets {
                             : "run the command on " + String.join(" or ", others))));
   }
 
-  /** Returns the targets that this node serves, both with and without a mode. */
+  /**
+   * Returns the sets of failover targets and multi-head targets that this node serves.
+   */
   Stream<ServedTargets> served() {
     return Stream.concat(single().stream(), joint().map(JointTargets::served).stream());
   }
@@ -204,14 +211,15 @@ public final class KnownTargets {
     return served().flatMap(some -> Stream.ofNullable(some.units().get(array))).findFirst();
   }
 
-  /** Returns whether the cluster lists the named node as a head, even if it is down. */
+  /**
+   * Returns whether the cluster lists the named node as a head, even if that node is down.
+   */
   public boolean hasHead(String name) {
     return heads.get().all().values().stream().anyMatch(one -> one.entry().node().equals(name));
   }
 
   /**
-   * Returns whether this node runs every array that the targets without a mode need. Does not
-   * block.
+   * Returns whether all arrays of the failover targets are running on this node. Does not block.
    */
   public boolean hasAllFailoverArrays() {
     return single().map(ServedTargets::records).orElse(records).stream()
@@ -236,7 +244,9 @@ public final class KnownTargets {
     return Stream.concat(target.initiators().stream(), elsewhere).toList();
   }
 
-  /** Returns the same as {@link #use}, but first catches up with recent changes by other nodes. */
+  /**
+   * Returns how an array is used as a LUN, like {@link #use}, but first catches up with recent changes by other nodes.
+   */
   public Optional<Use> useNow(UUID array) throws IOException {
     JointTargets ours = joint;
     if (ours != null && use(array).isPresent()) {
@@ -301,12 +311,16 @@ public final class KnownTargets {
     return TargetStatus.of(target, isShared, heads, sessions, arrays, this::unit, identities);
   }
 
-  /** Returns the node that serves the targets without a mode, if there is one. */
+  /**
+   * Returns the node that serves the failover targets, if there is one.
+   */
   public Optional<String> head() {
     return head.get();
   }
 
-  /** Returns the nodes that serve the targets with a mode. */
+  /**
+   * Returns the nodes that serve the multi-head targets.
+   */
   Heads heads() {
     return joint().map(JointTargets::heads).orElseGet(heads);
   }
@@ -321,8 +335,7 @@ public final class KnownTargets {
   }
 
   /**
-   * Returns the portals of the targets that several nodes serve together: the addresses of each
-   * node that currently serves them, as far as this node knows.
+   * Returns the portal addresses of all nodes that currently serve the multi-head targets, as far as this node knows.
    */
   public List<String> portals() {
     return heads().all().values().stream()
@@ -332,15 +345,15 @@ public final class KnownTargets {
   }
 
   /**
-   * Returns the nodes that serve targets together with other nodes but have no address of their
-   * own. A host that runs discovery against another node does not learn of the paths through these
-   * nodes.
+   * Returns the heads of the multi-head targets that advertise no address of their own. A host that runs discovery against another node does not learn of the paths through these heads.
    */
   public List<String> headsWithoutAddress() {
     return heads().withoutAddress();
   }
 
-  /** The path through one of the nodes that serve targets together. */
+  /**
+   * The path to the multi-head targets through one head.
+   */
   public record HeadPath(String node, List<String> portals, boolean up) {}
 
   /** Returns the paths to the targets that several nodes serve, including paths that are down. */

@@ -9,9 +9,7 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A command whose result is valid only while no other node can be the head, because reservations
- * and blocks may have changed there. Once another node can be the head, the session is ended
- * instead of returning the result.
+ * A SCSI command that returns its result only while this node's lease as the head is valid. After the lease has expired, another node may be the head and may have changed reservations and blocks. In that case, the session is ended and the result is discarded.
  */
 record LeaseCheckedCommand(ScsiCommand command, BooleanSupplier isHead, Runnable end)
     implements ScsiCommand {

@@ -22,10 +22,8 @@ import java.util.function.Supplier;
  * A factory for SCSI targets and their logical units.
  *
  * <p>Threading: one thread at a time.
- *
- * @param gates this node's gates among the heads of its cluster, or empty on a standalone node
- * @param groups returns the port groups of an array that is served in a given mode; empty for
- *     targets without a mode
+ * @param gates the cluster locks through which this head shares LUN records, or empty on a standalone node
+ * @param groups returns the port groups of an array that is served in a given mode; empty for failover targets, which have a single head
  */
 record LogicalUnitFactory(
     LunArrays arrays,
@@ -72,7 +70,9 @@ record LogicalUnitFactory(
         : new ScsiTarget(name);
   }
 
-  /** Opens a logical unit. From then on, only initiators write to its array. */
+  /**
+   * Opens a logical unit. From then on, only iSCSI initiators write to the unit's array, unless the LUN is shared with NBD clients.
+   */
   Unit open(TargetRecord target, TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();
     var card = new LunLabelKeeper(arrays.cards(), store, target, lun);
@@ -98,7 +98,8 @@ record LogicalUnitFactory(
       if (heads.hasLease()) {
         state.close();
       } else {
-        env.ioWhenPossible(state::close); // The cluster may no longer respond.
+        // Close in the background, because without a lease the cluster may no longer respond.
+        env.ioWhenPossible(state::close);
       }
     });
     return state;
@@ -128,9 +129,7 @@ record LogicalUnitFactory(
   }
 
   /**
-   * Releases an array that has been unmapped and whose unit has been closed. With a single head,
-   * other clients may write to the array immediately. With several heads, each head releases its
-   * claim when it applies the change, and the LUN record remains until all of them have done so.
+   * Releases an array after it has been unmapped and its logical unit has been closed. With a single head, other clients may write to the array immediately. With several heads, each head allows NBD writes again when it applies the unmap. The LUN record remains until all heads have applied the unmap.
    */
   void release(TargetRecord.Lun lun) throws IOException {
     UUID array = lun.arrayUuid();

@@ -38,23 +38,17 @@ public interface LunArrays {
   ArrayProperties find(String array) throws IOException;
 
   /**
-   * Returns a device that represents an array for as long as the array is a LUN. The array need not
-   * be running yet, and may stop and start again. While the array is unavailable, the size of the
-   * device is 0 and requests fail.
+   * Returns a device that represents an array for as long as the array is a LUN. The array need not be running yet, and may stop and start again. While the array is unavailable, the size of the device is 0 and requests fail.
    *
-   * <p>Closing the device detaches the array from the LUN without affecting the array. When {@code
-   * close} returns, no initiator request is in flight, and none will start.
-   *
-   * @param lun the mapping; the array has to be claimed unless NBD clients may write to it
+   * <p>Closing the device detaches the array from the LUN without affecting the array. When {@code close} returns, no initiator request is in flight, and none will start.
+   * @param lun the LUN mapping; the array must have been {@linkplain #claim claimed}, unless the LUN is shared with NBD clients
    * @param ordered whether the array counts as available only if it is coherent
-   * @param admission called each time the array has started, before the LUN uses it; empty if the
-   *     array is only inspected
+   * @param admission called each time the array has started, before the LUN uses it; empty if the array is only inspected
    */
   BlockDevice medium(TargetRecord.Lun lun, boolean ordered, Optional<Admission> admission);
 
   /**
-   * A check that decides from the LUN label on the disks whether a LUN may use an array. It may
-   * block on disk I/O.
+   * A check that decides from the LUN label on the disks whether a LUN may use an array. The check may block on disk I/O.
    */
   @FunctionalInterface
   interface Admission {
@@ -80,17 +74,13 @@ public interface LunArrays {
   void claimEverywhere(UUID array) throws IOException;
 
   /**
-   * Like {@link #claim}, but for an array that is a LUN on another node. Succeeds even if clients
-   * are connected to this node.
-   *
+   * Makes an array that is a LUN on another node read-only for new NBD clients of this node. Unlike {@link #claim}, this method succeeds even if clients are connected.
    * @return the NBD clients that were already connected and may continue to write
    */
   List<String> claimElsewhere(UUID array);
 
   /**
-   * Reserves the end of a running array for atomic writes, or releases it. Does nothing if the
-   * array is already in that state. The area stays reserved while other nodes use the array.
-   *
+   * Reserves or releases the redo area for atomic writes at the end of a running array. Does nothing if the array is already in the requested state. The area stays reserved while other nodes use the array.
    * @param force whether existing data in the area may be lost
    * @throws IOException if the area contains data
    */

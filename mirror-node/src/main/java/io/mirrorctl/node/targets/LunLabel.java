@@ -56,8 +56,7 @@ public record LunLabel(
   }
 
   /**
-   * Returns the label that remains after an unmap. Earlier releases require the owner "nobody" and
-   * ignore the target of such a label, so the last owner is appended to the target.
+   * Returns the label that remains after an unmap. The owner field is set to "nobody", as earlier releases require. The last owner is appended to the target field, which earlier releases ignore in an unmapped label.
    */
   LunLabel unmapped() {
     return isUnmapped()
@@ -84,7 +83,9 @@ public record LunLabel(
                 false));
   }
 
-  /** Encodes the fields that are not in the text, where earlier releases would reject them. */
+  /**
+   * Encodes the block sizes and the stale flag as attribute bits. These fields are kept out of the label's text, because earlier releases would reject them there.
+   */
   public int attributes() {
     int sizes =
         blocks
@@ -96,8 +97,7 @@ public record LunLabel(
   }
 
   /**
-   * Reads the label in a note; an empty note has none.
-   *
+   * Reads the label from the note that is stored on an array's disks. Returns empty if the note is empty.
    * @param stale whether the note's seal shows that another program has used the array
    * @throws IOException if the text or the block sizes are invalid
    */
@@ -135,8 +135,7 @@ public record LunLabel(
   }
 
   /**
-   * Returns whether the LUN belonged to a cluster. ZooKeeper then stored the reservations, and the
-   * label does not record them.
+   * Returns whether the LUN belonged to a cluster. A cluster stores the reservations in ZooKeeper, so its labels do not record them.
    */
   boolean isOfCluster() {
     return owner.startsWith(OF_CLUSTER);

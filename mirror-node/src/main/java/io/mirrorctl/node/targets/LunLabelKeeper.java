@@ -9,9 +9,7 @@ import java.util.UUID;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Keeps the label of a LUN consistent with the LUN's record. It also prevents the LUN from using an
- * array whose label names another node as the owner, because this node does not know the
- * reservations that were made there.
+ * Keeps the on-disk label of a LUN consistent with the LUN's record. This class also prevents the LUN from using an array whose label names another node as the owner, because this node does not know the reservations made on that node.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -25,10 +23,14 @@ final class LunLabelKeeper {
   private final UUID array;
   private volatile Optional<LunLabel> foreignLabel = Optional.empty();
 
-  /** The record as it was last stored, or null if the disks hold only the identity. */
+  /**
+   * The LUN record as it was last stored, or null if the label holds only the WWID.
+   */
   private volatile @Nullable LunRecord kept;
 
-  /** Whether the store had no record, so that only the label knows the WWID. */
+  /**
+   * Whether the store had no LUN record, in which case only the label has the WWID.
+   */
   private volatile boolean recordMissing;
 
   LunLabelKeeper(LunLabels cards, TargetStore store, TargetRecord target, TargetRecord.Lun lun) {
@@ -46,7 +48,9 @@ final class LunLabelKeeper {
     return foreignLabel;
   }
 
-  /** Wraps a store so that its record is also written to the disks. */
+  /**
+   * Wraps a store so that each saved LUN record is also written to the label on the disks.
+   */
   LunStore onDisks(LunStore inner) {
     return new LunStore() {
       @Override
@@ -89,14 +93,16 @@ final class LunLabelKeeper {
     return LunLabel.of(cards.owner(), target, lun, record);
   }
 
-  /** Returns the WWID to use if the LUN's record is lost: the label's, or else the default. */
+  /**
+   * Returns the WWID to use if the LUN's record is lost. The result is the WWID in the label, or the array's default WWID if there is no label.
+   */
   long fallbackIdentity() {
     Optional<LunLabels.LabelStorage> place = cards.of(array);
     try {
       Optional<LunLabel> card = place.isPresent() ? place.get().read().card() : Optional.empty();
       return card.map(found -> found.record().identity()).orElseGet(() -> NaaIdentifier.of(array));
     } catch (IOException e) {
-      return NaaIdentifier.of(array); // The unreadable label is reported by admits.
+      return NaaIdentifier.of(array); // The admits method reports the unreadable label.
     }
   }
 
@@ -106,7 +112,9 @@ final class LunLabelKeeper {
     }
   }
 
-  /** The action with which a unit adopts a record that is newer than its own. */
+  /**
+   * A callback that makes a logical unit adopt a LUN record that is newer than the unit's current record.
+   */
   @FunctionalInterface
   interface NewerRecordHandler {
     void take(LunRecord record) throws IOException;
@@ -157,7 +165,8 @@ final class LunLabelKeeper {
       }
       return true;
     }
-    // A release without labels leaves a record but no label number. Its record is the newer one.
+    // A release that predates labels stores a LUN record but no label number. That record is newer
+    // than a stale label.
     boolean predatesLabels = last == 0 && !recordMissing;
     Optional<LunRecord> onDisks =
         found
@@ -190,7 +199,9 @@ final class LunLabelKeeper {
     return true;
   }
 
-  /** Replaces the label of an array. This node treats all earlier labels as obsolete. */
+  /**
+   * Replaces the label of an array, and records the new label's sequence number, so that this node treats all earlier labels as obsolete.
+   */
   static void replace(
       LunLabels.LabelStorage place, TargetStore store, UUID array, Optional<LunLabel> card)
       throws IOException {
@@ -201,13 +212,14 @@ final class LunLabelKeeper {
   }
 
   /**
-   * Marks the label as unmapped, unless another node has written it. The WWID, the block sizes and
-   * the last owner remain.
+   * Marks the label as unmapped, unless another node owns the label. The label keeps the WWID, the block sizes and the last owner.
    */
   static void markUnmapped(LunLabels cards, TargetStore store, UUID array) throws IOException {
     Optional<LunLabels.LabelStorage> place = cards.of(array);
     if (place.isEmpty()) {
-      return; // The stored lastCard number marks the label as obsolete.
+      // The label cannot be written now, but its stored sequence number (lastCard) already marks it
+      // as obsolete.
+      return;
     }
     try {
       Optional<LunLabel> card = place.get().read().card();

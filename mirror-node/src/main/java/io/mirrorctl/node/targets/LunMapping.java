@@ -71,13 +71,14 @@ final class LunMapping {
       if (!lun.sharedWithNbd()) {
         arrays.claimEverywhere(uuid);
       }
-      // Remove any record of an earlier mapping. The new record is saved before a target refers to
-      // the array, because a LUN without a record is treated as having lost it.
+      // Remove any LUN record of an earlier mapping. Save the new record before a target refers to
+      // the array, because a mapped LUN without a record is treated as lost.
       store.removeLun(uuid);
       store.lun(uuid).save(first);
       labelled = true;
       writeLabel(LunLabel.of(arrays.cards().owner(), record.name(), lun, first));
-      // The array gets the LUN's size before any initiator sees it. A later failure undoes this.
+      // Give the array the LUN's size before any initiator sees the LUN. The size change is undone
+      // if a later step fails.
       arrays.keepAtomicWrites(uuid, lun.atomic(), wanted.force());
       var _ =
           served.replace(
@@ -139,8 +140,7 @@ final class LunMapping {
   }
 
   /**
-   * Returns the number by which hosts know the array. If another array now has that number, the
-   * operator has to decide.
+   * Returns the array's former LUN number, by which hosts know it. Throws if another array now has that number, because the operator must then decide what to do.
    */
   private int requireFormerNumberFree(int number) throws CommandException {
     if (record.lun(number).isPresent()) {

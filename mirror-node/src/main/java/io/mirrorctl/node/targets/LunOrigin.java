@@ -12,9 +12,7 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * The logic that decides what a new LUN inherits from the label on its disks: the WWID, block
- * sizes, number and reservations. A label cannot show whether the disks were moved or copied, so
- * the operator must specify that if the label was written elsewhere.
+ * The logic that decides what a new LUN inherits from the label on its disks: the WWID, block sizes, number and reservations. A label cannot show whether the disks were moved or copied. If the label was written on another node, the operator must therefore give {@code --moved} or {@code --copy}.
  */
 final class LunOrigin {
   private static final LunLabels.StoredLabel NO_LABEL =
@@ -26,7 +24,9 @@ final class LunOrigin {
   private final String owner;
   private final Optional<LunLabel> label;
 
-  /** Whether this node has processed the label before, and so has unmapped the LUN since. */
+  /**
+   * Whether this node already knows the label from an earlier mapping, which it has since unmapped.
+   */
   private final boolean seen;
 
   LunOrigin(LogicalUnitFactory source, TargetChange.Map wanted, UUID array) throws IOException {
@@ -43,8 +43,7 @@ final class LunOrigin {
   }
 
   /**
-   * Returns whether a crash interrupted a map. An unmap removes the LUN's record, whereas such a
-   * crash leaves it behind.
+   * Returns whether a crash interrupted an earlier {@code target map}. Such a crash leaves the LUN record behind, whereas an unmap removes the record.
    */
   private boolean isInterruptedMap() throws IOException {
     return label.filter(card -> !card.isUnmapped()).isPresent()
@@ -52,8 +51,7 @@ final class LunOrigin {
   }
 
   /**
-   * Returns the first record of the LUN.
-   *
+   * Returns the initial record of the new LUN.
    * @throws CommandException if the operator has to make a decision first
    */
   LunRecord firstRecord() throws CommandException {
@@ -96,8 +94,7 @@ final class LunOrigin {
   }
 
   /**
-   * Returns whether this node or its cluster wrote the label. Node names are not unique, so a node
-   * that has lost its state must also use the same target.
+   * Returns whether this node or its cluster wrote the label. Node names are not unique, so the label of a standalone node counts only if its target name also matches.
    */
   private boolean isOurs(LunLabel last) {
     return last.owner().equals(owner)
@@ -117,7 +114,9 @@ final class LunOrigin {
     }
   }
 
-  /** Returns the number that the LUN must keep, if the label gives it one at the same target. */
+  /**
+   * Returns the LUN number that the label records for the same target, if the new LUN must keep that number.
+   */
   OptionalInt number() {
     Optional<LunLabel> binding =
         wanted.moved()
@@ -129,7 +128,9 @@ final class LunOrigin {
         .findFirst();
   }
 
-  /** Returns the recorded block sizes. A copy keeps them too, because its data depends on them. */
+  /**
+   * Returns the block sizes that the label records. A copied array keeps these sizes too, because its data depends on them.
+   */
   Optional<LunLabel.Blocks> blocks() {
     return label.flatMap(LunLabel::blocks);
   }

@@ -16,16 +16,16 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * The component that ensures that each LUN has a master. The LUN record alone determines which head
- * is the master. The record changes only when no head has a command in flight at the array that was
- * admitted under the old record, and when the unfinished work of a dead head has been taken over.
+ * The component that ensures that each LUN has a master. The LUN record alone determines which head is the master. The record changes only when two conditions hold. No head has a command in flight that was admitted under the old record, and the unfinished work of any dead head has been taken over.
  *
  * <p>Threading: one thread calls {@link #look}, and any thread may call the other methods.
  */
 final class MasterElection {
   private static final System.Logger LOG = System.getLogger(MasterElection.class.getName());
 
-  /** The time after which a head that has returned takes a LUN back from a less suitable master. */
+  /**
+   * How long a head waits after becoming available again before it takes a LUN back from a less suitable master.
+   */
   static final Duration FAILBACK_DELAY = Duration.ofSeconds(30);
 
   /** The time after which any head takes over a LUN if the designated successor has not done so. */
@@ -49,8 +49,7 @@ final class MasterElection {
   }
 
   /**
-   * Starts making this head the master of each LUN that it should lead. Does not wait for the
-   * result.
+   * Checks each LUN, and starts to make this head its master where that is due. Does not wait for the result.
    */
   void look(Map<UUID, LogicalUnitFactory.Unit> units) {
     elections.keySet().retainAll(units.keySet());
@@ -59,8 +58,7 @@ final class MasterElection {
   }
 
   /**
-   * Waits until this head has become the master of the LUN or has failed to, if it has started to
-   * take the LUN over.
+   * Waits until this head's attempt to become the master of a LUN has ended. Returns immediately if no attempt is in progress.
    */
   void awaitElection(UUID array) {
     LunElection care = elections.get(array);
@@ -70,31 +68,32 @@ final class MasterElection {
   }
 
   /**
-   * Prevents this head from taking back any LUN that it does not currently lead, until it has been
-   * unavailable again. Returns when no attempt to take over a LUN is in progress.
+   * Suppresses failback to this head for all LUNs that currently have another master. Failback is enabled again after this head has been unavailable once more. This method returns when no attempt to become a master is in progress.
    */
   void abstain() {
     elections.values().forEach(LunElection::abstain);
     elections.keySet().forEach(this::awaitElection);
   }
 
-  /** Whether this head may take a LUN back from a working master. Times are ticker readings. */
+  /**
+   * The failback state of this head, which determines whether it may take a LUN back from a working master. Times are ticker readings.
+   */
   private sealed interface Candidacy {
     /** This head cannot be the master, for example because it does not have the array in use. */
     record Unavailable() implements Candidacy {}
 
-    /** This head abstained while it was unavailable, and becomes {@link Settled} if it returns. */
+    /**
+     * Failback was suppressed while this head was unavailable. The state changes to {@link Settled} when the head becomes available.
+     */
     record Abstained() implements Candidacy {}
 
     /**
-     * This head can be the master, and may take the LUN back {@link #FAILBACK_DELAY} after its
-     * return.
+     * This head has become available again, and may take the LUN back after {@link #FAILBACK_DELAY}.
      */
     record Returning(long availableSince) implements Candidacy {}
 
     /**
-     * This head has been the master since its return, or has abstained. Another master is therefore
-     * intended, until the LUN's preference changes to this head.
+     * This head does not attempt a failback, because it has already been the master since it became available, or because failback was suppressed. Any other master is assumed to be intentional until this head becomes the LUN's preferred head.
      */
     record Settled(long availableSince) implements Candidacy {}
   }
@@ -117,8 +116,7 @@ final class MasterElection {
     private Leadership leadership = new Leadership.Led();
 
     /**
-     * Whether the LUN prefers this head. A change of the preference may express a newer decision of
-     * the operator.
+     * Whether this head was the LUN's preferred head at the last check. A change of the preference may be a new decision by the operator.
      */
     private boolean preferred;
 
@@ -138,7 +136,9 @@ final class MasterElection {
           };
     }
 
-    /** Returns the next state of a head that can be the master at this time. */
+    /**
+     * Returns the next failback state, given that this head can currently be the master.
+     */
     private Candidacy whileAvailable(long time, boolean isMaster, boolean newlyPreferred) {
       long since =
           switch (candidacy) {
@@ -251,8 +251,7 @@ final class MasterElection {
   }
 
   /**
-   * Returns whether a head would be the only path if it were the master, because no interlink
-   * reaches it.
+   * Returns whether a head has no interlink to the other heads, so that it would be the only path to the LUN if it became the master.
    */
   private static boolean isOnlyPath(LogicalUnitFactory.Unit unit, Heads now, int head) {
     return usesInterlink(unit) && now.isInReserve(head);
@@ -264,10 +263,7 @@ final class MasterElection {
   }
 
   /**
-   * Makes a head the master of a LUN, unless another head has become the master in the meantime.
-   * The change may have to wait until a node is declared dead, after which the set of heads is
-   * different.
-   *
+   * Makes a head the master of a LUN, unless another head has become the master in the meantime. The update of the LUN record may have to wait until a node is declared dead, so the set of heads can change during the call.
    * @param from the current master according to the record
    * @return the reason why the head cannot become the master now; empty on success
    */

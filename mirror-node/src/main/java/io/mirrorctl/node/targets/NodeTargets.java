@@ -21,9 +21,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI targets of a node or its cluster, and the logic that determines when this node serves
- * them. A target without a mode has one head at a time, and a standalone node is always that head.
- * A target with a mode is served by several heads together.
+ * The iSCSI targets of a node or its cluster, and the logic that determines when this node serves them. A failover target has no {@code TargetMode} and is served by one head at a time. A standalone node is always the head of its own targets. A multi-head target has a mode and is served by several heads together.
  *
  * <p>Threading: any thread. Changes are serialized, and logins do not wait for them.
  */
@@ -39,15 +37,16 @@ public final class NodeTargets implements Closeable {
   private final TargetOperations operations;
   private final TargetLogins logins;
 
-  /** Held by the thread that changes the served targets. */
+  /**
+   * The lock that a thread holds while it changes the served targets.
+   */
   private final ReentrantLock changes = new ReentrantLock();
 
   /** The arrays that {@link #claim} has made read-only for NBD clients. */
   private final Set<UUID> claimed = new HashSet<>();
 
   /**
-   * A listener for initiator events that operators should know about. The two arguments form a
-   * sentence. After a flood of events, text such as "8 more" replaces the initiator's name.
+   * A listener for initiator events that operators should know about. The initiator and the message form a sentence when they are joined. After a flood of events, text such as "8 more" replaces the initiator's name.
    *
    * <p>Threading: called on any thread, and must not block.
    */
@@ -139,8 +138,7 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * Makes this node the only head of the cluster's targets without a mode.
-   *
+   * Makes this node the head of the cluster's failover targets, which one head serves at a time.
    * @param gates the gates of this incarnation
    * @param isHead returns whether, at the time of the call, no other node can be the head
    */
@@ -161,8 +159,7 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * Returns whether no LUN of a target without a mode is waiting for its array. A lost LUN does not
-   * count, because it waits for an operator.
+   * Returns whether the arrays of all failover targets are available. A LUN whose record is lost is ignored, because only an operator can fix it.
    */
   public boolean isReady() {
     return known.list().stream()
@@ -171,7 +168,9 @@ public final class NodeTargets implements Closeable {
         .noneMatch(lun -> lun.state().equals("waiting"));
   }
 
-  /** Sets the addresses at which initiators find the targets without a mode. */
+  /**
+   * Sets the addresses at which initiators find the failover targets.
+   */
   public void servedAt(List<Endpoint> addresses) {
     List<PortalAddress> portals =
         addresses.stream()
@@ -183,7 +182,7 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * Notifies all nodes that this node has opened its portals and serves the targets without a mode.
+   * Notifies all nodes that this node has opened its portals and serves the failover targets.
    */
   public void announceHead(SharedTargets shared) throws IOException {
     known.setHead(() -> Optional.of(known.node()));
@@ -191,14 +190,15 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * Stops accepting logins to the targets without a mode, and returns when no initiator is
-   * connected to them.
+   * Stops accepting logins to the failover targets, and returns when no initiator is connected to them.
    */
   public void shut(PortalControl door) throws IOException {
     known.requireSingle().shut(door);
   }
 
-  /** Reverses {@link #begin}, once no initiator is connected. */
+  /**
+   * Stops being the head of the failover targets, which reverses {@link #begin}. No initiator may still be connected.
+   */
   public void end() throws IOException {
     changes.lock();
     try {
@@ -216,11 +216,10 @@ public final class NodeTargets implements Closeable {
   // Targets with several heads
 
   /**
-   * Makes this node one of the heads that serve the cluster's targets with a mode.
-   *
+   * Makes this node one of the heads that serve the cluster's multi-head targets.
    * @param gates the gates of this incarnation
    * @param group the tag of this node's portal group
-   * @param door opened when there is a target to serve, but not before {@link JointTargets#begin}
+   * @param door the portals, which are opened when there is a target to serve, but not before {@link JointTargets#begin}
    */
   public JointTargets join(
       HeadGates gates,
@@ -247,14 +246,15 @@ public final class NodeTargets implements Closeable {
   }
 
   /**
-   * Reports that an array has started or stopped on this node. A command on another node may depend
-   * on that immediately.
+   * Publishes that an array has started or stopped on this node. The change is published immediately, because the next command on another node may depend on it.
    */
   public void arraysChanged() {
     known.joint().ifPresent(JointTargets::arraysChanged);
   }
 
-  /** Reverses {@link #join}. */
+  /**
+   * Stops being a head of the multi-head targets, which reverses {@link #join}.
+   */
   public void leave() throws IOException {
     Optional<JointTargets> ours = known.joint();
     if (ours.isEmpty()) {
@@ -288,7 +288,9 @@ public final class NodeTargets implements Closeable {
                 .map(SharedTargets.Server::name));
       }
       List<TargetRecord> records = shared.read();
-      Heads heads = shared.heads(); // A head lists an array as in use before mapping it.
+      // Read the heads after the targets, because a head lists an array as in use before it maps
+      // the array.
+      Heads heads = shared.heads();
       if (!records.equals(known.inCluster())) {
         known.setIdentities(shared.identities());
       }

@@ -71,8 +71,7 @@ final class ServedTarget {
   }
 
   /**
-   * Applies the new record, and ends the sessions of initiators that it does not allow.
-   *
+   * Applies a new target record, and ends the sessions of initiators that the new record does not allow.
    * @return whether those sessions have ended, so that none of their commands can still take effect
    */
   boolean change(TargetRecord now) throws IOException {
@@ -180,7 +179,9 @@ final class ServedTarget {
         .toList();
   }
 
-  /** An initiator's nexus, which is in the list of sessions until it is closed. */
+  /**
+   * The nexus of a logged-in initiator. A session stays in the target's list of sessions until it is closed.
+   */
   final class Session implements Nexus {
     private final Nexus nexus;
     private final Instant since;
@@ -232,7 +233,8 @@ final class ServedTarget {
       try {
         return nexus.leave();
       } finally {
-        unregister(); // This also runs after an error such as running out of memory.
+        // The session is unregistered even after an error such as running out of memory.
+        unregister();
       }
     }
 

@@ -16,8 +16,7 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A set of targets that this node presents to initiators, with their logical units. The set
- * contains either the targets with a mode or the targets without one.
+ * A set of targets that this node presents to initiators, with their logical units. A set contains only one kind of target: either targets with a {@link TargetMode}, which several heads serve together, or targets that one node serves at a time.
  *
  * <p>Threading: one thread at a time modifies the set, and any thread may read it.
  */
@@ -40,9 +39,7 @@ final class ServedTargets {
 
   /**
    * Creates an empty set.
-   *
-   * @param mayAnswer returns whether this node's state of the targets is currently authoritative,
-   *     so that no other node can have changed it; null if no other node ever changes it
+   * @param mayAnswer returns whether this node's state of the targets is currently authoritative, meaning that no other node can have changed the state; null if no other node ever changes the state
    */
   ServedTargets(LogicalUnitFactory source, @Nullable BooleanSupplier mayAnswer) {
     this.source = source;
@@ -89,7 +86,7 @@ final class ServedTargets {
    */
   void load() throws IOException {
     if (!loaded) {
-      // No target is removed here, because that would release its LUNs.
+      // No target is removed here, because removing a target would release its LUNs.
       for (TargetRecord record : store().read()) {
         if (record.hasMode() == source.isJoint() && !all.containsKey(record.name())) {
           add(record);
@@ -105,16 +102,15 @@ final class ServedTargets {
   }
 
   /**
-   * Updates this set to serve exactly those of the given records that are of its kind (with or
-   * without a mode).
+   * Updates this set so that it serves exactly the given targets. Targets of the other kind (with or without a {@link TargetMode}) are ignored.
    */
   void follow(List<TargetRecord> records) throws IOException {
     Map<String, TargetRecord> wanted = new LinkedHashMap<>();
     records.stream()
         .filter(one -> one.hasMode() == source.isJoint())
         .forEach(one -> wanted.put(one.name(), one));
-    // Remove LUNs first, because an array may now be another LUN, even of another target, and must
-    // not be two LUNs at once.
+    // Remove LUNs first. An array may have moved to another LUN or target, and must never be mapped
+    // as two LUNs at once.
     for (ServedTarget target : List.copyOf(all())) {
       TargetRecord old = target.record();
       TargetRecord now = wanted.get(old.name());
@@ -151,7 +147,7 @@ final class ServedTargets {
         target.scsi().map(lun.number(), open(record, lun).logical());
       }
     } catch (IOException e) {
-      try (Closer each = Closer.create()) { // The arrays remain LUNs, and the caller may retry.
+      try (Closer each = Closer.create()) { // The arrays stay mapped as LUNs, and the caller may retry.
         record.luns().forEach(lun -> each.register(() -> closeUnit(lun)));
       } catch (IOException also) {
         e.addSuppressed(also);
@@ -248,7 +244,8 @@ final class ServedTargets {
   /** Stops accepting logins, and returns when no initiator is connected. */
   void shut(NodeTargets.PortalControl door) throws IOException {
     if (!mayAnswer()) {
-      all().forEach(ServedTarget::disconnect); // Their commands do not need to be completed.
+      // Without a lease, the sessions' commands do not need to be completed.
+      all().forEach(ServedTarget::disconnect);
     }
     place = Optional.empty();
     door.close();
@@ -258,7 +255,9 @@ final class ServedTargets {
     }
   }
 
-  /** Stops serving all targets, whose arrays remain LUNs. No initiator may be connected. */
+  /**
+   * Stops serving all targets, but keeps their arrays mapped as LUNs. No initiator may be connected.
+   */
   void clear() throws IOException {
     all.clear();
     try (Closer each = Closer.create()) {

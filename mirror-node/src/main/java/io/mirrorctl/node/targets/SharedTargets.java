@@ -21,9 +21,7 @@ import java.util.OptionalInt;
 import java.util.UUID;
 
 /**
- * The store for a cluster's targets, which keeps them in records that all nodes share. See
- * docs/reference/formats.md. Any node may read the records. A target is changed only by its single
- * head, or by a head that holds the {@link TargetChangeLock}.
+ * The store for a cluster's targets. The targets are kept in records that all nodes share; see docs/reference/formats.md. Any node may read the records. A target is changed only by its single head, or by a head that holds the {@link TargetChangeLock}.
  */
 public final class SharedTargets implements TargetStore {
   private static final String HEAD = "head";
@@ -135,7 +133,9 @@ public final class SharedTargets implements TargetStore {
 
       @Override
       public boolean canLose() {
-        return true; // The record is written before a target refers to the array.
+        // A missing LUN record has been lost, because the record is written before a target refers
+        // to the array.
+        return true;
       }
 
       @Override
@@ -202,18 +202,22 @@ public final class SharedTargets implements TargetStore {
   // The head of the targets without a mode
 
   /**
-   * Returns whether this node was the last head, and crashed or lost its lease instead of stopping.
+   * Returns whether this node was the last node to serve the targets, and crashed or lost its lease instead of stopping cleanly.
    */
   public boolean wasInterrupted(String name) throws IOException {
     return server().filter(last -> last.name().equals(name)).isPresent();
   }
 
-  /** Notifies the other nodes that this one serves the targets. */
+  /**
+   * Notifies the other nodes that this node serves the targets.
+   */
   public void announceServing(String name) throws IOException {
     head().write("%d %s\n".formatted(node.standing().incarnation(), name));
   }
 
-  /** Notifies the other nodes that this one no longer serves the targets. */
+  /**
+   * Notifies the other nodes that this node no longer serves the targets.
+   */
   public void announceStopped() throws IOException {
     head().remove();
   }
@@ -222,7 +226,9 @@ public final class SharedTargets implements TargetStore {
     return new OwnRecord(heads, HEAD, "the record of the node that serves the targets");
   }
 
-  /** A node that has announced that it serves the targets. It may have died since. */
+  /**
+   * A node that has announced that it serves the targets. The node may have died since the announcement.
+   */
   record Server(String name, long incarnation) {}
 
   /** Returns the last node that announced that it serves the targets. */
@@ -256,7 +262,9 @@ public final class SharedTargets implements TargetStore {
     return Heads.of(all);
   }
 
-  /** Publishes this head's entry to the others. */
+  /**
+   * Publishes this head's entry to the other heads.
+   */
   void publish(HeadEntry entry) throws IOException {
     own.computeIfAbsent(
             entry.group(),
@@ -265,8 +273,7 @@ public final class SharedTargets implements TargetStore {
   }
 
   /**
-   * Removes the entry of a head that is down, unless the head has returned. No other node may do so
-   * concurrently.
+   * Removes the entry of a head that is down, unless the head has returned. No other node may remove the entry concurrently.
    */
   void forget(HeadEntry gone) throws IOException {
     var record =
@@ -277,7 +284,7 @@ public final class SharedTargets implements TargetStore {
       if (HeadEntry.decode(text.get()).incarnation() != gone.incarnation()) {
         throw new IOException(gone.node() + " is back");
       }
-      record.remove(); // This removes only the version that was read.
+      record.remove(); // The removal succeeds only for the version that was read.
     }
   }
 
@@ -346,7 +353,7 @@ public final class SharedTargets implements TargetStore {
     }
 
     /**
-     * Reads the version if necessary, and then treats it as unknown until a change has succeeded.
+     * Reads the record's version if it is unknown, and then marks the version as unknown until a change has succeeded.
      */
     private void prepareChange() throws IOException {
       if (!known) {

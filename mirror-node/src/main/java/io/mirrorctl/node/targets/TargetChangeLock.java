@@ -21,12 +21,9 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * Serializes target changes among the heads of a cluster, and ensures that every head has applied a
- * change before it is acknowledged. See docs/protocols/heads.md.
+ * Serializes target changes among the heads of a cluster, and ensures that every head has applied a change before the change is acknowledged. See docs/protocols/heads.md.
  *
- * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head
- * holds {@code targets-known} in PR mode. After making a change, a head requests that lock in EX
- * mode, and each other head releases it once it has applied the change.
+ * <p>A head holds the lock {@code targets-turn} in EX mode while it makes a change. Every head holds {@code targets-known} in PR mode. After making a change, a head requests {@code targets-known} in EX mode. Each other head releases {@code targets-known} once it has applied the change.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -35,8 +32,7 @@ final class TargetChangeLock implements Closeable {
   private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
 
   /**
-   * The timeout for waiting on another change by this node, which equals the timeout for changes by
-   * other nodes.
+   * How long a change waits for another change on this node. The same timeout applies to changes on other nodes.
    */
   private static final Duration LOCAL_LOCK_TIMEOUT = Duration.ofSeconds(60);
 
@@ -55,8 +51,7 @@ final class TargetChangeLock implements Closeable {
   private final ReentrantLock knownLockGuard = new ReentrantLock();
 
   /**
-   * Whether another head is waiting for this head, and no local thread has started to handle that
-   * yet.
+   * Whether another head is waiting for this head to apply a change, and no local thread has started to apply the change yet.
    */
   private final AtomicBoolean releaseRequested = new AtomicBoolean();
 
@@ -87,7 +82,9 @@ final class TargetChangeLock implements Closeable {
     }
   }
 
-  /** Runs a change while no other head makes one. */
+  /**
+   * Runs a change of targets while no other head changes them.
+   */
   <T> T change(Await.Task<T> change) throws IOException {
     acquireLocalLock();
     try {
@@ -201,8 +198,9 @@ final class TargetChangeLock implements Closeable {
         env.sleep(RETRY_DELAY);
       }
       if (!closed) {
-        // Queue behind the other requests. Otherwise, when several heads release the lock, one of
-        // them would always regain PR before the last one has released it.
+        // Queue behind the other requests. Otherwise, with several heads, one head would always
+        // regain PR mode before the last head has released the lock, and the EX request would
+        // starve.
         var again = new Step(known, LockRequest.to(LockMode.PR).behindOthers());
         var _ =
             Await.answer(
@@ -237,14 +235,15 @@ final class TargetChangeLock implements Closeable {
     }
   }
 
-  /** Stops applying changes. A head that makes a change then waits until this object is closed. */
+  /**
+   * Stops applying the changes of other heads. From now on, another head that makes a change waits until this lock is closed.
+   */
   void end() {
     closed = true;
   }
 
   /**
-   * Releases the locks, so that other heads stop waiting for this head, which no longer serves any
-   * targets.
+   * Releases the locks, so that other heads stop waiting for this head. Called when this head no longer serves any targets.
    */
   @Override
   public void close() throws IOException {

@@ -37,7 +37,9 @@ public final class TargetConfigApplier {
   /** The configured LUNs that could not be mapped yet, in the order of the file. */
   private final Set<TargetChange.Map> pending = new CopyOnWriteArraySet<>();
 
-  /** Whether this process has already applied its file or decided not to. */
+  /**
+   * Whether this process has already applied its configuration file, or has decided not to apply it.
+   */
   private boolean started;
 
   /**
@@ -54,9 +56,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Makes {@link #applyOnce} skip each entry that has not been edited since this node's previous
-   * start and differs from another head's. Otherwise the order in which the nodes boot would decide
-   * which file wins.
+   * Finds the configured targets that {@link #applyOnce} must skip. A target is skipped if its entry differs from another head's entry and has not been edited since this node's previous start. Without this rule, the order in which the nodes boot would decide which configuration file takes effect.
    */
   public synchronized void compareWithOtherHeads(SharedTargets shared) throws IOException {
     if (!wanted.isEmpty()) {
@@ -64,7 +64,9 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Records in the cluster that this node has started with its present entries. */
+  /**
+   * Records in the cluster the target entries of the configuration file with which this node has started.
+   */
   public void recordStart(SharedTargets shared) throws IOException {
     if (!wanted.isEmpty()) {
       ConfigDigests.record(shared, known.node(), wanted);
@@ -72,15 +74,16 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Applies the file on the first call, unless {@link #adoptRunning} was called before.
-   *
+   * Applies the configuration file on the first call, unless {@link #adoptRunning} was called before.
    * @return the arrays whose LUNs are still pending
    */
   public synchronized Set<String> applyOnce() throws IOException {
     return started ? pending.stream().map(TargetChange.Map::array).collect(toSet()) : apply();
   }
 
-  /** Keeps the targets as another head has served them, and warns where the file differs. */
+  /**
+   * Keeps the targets as another head has served them, and logs a warning for each target that differs from the configuration file.
+   */
   public synchronized void adoptRunning() {
     started = true;
     pending.clear();
@@ -97,7 +100,9 @@ public final class TargetConfigApplier {
     }
   }
 
-  /** Drops the pending LUNs that an operator's successful command has superseded. */
+  /**
+   * Drops the pending LUNs that a successful operator command has superseded.
+   */
   public void changed(TargetChange change) {
     if (change instanceof TargetChange.Map map) {
       pending.removeIf(lun -> lun.array().equals(map.array()));
@@ -185,7 +190,7 @@ public final class TargetConfigApplier {
       }
     }
     Map<TargetChange.Map, Integer> former = formerNumbers(one);
-    // Map these first, because hosts already know their numbers.
+    // Map the arrays that had a LUN number before first, because hosts already know those numbers.
     Set<TargetChange.Map> luns = new LinkedHashSet<>(former.keySet());
     luns.addAll(one.luns());
     for (TargetChange.Map map : luns) {
@@ -265,7 +270,7 @@ public final class TargetConfigApplier {
       if (e.code() != ExitCode.PROTECTED) {
         throw e;
       }
-      // The other LUNs are still mapped.
+      // Continue, so that the other LUNs are still mapped.
       LOG.log(Level.ERROR, "{0} is not mapped as a LUN yet: {1}", map.array(), e.getMessage());
     }
     return true;
@@ -278,9 +283,7 @@ public final class TargetConfigApplier {
   }
 
   /**
-   * Returns the command that maps the array at its previous LUN number or, if it had none, at a
-   * number derived from its position in the list. Arrays may start in any order, and a node that
-   * has lost its state must assign the same numbers again.
+   * Returns the command that maps the array at its previous LUN number. An array that had no number gets one that is derived from its position in the configured list. The position is used because arrays may start in any order, and a node that has lost its state must assign the same numbers again.
    */
   private TargetChange.Map numbered(
       WantedTarget one, TargetChange.Map map, Map<TargetChange.Map, Integer> former)

@@ -131,7 +131,9 @@ final class TargetLogins implements TargetDirectory {
     refusals.report(initiator, "at %s was refused: %s".formatted(peer, reason));
   }
 
-  /** Returns a hint on how to allow the initiator, if no target is offered to it. */
+  /**
+   * Returns a hint on how to allow the initiator, if the initiator is not allowed to log in to any target.
+   */
   private Optional<String> advice(String initiator) {
     List<String> targets =
         known
@@ -164,9 +166,7 @@ final class TargetLogins implements TargetDirectory {
   }
 
   /**
-   * Reports one kind of incident with a rate limit. Each initiator is named at most once a minute,
-   * and only a limited number of initiators are named. Incidents of further initiators are counted,
-   * and the count is reported within a minute.
+   * Reports one kind of incident, such as refused logins, with a rate limit. Each initiator is named at most once a minute, and only a limited number of initiators are named. Incidents of further initiators are counted, and the count is reported within a minute.
    *
    * <p>Threading: may be used from any thread.
    */

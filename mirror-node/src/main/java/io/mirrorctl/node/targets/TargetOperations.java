@@ -14,10 +14,7 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * Implements the operator commands for the targets that a node serves. A change takes effect
- * immediately, even for connected initiators, and is durable when the method returns. Each method
- * returns a sentence that describes what was done, or throws an exception that explains what
- * prevented it.
+ * Implements the operator commands for the targets that a node serves. A change takes effect immediately, even for connected initiators, and is durable when the method returns. Each method returns a sentence that describes what was done, or throws an exception that explains why the change failed.
  *
  * <p>Threading: may be used from any thread; changes are applied one at a time.
  */
@@ -43,8 +40,7 @@ public final class TargetOperations {
   }
 
   /**
-   * Applies a change while no other thread or node applies one.
-   *
+   * Applies a change while no other thread or node changes the targets.
    * @param concernsAll whether all heads must have applied the change before this method returns
    */
   private String runExclusively(BooleanSupplier concernsAll, Await.Task<String> change)
@@ -173,8 +169,7 @@ public final class TargetOperations {
   }
 
   /**
-   * Returns the {@link #connected} initiators and those that are allowed by name, because a host
-   * may have lost its connection only briefly.
+   * Returns the initiators that may be using the target: the {@link #connected} initiators and the initiators that are allowed by name. The latter are included because a host may have lost its connection only briefly.
    */
   private List<String> users(ServedTarget target) {
     Stream<String> known =
@@ -203,7 +198,7 @@ public final class TargetOperations {
             target,
             now,
             () -> {
-              // Record the number first; otherwise it could be reused.
+              // Record the released LUN number first, so that it cannot be reused.
               store.putNumbers(record.name(), numbers);
               store.put(now);
             });
@@ -330,8 +325,7 @@ public final class TargetOperations {
   }
 
   /**
-   * Removes a head that will not return. The head is no longer advertised to initiators, and LUNs
-   * that preferred it now prefer their current master.
+   * Removes a head that will not return. The head is no longer advertised to initiators, and LUNs that preferred the removed head now prefer their current master.
    */
   public String forget(String head) throws IOException {
     return known.requireJoint().forget(head);

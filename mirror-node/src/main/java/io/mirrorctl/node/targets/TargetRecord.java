@@ -75,7 +75,7 @@ public record TargetRecord(
 
     public Lun {
       checkArgument(number >= 0 && number <= HIGHEST_LUN, "LUN %s", number);
-      checkArgument(blockSize == 512 || blockSize == 4096, "blocks of %s bytes", blockSize);
+      checkArgument(blockSize == 512 || blockSize == 4096, "unsupported block size of %s bytes", blockSize);
       uuid = MdUuid.format(MdUuid.parse(uuid));
     }
 
@@ -257,8 +257,8 @@ public record TargetRecord(
   static TargetRecord decode(String text) throws IOException {
     try {
       Content content = MAPPER.readValue(text, Content.class);
-      checkArgument(content.version() == VERSION, "its version is %s", content.version());
-      return requireNonNull(content.target(), "it contains no target");
+      checkArgument(content.version() == VERSION, "the record has the unsupported version %s", content.version());
+      return requireNonNull(content.target(), "the record contains no target");
     } catch (JacksonException e) {
       throw new IOException(e.getOriginalMessage(), e);
     } catch (IllegalArgumentException | NullPointerException e) {

@@ -7,8 +7,7 @@ import java.util.List;
 import java.util.UUID;
 
 /**
- * Persistent storage for targets and the records of their LUNs. Only one node uses them at a time,
- * until it closes this store or exits.
+ * Persistent storage for targets and the records of their LUNs. Only one node at a time uses the stored records, until that node closes this store or exits.
  *
  * <p>Threading: one thread at a time.
  *

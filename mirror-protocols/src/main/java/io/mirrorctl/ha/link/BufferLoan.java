@@ -17,17 +17,14 @@ public interface BufferLoan {
   Region place();
 
   /**
-   * Ends the loan. When this method returns, the other head can no longer access the buffer. It may
-   * be called more than once.
+   * Ends the loan. When this method returns, the other head can no longer access the buffer. This method is idempotent.
    */
   void end();
 
   /**
-   * A range of bytes in a buffer that one head has lent to the other. It is encoded in 16 bytes.
-   *
+   * A range of bytes in a buffer that one head has lent to the other. A region is encoded in 16 bytes.
    * @param buffer the number of the buffer
-   * @param use how often a buffer with this number had been lent at the time, which prevents a late
-   *     request from reaching the buffer of a later loan
+   * @param use the number of times that this buffer number had been lent when the loan began; the counter prevents a late request from reaching the buffer of a later loan
    */
   record Region(int buffer, int use, int offset, int length) {
     public static final int BYTES = 16;

@@ -9,9 +9,7 @@ import java.util.Arrays;
 import java.util.Map;
 
 /**
- * The 16-byte header that precedes each payload on the interlink. It contains the length, channel,
- * kind and flags of the payload, and the ID of the operation to which the payload belongs.
- *
+ * The 16-byte header that precedes each payload on the interlink. The header contains the payload's length, channel, kind and flags, and the ID of the operation to which the payload belongs.
  * @param last whether the frame ends a text or a transfer
  */
 record Frame(Kind kind, boolean last, int length, long id) {
@@ -56,11 +54,12 @@ record Frame(Kind kind, boolean last, int length, long id) {
     GOODBYE(0, 6, Form.MESSAGE),
     COMMAND(1, 1, Form.MESSAGE),
     /**
-     * A command or a result with all its data inline. It is sent only if the other head supports
-     * it.
+     * A command or a result with all its data inline. This frame type is sent only if the other head supports it.
      */
     LOADED_COMMAND(1, 2, Form.LOADED),
-    /** Data that its owner sends unsolicited. */
+    /**
+     * Data that the sending head transfers without a preceding request.
+     */
     PUSH(2, 1, Form.PIECE),
     /** A request to transfer data from one buffer location to another. */
     PULL(2, 2, Form.MESSAGE),
@@ -68,13 +67,17 @@ record Frame(Kind kind, boolean last, int length, long id) {
     PULLED(2, 3, Form.PIECE),
     /** The completion of a push, or of a pull that has failed. */
     DONE(2, 4, Form.MESSAGE),
-    /** A frame that no release sends. It is ignored. */
+    /**
+     * A frame type that no release sends and that the receiver ignores.
+     */
     NOTICE(3, 1, Form.MESSAGE);
 
     private static final Map<Integer, Kind> BY_CODE =
         Arrays.stream(values()).collect(toUnmodifiableMap(kind -> kind.code, kind -> kind));
 
-    /** The channel and the number, combined as the two bytes are read together. */
+    /**
+     * The channel and the number combined into one 16-bit value, as the two bytes are read from the header.
+     */
     private final int code;
 
     private final Form form;
@@ -108,15 +111,15 @@ record Frame(Kind kind, boolean last, int length, long id) {
     Kind kind = Kind.BY_CODE.get(code);
     if (kind == null) {
       throw new ProtocolViolation(
-          "a frame of kind %d on channel %d, which does not exist"
+          "received a frame of kind %d on channel %d, which does not exist"
               .formatted(code >> 8, code & 0xff));
     }
     if (!kind.form.allows(length)) {
       throw new ProtocolViolation(
-          "%s with %s bytes".formatted(kind, Integer.toUnsignedString(length)));
+          "received a %s frame with an invalid length of %s bytes".formatted(kind, Integer.toUnsignedString(length)));
     }
     if ((flags & ~LAST) != 0 || (flags != 0 && kind.hasMessage())) {
-      throw new ProtocolViolation("%s with flags 0x%04x".formatted(kind, flags));
+      throw new ProtocolViolation("received a %s frame with invalid flags 0x%04x".formatted(kind, flags));
     }
     return new Frame(kind, flags == LAST, length, id);
   }

@@ -115,7 +115,7 @@ public final class Interlink implements Closeable {
       link.startThread(link::connectLoop);
     } catch (RejectedExecutionException | OutOfMemoryError e) {
       link.close();
-      throw new IOException("no threads for the interlink: " + e.getMessage(), e);
+      throw new IOException("cannot start the threads of the interlink: " + e.getMessage(), e);
     }
     return link;
   }
@@ -236,7 +236,7 @@ public final class Interlink implements Closeable {
         || !incomingConnections.tryTake()) {
       LOG.log(
           Level.DEBUG,
-          "interlink {0}: closed, no connection from another head is expected",
+          "interlink {0}: connection closed because no connection from another head is" + " expected",
           acceptor.peer(socket));
       socket.close();
       return;
@@ -305,7 +305,7 @@ public final class Interlink implements Closeable {
       return new LinkSession(env, transport, input, other, listener, before, takesLoaded);
     } catch (
         SSLException
-            e) { // TLS lets the connecting side continue before the other side has accepted it.
+            e) { // In TLS, the connecting side can finish the handshake before the other side has accepted its certificate.
       throw new IOException(tls.explain(e), e);
     } catch (IOException e) {
       throw env.ticker().read() - until > 0
@@ -321,7 +321,7 @@ public final class Interlink implements Closeable {
   /** Runs a session once the previous session has ended. */
   private void run(LinkSession session) {
     if (!takeOver(session)) {
-      session.end("a newer connection has replaced it");
+      session.end("replaced by a newer connection");
       return;
     }
     ConnectionWatchdog.Watched right = _ -> endIfPeerChanged(session);
@@ -349,8 +349,7 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * Ends the previous session, which the other head has abandoned, and waits until it has stopped.
-   *
+   * Makes the given session the current one. The previous session, which the other head has abandoned, is ended first, and this method waits until it has stopped.
    * @return false if the new session is no longer needed either
    */
   private boolean takeOver(LinkSession session) {
@@ -396,7 +395,9 @@ public final class Interlink implements Closeable {
             status.connections() + (up ? 1 : 0));
   }
 
-  /** Records why there is no connection. Each reason is logged once. */
+  /**
+   * Records why the interlink is not connected. A reason that repeats is logged only once.
+   */
   private void recordFailure(LinkPeer other, String why) {
     if (closed || status.up()) {
       LOG.log(Level.DEBUG, "interlink to {0}: {1}", other.name(), why);
@@ -436,7 +437,7 @@ public final class Interlink implements Closeable {
       }
       watch.stop();
       if (!await(() -> threads.get() == 0, STOP_TIMEOUT)) {
-        LOG.log(Level.ERROR, "interlink: its threads did not stop in time");
+        LOG.log(Level.ERROR, "the interlink threads did not stop in time");
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
@@ -446,8 +447,7 @@ public final class Interlink implements Closeable {
   }
 
   /**
-   * A head's information about itself and the other head. It is queried again for each connection,
-   * and its methods must not block.
+   * The source of a head's information about itself and the other head. The interlink queries this source again for each connection. The methods must not block.
    */
   public interface LinkView {
 

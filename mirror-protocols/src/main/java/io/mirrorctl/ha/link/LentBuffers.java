@@ -14,12 +14,9 @@ import java.util.stream.IntStream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The registry of this head's buffers that the other head may currently read or write. All access
- * on behalf of the other head goes through this class, and is possible only while a buffer is lent.
- * Once the loan has ended, the buffer belongs exclusively to its owner again.
+ * The registry of this head's buffers that the other head may currently read or write. All access on behalf of the other head goes through this class, and is possible only while a buffer is lent. Once the loan has ended, the buffer belongs exclusively to its owner again.
  *
- * <p>Threading: safe to call from any thread. No caller blocks for longer than it takes to copy one
- * piece.
+ * <p>Threading: safe to call from any thread. No caller blocks for longer than it takes to copy the data of one frame.
  */
 final class LentBuffers {
   private final int bytes;
@@ -44,7 +41,7 @@ final class LentBuffers {
    * @return the loan, or null if too many buffers are already lent
    */
   @Nullable BufferLoan lend(ByteBuffer memory, Access access) {
-    checkArgument(memory.remaining() <= bytes, "%s bytes in one buffer", memory.remaining());
+    checkArgument(memory.remaining() <= bytes, "a buffer of %s bytes is too large to lend", memory.remaining());
     Slot slot = free.poll();
     return slot == null ? null : slot.lend(memory.slice(), access);
   }
@@ -60,16 +57,14 @@ final class LentBuffers {
   }
 
   /**
-   * Appends the bytes at a location in a lent buffer to another buffer. The result and the
-   * exceptions are those of {@link #write}.
+   * Copies a region of a lent buffer to the end of another buffer. The result and the exceptions are the same as for {@link #write}.
    */
   boolean read(Region from, ByteBuffer into) throws ProtocolViolation {
     return slot(from).copy(from, Access.READ, into);
   }
 
   /**
-   * Validates a location that will be read later. The result and the exceptions are those of {@link
-   * #write}.
+   * Validates a region of a lent buffer that will be read later. The result and the exceptions are the same as for {@link #write}.
    */
   boolean isReadable(Region from) throws ProtocolViolation {
     return slot(from).holds(from, Access.READ);
@@ -77,7 +72,7 @@ final class LentBuffers {
 
   private Slot slot(Region place) throws ProtocolViolation {
     if (place.buffer() < 0 || place.buffer() >= slots.length) {
-      throw new ProtocolViolation("buffer %d, which does not exist".formatted(place.buffer()));
+      throw new ProtocolViolation("the other head referred to buffer %d, which does not exist".formatted(place.buffer()));
     }
     return slots[place.buffer()];
   }
@@ -125,18 +120,18 @@ final class LentBuffers {
 
     synchronized boolean holds(Region place, Access wanted) throws ProtocolViolation {
       if (place.use() - use > 0) {
-        throw new ProtocolViolation("%s, which was not lent yet".formatted(place));
+        throw new ProtocolViolation("the other head referred to %s, which has not been lent yet".formatted(place));
       }
       if (memory == null || place.use() != use) {
         return false;
       }
       if (access != wanted) {
-        throw new ProtocolViolation("%s, which was lent to %s".formatted(place, access));
+        throw new ProtocolViolation("the other head tried to access %s, which was lent only for %s access".formatted(place, access));
       }
       if (place.offset() < 0
           || place.length() <= 0
           || place.length() > memory.limit() - place.offset()) {
-        throw new ProtocolViolation("%s, which has %d bytes only".formatted(place, memory.limit()));
+        throw new ProtocolViolation("the other head referred to %s, which is outside the buffer of %d bytes".formatted(place, memory.limit()));
       }
       return true;
     }

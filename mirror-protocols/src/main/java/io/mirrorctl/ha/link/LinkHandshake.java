@@ -76,8 +76,7 @@ final class LinkHandshake {
   }
 
   /**
-   * Reads the other head's reply before closing. Closing earlier could prevent that head from
-   * receiving the reason.
+   * Reads the other head's reply before the connection is closed. Closing earlier could prevent the other head from learning why it was refused.
    */
   private void drainReply() {
     try {
@@ -103,7 +102,7 @@ final class LinkHandshake {
                 + why.substring(0, Math.min(why.length(), MAX_SHOWN_CHARS))
                     .replaceAll("\\p{Cntrl}", "?"));
       }
-      default -> throw new ProtocolViolation(frame.kind() + " instead of READY");
+      default -> throw new ProtocolViolation(frame.kind() + " was received instead of READY");
     };
   }
 
@@ -127,7 +126,7 @@ final class LinkHandshake {
   private byte[] readText(Kind kind) throws IOException {
     Frame frame = next();
     if (frame.kind() != kind) {
-      throw new ProtocolViolation("%s instead of %s".formatted(frame.kind(), kind));
+      throw new ProtocolViolation("received a %s frame instead of %s".formatted(frame.kind(), kind));
     }
     return readText(frame);
   }
@@ -143,11 +142,11 @@ final class LinkHandshake {
         return text.toByteArray();
       }
       if (text.size() > MAX_TEXT_BYTES || part.length == 0) {
-        throw new ProtocolViolation("%s without an end".formatted(frame.kind()));
+        throw new ProtocolViolation("received a %s text that does not end".formatted(frame.kind()));
       }
       frame = next();
       if (frame.kind() != first.kind()) {
-        throw new ProtocolViolation("%s inside %s".formatted(frame.kind(), first.kind()));
+        throw new ProtocolViolation("received a %s frame in the middle of a %s text".formatted(frame.kind(), first.kind()));
       }
     }
   }
@@ -169,9 +168,7 @@ final class LinkHandshake {
     private static final String VERSION_FIELD = "interlink";
 
     /**
-     * The version of the protocol, not of the release. Heads with different versions do not
-     * connect. A feature that earlier releases may lack should therefore be announced in a field in
-     * which those releases send zeroes, as in READY.
+     * The version of the interlink protocol, which is independent of the release. Heads with different protocol versions do not connect. To stay compatible, announce a new feature in a field that earlier releases fill with zeroes, as READY does.
      */
     private static final String VERSION = "2";
 
@@ -200,8 +197,7 @@ final class LinkHandshake {
     }
 
     /**
-     * Returns the hello that a head sends, which is also the hello that the other head expects from
-     * it.
+     * Returns the hello message that the given head sends. The other head uses this method to compute the hello that it expects.
      */
     static Hello of(LinkPeer head, LinkTerms terms) {
       return new Hello(
@@ -251,15 +247,15 @@ final class LinkHandshake {
       Map<String, String> fields = new LinkedHashMap<>();
       String text = text(bytes);
       if (!text.startsWith(VERSION_FIELD + "=") || !text.endsWith("\n")) {
-        throw new ProtocolViolation("not a hello of an interlink");
+        throw new ProtocolViolation("the peer's first message is not an interlink hello");
       }
       for (String line : Splitter.on('\n').split(text.substring(0, text.length() - 1))) {
         int equals = line.indexOf('=');
         if (equals <= 0 || !isLine(line)) {
-          throw new ProtocolViolation("a hello with a line that is not name=value");
+          throw new ProtocolViolation("the hello message contains a line that is not name=value");
         }
         if (fields.put(line.substring(0, equals), line.substring(equals + 1)) != null) {
-          throw new ProtocolViolation("a hello with a name that comes twice");
+          throw new ProtocolViolation("the hello message contains a duplicate name");
         }
       }
       return new Hello(ImmutableMap.copyOf(fields));
@@ -270,7 +266,7 @@ final class LinkHandshake {
       try {
         return UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes)).toString();
       } catch (CharacterCodingException e) {
-        throw new ProtocolViolation("a text that is not UTF-8");
+        throw new ProtocolViolation("received text that is not valid UTF-8");
       }
     }
   }

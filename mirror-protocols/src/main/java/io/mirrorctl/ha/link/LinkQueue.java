@@ -29,8 +29,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   private static final int MAX_MESSAGES = 1024;
 
   /**
-   * The maximum number of queued messages including replies, which are queued even beyond the first
-   * limit. A well-behaved head never has this many replies outstanding.
+   * The maximum number of queued messages including replies, which may exceed {@link #MAX_MESSAGES}. A well-behaved head never has this many replies outstanding.
    */
   private static final int MAX_MESSAGES_WITH_REPLIES = 4 * MAX_MESSAGES;
 
@@ -46,8 +45,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   private static final int ONE_MESSAGE = Frame.HEADER_BYTES + Frame.MESSAGE_BYTES;
 
   /**
-   * The size at which nothing more is added to a write. It corresponds to about twenty requests of
-   * 4 KiB.
+   * The size at which nothing more is added to a socket write. This size corresponds to about twenty requests of 4 KiB.
    */
   private static final int WRITE_THRESHOLD_BYTES = 96 << 10;
 
@@ -58,8 +56,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   static final int WRITE_BYTES = WRITE_THRESHOLD_BYTES + Frame.MAX_BYTES + ONE_MESSAGE;
 
   /**
-   * The content of a message whose kind conveys all information. For {@link Kind#DONE}, it means
-   * success.
+   * The empty content of a message that needs only its kind. For {@link Kind#DONE}, empty content means success.
    */
   static final Consumer<ByteBuffer> NOTHING = _ -> {};
 
@@ -102,7 +99,9 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
   interface Parcel {
     void writeTo(ByteBuffer out);
 
-    /** Reports that the item has been sent or never will be. */
+    /**
+     * Reports that the item has been sent or will never be sent.
+     */
     void gone();
   }
 
@@ -270,7 +269,7 @@ final class LinkQueue implements Outbox.SendListener<LinkQueue.Parcel> {
       try {
         return buffers.read(from, out);
       } catch (ProtocolViolation e) {
-        // The location was validated before the transfer was queued.
+        // This cannot happen, because the region was validated before the transfer was queued.
         throw new IllegalStateException(e);
       }
     }

@@ -29,12 +29,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * One connection between two heads, from the completion of the handshake until the connection ends.
- * The next connection is a new session, so its traffic is never mistaken for that of its
- * predecessor.
+ * One connection between two heads, from the completion of the handshake until the connection ends. Each new connection is a new session, so traffic from different connections is never confused.
  *
- * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and
- * calls the listener and the completions.
+ * <p>Threading: safe to call from any thread; no method blocks. One thread at a time reads, and calls the listener and the completions.
  */
 public final class LinkSession implements ConnectionWatchdog.Watched {
   private static final System.Logger LOG = System.getLogger(LinkSession.class.getName());
@@ -150,8 +147,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   }
 
   /**
-   * Returns whether data of this size can be sent with {@link #sendInline}. Otherwise it must be
-   * transferred through {@link #lend}.
+   * Returns whether data of this size can be sent with {@link #sendInline}. Data that cannot be sent inline must be transferred through {@link #lend}.
    */
   public boolean acceptsInline(int bytes) {
     return acceptsInline && bytes <= Frame.PIECE_BYTES;
@@ -273,7 +269,8 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
       memory.end();
       return LinkResult.BUSY;
     }
-    // This holds even if the link goes down now, because the completion reports that.
+    // WAIT is correct even if the link goes down now, because the completion then reports the
+    // disconnection.
     return LinkResult.WAIT;
   }
 
@@ -292,8 +289,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   // ---- Age of messages
 
   /**
-   * Returns the number of the last ping received from the other head. When it is sent back in a
-   * later message, it gives an upper bound on that message's age; see {@link #nanosSince}.
+   * Returns the number of the last ping received from the other head. If this head includes the number in a later message, the other head can compute an upper bound on that message's age; see {@link #nanosSince}.
    */
   public long lastReceivedPing() {
     return lastReceivedPing;
@@ -493,7 +489,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
         complete(one, good ? LinkResult.SUCCESS : LinkResult.ERROR);
       }
       case HELLO, READY, REFUSED ->
-          throw new ProtocolViolation(frame.kind() + " in the middle of a connection");
+          throw new ProtocolViolation(frame.kind() + " was received after the handshake had completed");
     }
   }
 
@@ -503,7 +499,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
   private boolean put(ByteBuffer piece) throws ProtocolViolation {
     Region to = Region.read(piece);
     if (to.length() != piece.remaining()) {
-      throw new ProtocolViolation("%d bytes for %s".formatted(piece.remaining(), to));
+      throw new ProtocolViolation("received %d bytes, which does not match the length of %s".formatted(piece.remaining(), to));
     }
     return buffers.write(to, piece);
   }
@@ -517,7 +513,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
     if (!buffers.isReadable(from)) {
       queue.answer(Kind.DONE, id, LinkQueue.FAILED);
     } else if (!queue.send(Kind.PULLED, id, from, to, null)) {
-      throw new ProtocolViolation("the other head pulls more than it has buffers for");
+      throw new ProtocolViolation("the other head requested more transfers than it has buffers for");
     }
   }
 
@@ -530,7 +526,7 @@ public final class LinkSession implements ConnectionWatchdog.Watched {
     one.missing -= length;
     if (frame.last()) {
       if (one.missing != 0) {
-        throw new ProtocolViolation("a transfer that ends %d bytes short".formatted(one.missing));
+        throw new ProtocolViolation("a transfer ended %d bytes short".formatted(one.missing));
       }
       boolean _ = remove(frame.id()) != null;
       complete(one, LinkResult.SUCCESS);

@@ -41,7 +41,7 @@ record LinkTls(LinkConfig files) {
     Set<String> names = names(TlsContexts.certificate(files.certificate()));
     if (!names.contains(node)) {
       throw new IOException(
-          "%s is made for %s, not for the node %s; make one with subjectAltName=DNS:%s"
+          "certificate %s was issued for %s, not for the node %s; create one with subjectAltName=DNS:%s"
               .formatted(files.certificate(), names, node, node));
     }
   }
@@ -81,7 +81,7 @@ record LinkTls(LinkConfig files) {
     Set<String> names = names((X509Certificate) certificate);
     if (!names.contains(node)) {
       throw new IOException(
-          "its certificate is made for %s, and the other head is %s".formatted(names, node));
+          "the peer's certificate was issued for %s, but the other head is %s".formatted(names, node));
     }
     return transport;
   }
@@ -92,8 +92,7 @@ record LinkTls(LinkConfig files) {
   }
 
   /**
-   * Reads until the other head closes the connection. Closing first could prevent that head from
-   * receiving the reason.
+   * Reads until the other head closes the connection. Closing first could prevent the other head from receiving the TLS alert that explains the failure.
    */
   private static void drainUntilClosed(PeerSocket line) {
     ByteBuffer rest = ByteBuffer.allocate(1 << 12);
@@ -114,7 +113,7 @@ record LinkTls(LinkConfig files) {
               .map(name -> (String) name.get(1))
               .collect(ImmutableSet.toImmutableSet());
     } catch (CertificateParsingException e) {
-      throw new IOException("a certificate whose names cannot be read: " + e.getMessage(), e);
+      throw new IOException("cannot read the names in a certificate: " + e.getMessage(), e);
     }
   }
 
@@ -123,18 +122,18 @@ record LinkTls(LinkConfig files) {
     Throwable cause = Throwables.getRootCause(e);
     if (cause instanceof CertificateExpiredException
         || cause instanceof CertificateNotYetValidException) {
-      return "its certificate is not valid today (%s); renew it, or check the system clocks"
+      return "the peer's certificate is not valid today (%s); renew it, or check the system clocks"
           .formatted(cause.getMessage());
     }
     if (cause instanceof CertPathBuilderException || cause instanceof CertPathValidatorException) {
-      return "no authority in %s has signed its certificate (%s)"
+      return "no authority in %s has signed the peer's certificate (%s)"
           .formatted(files.authorities(), cause.getMessage());
     }
     if (String.valueOf(e.getMessage()).contains("protocol_version")) {
-      return "it does not speak TLS 1.3 (%s)".formatted(e.getMessage());
+      return "the peer does not support TLS 1.3 (%s)".formatted(e.getMessage());
     }
     return isPeerAlert(e)
-        ? "it does not accept this head's certificate (%s); see its log".formatted(e.getMessage())
-        : "TLS fails: " + e.getMessage();
+        ? "the peer does not accept this head's certificate (%s); see the peer's log".formatted(e.getMessage())
+        : "TLS failed: " + e.getMessage();
   }
 }

@@ -6,8 +6,7 @@ import io.mirrorctl.net.ProtocolViolation;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The send times of this head's pings. They determine whether the other head is responsive, and
- * give an upper bound on the age of its messages.
+ * The send times of this head's pings. The send times show whether the other head is responsive, and give an upper bound on the age of the other head's messages.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -18,8 +17,7 @@ final class PingTimes {
   private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
   /**
-   * The number of send times that are kept. It exceeds the number of pings that can be in flight,
-   * because an older ping has already timed out.
+   * The number of send times that are kept. No more pings than this can be unanswered, because the oldest would already have timed out.
    */
   private static final int KEPT = 16;
 

@@ -24,17 +24,11 @@ import java.util.function.Consumer;
 /**
  * A negotiated NBD connection that carries many concurrent requests.
  *
- * <p>Threading: a request is sent by the thread that submits it. If another thread is already
- * sending, that thread sends the request too. Replies are read by the thread that calls {@link
- * #run}. A single request therefore costs one hand-off between threads, and concurrent requests
- * share system calls. The socket never blocks; the reader thread sends any data that the socket
- * does not accept immediately.
+ * <p>Threading: a request is sent by the thread that submits it. If another thread is already sending, that thread sends the request too. Replies are read by the thread that calls {@link #run}. A single request therefore costs one hand-off between threads, and concurrent requests share system calls. The socket never blocks; the reader thread sends any data that the socket does not accept immediately.
  *
- * <p>Locks: {@code sendLock} is held while writing to the socket, and the lock of {@link
- * ConnectionRequests} is acquired inside it. Neither is held across a blocking operation.
+ * <p>Locks: {@code sendLock} is held while writing to the socket, and is acquired before the lock of {@link ConnectionRequests}. Neither lock is held across a blocking operation.
  *
- * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. By
- * then no thread accesses the buffers of the unanswered requests; see {@link #orphans}.
+ * <p>Termination: a connection ends exactly once, for whatever reason, and notifies its owner. Once the owner is notified, no thread accesses the buffers of the unanswered requests; see {@link #orphans}.
  */
 final class ClientConnection implements ReplyReader.Requests {
   private static final int RECEIVE_BYTES = 256 << 10;
@@ -61,7 +55,9 @@ final class ClientConnection implements ReplyReader.Requests {
 
   private final ReentrantLock sendLock = new ReentrantLock();
 
-  /** Guarded by {@code sendLock}, except for querying which request is being sent. */
+  /**
+   * The outgoing request stream. Guarded by {@code sendLock}, except for querying which request is being sent.
+   */
   private final RequestStream stream = new RequestStream();
 
   private final ConnectionRequests requests;
@@ -86,7 +82,9 @@ final class ClientConnection implements ReplyReader.Requests {
   /** Whether any data has arrived since the last timeout check. */
   private boolean receivedSinceCheck;
 
-  /** The time of the last timeout check that found that data had arrived. */
+  /**
+   * The time of the last timeout check at which new data had arrived.
+   */
   private long lastReceivedNanos;
 
   /** See {@link #timeLeft}. */
@@ -232,8 +230,8 @@ final class ClientConnection implements ReplyReader.Requests {
   // ---- sending -----------------------------------------------------------------------------
 
   private void send(int rounds) {
-    // A thread that finds the lock held may return, because the holder checks again after
-    // unlocking.
+    // A thread that cannot acquire the lock may return, because the holder checks for unsent
+    // requests after unlocking.
     while (!blocked && reason.get() == null && requests.anyToSend() && sendLock.tryLock()) {
       try {
         if (!blocked) {
@@ -416,7 +414,7 @@ final class ClientConnection implements ReplyReader.Requests {
     if (host.isPresent()) {
       boolean isGone = host.get().isUnreachable(silent);
       long left = host.get().isProbing() ? Math.max(0, requestTimeout.toNanos() - waiting) : 0;
-      // Record it now, because the kernel may close the connection.
+      // Record the remaining time now, because the kernel may close the connection.
       timeLeft = Duration.ofNanos(left);
       if (isGone) {
         throw new DeviceException(IoFailure.TIMEOUT, "the server's host does not answer");
@@ -434,8 +432,8 @@ final class ClientConnection implements ReplyReader.Requests {
     try {
       closeSocket();
     } finally {
-      // A submitting thread may still be writing to the socket. It returns immediately, and no
-      // other thread follows.
+      // A submitting thread may still be writing to the socket. That write returns immediately, and
+      // no new write starts.
       sendLock.lock();
       try {
         orphans = requests.removeAll();

@@ -33,16 +33,12 @@ import javax.net.ssl.SSLException;
 /**
  * The client side of fixed newstyle negotiation, up to the transmission phase.
  *
- * <p>If the URI requires TLS, the client starts TLS before any other option. It then requests
- * structured replies, identifies itself (as a cluster node on a shared disk, or as the disk's
- * exclusive user), requests {@code base:allocation}, and selects the export with its block sizes.
- * It falls back to EXPORT_NAME if the server does not support GO. No input from the server can
- * cause unbounded allocation, looping or waiting.
+ * <p>If the URI requires TLS, the client starts TLS before any other option. The client then requests structured replies, identifies itself (as a cluster node on a shared disk, or as the disk's exclusive user), requests {@code base:allocation}, and selects the export with its block sizes. If the server does not support NBD_OPT_GO, the client falls back to NBD_OPT_EXPORT_NAME. No input from the server can cause unbounded allocation, looping or waiting.
  */
 final class ClientHandshake {
 
   /**
-   * The limit on replies to one option, far above what any option that this client sends can need.
+   * The maximum number of replies to one option. The options that this client sends need far fewer replies.
    */
   private static final int MAX_REPLIES = 64;
 
@@ -124,7 +120,9 @@ final class ClientHandshake {
     return Optional.of(requestExport(Nbd.OPT_GO, structured, OptionalInt.empty()));
   }
 
-  /** Requests the report about the server's host. Servers of earlier releases have none. */
+  /**
+   * Requests the report about the server's host. Returns an empty string for servers of earlier releases, which send no report.
+   */
   String hostReport() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =
@@ -138,7 +136,9 @@ final class ClientHandshake {
     return server.reply(Nbd.OPT_HOST_REPORT).isAck() ? report : "";
   }
 
-  /** Asks why the export would not survive a restart, and disconnects. */
+  /**
+   * Asks the server whether the export would survive a restart, and disconnects. Returns the reason if the export would not survive.
+   */
   Optional<String> checkPath() throws IOException {
     byte[] export = uri.export().getBytes(UTF_8);
     Reply reply =

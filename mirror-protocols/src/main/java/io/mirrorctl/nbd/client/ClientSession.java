@@ -26,9 +26,7 @@ import java.util.function.Supplier;
 /**
  * A group of connections to one server that are opened and closed together.
  *
- * <p>The connections end together because the loss of one may mean that the server has restarted.
- * In that case, replies that still arrive on the other connections say nothing about which data the
- * server has kept.
+ * <p>The connections end together because the loss of one connection may mean that the server has restarted. After a restart, replies that still arrive on the other connections do not show which data the server has kept.
  *
  * <p>Threading: thread-safe.
  */
@@ -47,7 +45,9 @@ final class ClientSession {
   @GuardedBy("this")
   private IOException reason;
 
-  /** Whether the session has yet to verify that it leads to the expected disk. */
+  /**
+   * Whether the session is still verifying that its connections lead to the expected disk.
+   */
   private volatile boolean verifying;
 
   private ClientSession(ServerExport export, Map<Integer, Long> refused, Optional<SessionId> id) {
@@ -255,9 +255,7 @@ final class ClientSession {
   }
 
   /**
-   * Verifies on each connection that it leads to the expected disk. Must be called before any other
-   * request is sent.
-   *
+   * Verifies that each connection leads to the expected disk. Must be called before any other request is sent.
    * @param deadline the time by which the server must have replied
    * @throws IOException if the disk is not admitted or cannot be queried
    */

@@ -36,13 +36,11 @@ import tlschannel.NeedsWriteException;
 import tlschannel.TlsChannel;
 
 /**
- * A plain or TLS connection to a server that is always in non-blocking mode.
+ * A plain or TLS connection to a server. The connection is always in non-blocking mode.
  *
- * <p>An interrupt closes a channel only when a thread uses it in blocking mode. Any thread may
- * therefore write to this socket, even one that is being interrupted.
+ * <p>An interrupt closes a channel only when a thread uses the channel in blocking mode. Any thread may therefore write to this socket, even a thread that is being interrupted.
  *
- * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call
- * {@link #wakeup}, {@link #wantWrite} and {@link #close}.
+ * <p>Threading: one thread reads and waits, and one thread at a time writes. Any thread may call {@link #wakeup}, {@link #wantWrite} and {@link #close}.
  */
 final class ClientSocket implements Closeable {
   /**

@@ -27,7 +27,9 @@ final class ConnectionRequests {
   @GuardedBy("lock")
   private int announced;
 
-  /** Requests that were no longer allowed to start when their turn came to be sent. */
+  /**
+   * The requests that were removed from the queue unsent, because {@link NbdRequest#mayBeSent} returned false.
+   */
   private final Queue<NbdRequest> forbidden = new ConcurrentLinkedQueue<>();
 
   @GuardedBy("lock")
@@ -90,8 +92,7 @@ final class ConnectionRequests {
   }
 
   /**
-   * Queues announced requests. Returns false, and queues nothing, if the connection has ended in
-   * the meantime.
+   * Queues requests for which {@link #announce} was called. Returns false, and queues nothing, if the connection has ended in the meantime.
    */
   boolean addAnnounced(List<NbdRequest> all) {
     lock.lock();
@@ -168,7 +169,9 @@ final class ConnectionRequests {
     }
   }
 
-  /** See {@link RequestSlots#find}. */
+  /**
+   * Returns the request in flight that has the given cookie; see {@link RequestSlots#find}.
+   */
   NbdRequest waiting(long cookie) throws ProtocolViolation {
     lock.lock();
     try {
@@ -250,7 +253,9 @@ final class ConnectionRequests {
     }
   }
 
-  /** Stops accepting requests and handing them out for sending. */
+  /**
+   * Stops accepting new requests, and stops releasing queued requests for sending.
+   */
   void end() {
     lock.lock();
     try {

@@ -4,14 +4,18 @@ import com.google.common.base.Ticker;
 import java.time.Duration;
 import java.util.concurrent.TimeUnit;
 
-/** A moment of monotonic time by which something must be over. */
+/**
+ * A point in monotonic time by which an operation must complete.
+ */
 record Deadline(Ticker ticker, long atNanos) {
 
   static Deadline in(Duration time, Ticker ticker) {
     return new Deadline(ticker, ticker.read() + time.toNanos());
   }
 
-  /** What is left, rounded up to milliseconds; zero or less if it is over. */
+  /**
+   * Returns the remaining time, rounded up to milliseconds, or zero if the deadline has passed.
+   */
   long millisLeft() {
     long nanos = atNanos - ticker.read();
     return nanos <= 0 ? 0 : TimeUnit.NANOSECONDS.toMillis(nanos - 1) + 1;
@@ -21,7 +25,9 @@ record Deadline(Ticker ticker, long atNanos) {
     return atNanos - ticker.read() <= 0;
   }
 
-  /** The earlier of both. */
+  /**
+   * Returns the earlier of this deadline and {@code other}.
+   */
   Deadline orEarlier(Deadline other) {
     return atNanos - other.atNanos <= 0 ? this : other;
   }

@@ -28,16 +28,15 @@ final class DiskIdentityCheck {
     this.serverKnowsNodes = export.storage().isPresent();
   }
 
-  /** See {@link io.mirrorctl.core.block.VolatileDevice#setAdmission}. */
+  /**
+   * Sets the check that the disk must pass; see {@link io.mirrorctl.core.block.VolatileDevice#setAdmission}.
+   */
   void admitBy(Admission next) {
     admission = next;
   }
 
   /**
-   * Checks the disk as a read-only client. A writer or a node would leave state on a disk server,
-   * which could lock out the disk's rightful users. If the server keeps no such state, this method
-   * does not check the disk; {@link #check} does that later.
-   *
+   * Checks the disk's identity over a read-only connection. Connecting as a writer or as a node would leave state on a disk server, and that state could lock out the disk's rightful users. If the server keeps no state about its clients, this method does nothing, and {@link #check} verifies the disk later.
    * @throws IOException if a different disk is being served, or its identity cannot be determined
    */
   void probe(Deadline deadline) throws IOException {

@@ -17,9 +17,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The administrative calls that a node makes to a disk server: fencing dead nodes, and terminating
- * sessions that other nodes have lost. Each call uses its own connection. All nodes may be waiting
- * for these calls.
+ * The administrative calls that a node makes to a disk server. These calls fence dead nodes, and terminate the sessions of nodes that have lost their connection to the server. Each call uses its own connection. The whole cluster may be waiting for a call to complete.
  *
  * <p>Threading: thread-safe.
  */
@@ -30,8 +28,7 @@ final class DiskServerCalls implements RemoteSessions {
   private static final Duration CONNECT_TIMEOUT = Duration.ofSeconds(1);
 
   /**
-   * The timeout for the greeting. The host has already accepted the connection, so only a proxy or
-   * a busy server can delay it.
+   * The timeout for the server's NBD greeting. The host has already accepted the connection, so only a proxy or a busy server can delay the greeting.
    */
   private static final Duration GREETING_TIMEOUT = Duration.ofSeconds(3);
 
@@ -45,7 +42,9 @@ final class DiskServerCalls implements RemoteSessions {
     this.self = self;
   }
 
-  /** See {@link FencingDevice#fence}. */
+  /**
+   * Fences dead nodes on the disk server; see {@link FencingDevice#fence}.
+   */
   Fence fence(Map<Integer, Long> nodes) throws IOException {
     List<NodeIdentity> victims = self.peers(nodes);
     setup.owed().add(nodes);
@@ -53,10 +52,12 @@ final class DiskServerCalls implements RemoteSessions {
       return Fence.BEFORE_USE; // The next session delivers the fence before any request.
     }
     try {
-      // An idle connection may not have noticed a dead host, which must not delay the takeover.
+      // Test whether the host is reachable, because an idle connection may not have noticed that
+      // the host is dead. A dead host must not delay the takeover.
       call(setup.in(Timeouts.RECONNECT), _ -> {});
       Deadline deadline = setup.connectDeadline();
-      // The server of a different disk would also fence the nodes, but to no effect.
+      // Verify the disk's identity first. A server with a different disk would accept the fence,
+      // but the fence would protect nothing.
       link.disk().probe(deadline);
       call(deadline, socket -> setup.greet(socket, deadline).fence(self, victims, link.storage()));
       setup.owed().markDelivered(nodes);
@@ -69,7 +70,9 @@ final class DiskServerCalls implements RemoteSessions {
     }
   }
 
-  /** See {@link FencingDevice#fenceFirst}. */
+  /**
+   * Ensures that dead nodes are fenced before the next request is sent; see {@link FencingDevice#fenceFirst}.
+   */
   void fenceFirst(Map<Integer, Long> nodes) {
     if (setup.owed().addNew(nodes)) {
       abortSession("a dead node has to be fenced first");
@@ -77,11 +80,11 @@ final class DiskServerCalls implements RemoteSessions {
   }
 
   /**
-   * Aborts the current session. The next session notifies the server before it accepts a request.
+   * Aborts the current session. The next session sends the pending fences to the server before any request.
    */
   private void abortSession(String why) {
-    // GONE would close the session cleanly, but data that the server has not yet read must not
-    // reach it.
+    // Do not use IoFailure.GONE, which would close the session cleanly. Data that the server has
+    // not yet read must be discarded.
     link.abortSession(new DeviceException(IoFailure.OTHER, setup.uri() + ": " + why));
   }
 
@@ -105,9 +108,7 @@ final class DiskServerCalls implements RemoteSessions {
   }
 
   /**
-   * Returns whether the server may be reachable again. After a server restart, the link may just be
-   * backing off before its next attempt. An unresolvable host name proves nothing, because Java
-   * caches a failed lookup for 10 s, such as one made while a container was restarting.
+   * Returns whether the server may be reachable again. After a server restart, the link may just be backing off before its next connection attempt. A server whose host name cannot be resolved counts as possibly reachable. Java caches a failed lookup for 10 s, and the lookup may have failed only because a container was restarting.
    */
   private boolean mayBeReachable() {
     try {

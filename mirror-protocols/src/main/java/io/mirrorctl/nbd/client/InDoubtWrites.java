@@ -11,8 +11,7 @@ import java.util.concurrent.TimeUnit;
  */
 final class InDoubtWrites {
   /**
-   * How long a server must be responsive again before requests sent over a broken connection count
-   * as executed or dropped. The server reads those requests as soon as it runs.
+   * How long a server must be responsive again before requests sent over a broken connection count as executed or dropped. A stalled server reads such requests as soon as it resumes.
    */
   private static final long SETTLE_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -42,10 +41,8 @@ final class InDoubtWrites {
   }
 
   /**
-   * Returns whether any writes are still in doubt.
-   *
-   * @param closed whether the device is closed; in that case only a caller with its own connection
-   *     calls this method, so the server counts as responsive from now on
+   * Returns whether the server may still execute writes from a broken connection.
+   * @param closed whether the device is closed. For a closed device, the caller has its own connection to the server, so the server counts as responsive from now on
    */
   boolean exists(boolean closed) {
     if (exists && closed && responsiveSince.isEmpty()) {

@@ -116,16 +116,10 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Attaches an array of a node, excluding all other clients that connect with this method. The
-   * node admits the client once no request from its earlier connections, to any node of the
-   * cluster, is still in flight. The node refuses the client if another client has been admitted in
-   * the meantime.
-   *
+   * Attaches an array of a node, excluding all other clients that connect with this method. The node admits the client only after all requests from the client's earlier connections have finished on every node of the cluster. The node refuses the client if another client has been admitted in the meantime.
    * @param client the client's identity, which is the same on all of its connections
-   * @param returns whether the client has written over earlier connections and relies on that data
-   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind
-   *     {@link IoFailure#BUSY} if another client has the array, or {@link IoFailure#NOT_SUPPORTED}
-   *     if the node's release does not guarantee exclusive attachment
+   * @param returns whether the client has written data through earlier connections and relies on that data
+   * @throws DeviceException as for {@link #connect(NbdUri, NbdClientConfig, Env)}; also of kind {@link IoFailure#BUSY} if another client has attached the array, or {@link IoFailure#NOT_SUPPORTED} if the node's release does not guarantee exclusive attachment
    */
   public static NbdDevice attach(
       NbdUri uri, NbdClientConfig config, AttachLock.Client client, boolean returns, Env env)
@@ -302,8 +296,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Starts a transfer, unless there is no connection. The caller then falls back to a blocking
-   * request, which waits for a connection.
+   * Starts an asynchronous transfer if there is a connection. If the transfer is not started, the caller falls back to a blocking request, which waits for a connection.
    */
   @Override
   public boolean start(Batch batch, long offset, ByteBuffer buffer, Transfer transfer) {
@@ -349,8 +342,7 @@ public final class NbdDevice implements HostReport, VolatileDevice, FencingDevic
   }
 
   /**
-   * Zeroes a range in a way that may deallocate storage. If the server reports that it would have
-   * to write the zeroes, it does so this time, and the device stops advertising discard support.
+   * Zeroes a range in a way that may deallocate storage. If the server reports that it cannot zero the range quickly, this method falls back to slow zeroing, and the device stops advertising discard support.
    */
   private void discardToZeroes(long offset, long length, Set<WriteOption> options)
       throws IOException {

@@ -31,7 +31,9 @@ import org.jspecify.annotations.Nullable;
 public final class NbdPipeline implements Closeable {
   private static final int RECEIVE_BYTES = 256 << 10;
 
-  /** After a large payload, another is likely. A short read keeps it from being copied twice. */
+  /**
+   * The size of a socket read after a large payload. The next payload is probably large too, and a short read lets most of it bypass the receive buffer.
+   */
   private static final int SHORT_READ_BYTES = 8 << 10;
 
   private static final int LARGE_PAYLOAD_BYTES = 128 << 10;

@@ -17,12 +17,9 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A single request, from its creation to its completion, across as many connections as necessary.
+ * A single NBD request, from its creation to its completion. The request may be resent over several connections.
  *
- * <p>Threading: the calling thread creates the request and either waits for it or supplies a {@link
- * Transfer} that is notified of its completion. In between, the request belongs to its current
- * holder: the connection to which it was submitted, or the {@link ServerLink} between two
- * connections. The caller's buffer is used directly, and is never accessed after completion.
+ * <p>Threading: the calling thread creates the request and either waits for it or supplies a {@link Transfer} that is notified of its completion. Until completion, the request belongs to the connection to which it was submitted, or to the {@link ServerLink} while there is no connection. The caller's buffer is used directly, and is never accessed after completion.
  */
 final class NbdRequest {
   /** The reason why a request failed. */
@@ -49,7 +46,9 @@ final class NbdRequest {
   private final int flags;
   private final boolean flushAfter;
 
-  /** The thread that waits for completion, unless there is a transfer. */
+  /**
+   * The thread that waits for this request to complete. Unused if a {@link Transfer} is notified instead.
+   */
   private final Thread caller = Thread.currentThread();
 
   /**
@@ -353,8 +352,7 @@ final class NbdRequest {
   // ---- completion --------------------------------------------------------------------------
 
   /**
-   * Completes a request that could not be sent while it was allowed to start, and that will never
-   * be sent.
+   * Completes a request that will never be sent, because its permission to start expired while it was queued.
    */
   void withdrawn() {
     if (transfer != null) {

@@ -80,7 +80,8 @@ final class OptionChannel {
       throw unsupported("the server does not support TLS" + reply.text());
     }
     if (in.hasRemaining()) {
-      // A man in the middle could otherwise forge replies from the server.
+      // Reject plaintext that follows STARTTLS, because a man in the middle could use it to forge
+      // replies from the server.
       throw new ProtocolViolation("plain bytes follow the acknowledgement of STARTTLS");
     }
     try {
@@ -90,7 +91,9 @@ final class OptionChannel {
     }
   }
 
-  /** Sets a new deadline, for a connection that stays in the handshake. */
+  /**
+   * Sets a new deadline. This method is for connections that remain in the handshake phase.
+   */
   void extendTo(Deadline next) {
     deadline = next;
   }

@@ -39,9 +39,7 @@ final class Outage {
 
   /**
    * Records that a session has ended.
-   *
-   * @param ofUse whether the session worked, so that a new outage begins instead of the previous
-   *     outage continuing
+   * @param ofUse whether the session worked; if so, a new outage begins, and otherwise the previous outage continues
    * @param left the session's unanswered requests
    */
   void sessionEnded(boolean ofUse, List<NbdRequest> left, IOException why) {
@@ -53,8 +51,8 @@ final class Outage {
     }
     for (NbdRequest request : left) {
       request.lost(now);
-      // A request that breaks every session has been waiting since the first of those sessions
-      // broke.
+      // If a request has been pending in several broken sessions, the outage counts from the end of
+      // the first of those sessions.
       if (request.lostAtNanos() - sinceNanos < 0) {
         sinceNanos = request.lostAtNanos();
       }
@@ -71,8 +69,7 @@ final class Outage {
 
   /**
    * Records a failed connection attempt.
-   *
-   * @param hadFullTime false if the attempt may only have been cut short by the retry limit
+   * @param hadFullTime false if the retry limit shortened the attempt, so that a timeout says nothing about the server
    * @return whether the error differs from the previous error
    */
   boolean attemptFailed(IOException why, boolean hadFullTime) {

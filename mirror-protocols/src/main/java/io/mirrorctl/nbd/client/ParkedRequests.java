@@ -30,7 +30,9 @@ final class ParkedRequests {
     return waiting.size();
   }
 
-  /** Withdraws a request that no server has seen. Returns false if it is too late. */
+  /**
+   * Withdraws a request that no server has seen. Returns false if the request is no longer waiting or may already have been sent.
+   */
   boolean withdraw(NbdRequest request) {
     return waiting.contains(request) && !request.maybeSent() && waiting.remove(request);
   }

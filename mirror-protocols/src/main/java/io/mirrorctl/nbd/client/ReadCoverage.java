@@ -11,7 +11,9 @@ import java.util.TreeMap;
  * #MAX_PIECES} disjoint ranges at a time.
  */
 final class ReadCoverage {
-  /** The maximum number of disjoint ranges, many times more than any real server needs. */
+  /**
+   * The maximum number of disjoint ranges in one read. Real servers stay far below this limit.
+   */
   static final int MAX_PIECES = 4096;
 
   private final long length;

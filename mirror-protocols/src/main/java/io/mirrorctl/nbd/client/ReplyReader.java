@@ -87,9 +87,7 @@ final class ReplyReader {
   }
 
   /**
-   * Returns the buffer into which the next bytes can be read directly, if they are a large amount
-   * of read data. Returns null if the bytes must go through {@link #consume}. Call {@link #filled}
-   * after filling the buffer partly or completely.
+   * Returns the buffer into which the socket can read directly, if a large amount of read data comes next. Returns null if the next bytes must go through {@link #consume}. Call {@link #filled} after filling the buffer partly or completely.
    */
   ByteBuffer directSink() {
     boolean worthIt = expecting == Expecting.DATA && sink.isDirect() && sink.remaining() >= 4096;

@@ -33,7 +33,9 @@ final class RequestStream {
 
   private volatile NbdRequest sending;
 
-  /** Whether the socket holds accepted bytes that it will send only when it is called again. */
+  /**
+   * Whether the socket has buffered bytes that only the next call to its write method will send.
+   */
   private boolean kept;
 
   /** The outcome of {@link #send}. */
@@ -42,14 +44,14 @@ final class RequestStream {
     ALL_SENT,
     /** The socket's send buffer is full. */
     BLOCKED,
-    /** There may be more to send, but the call has used up its rounds. */
+    /**
+     * More data may be pending, but {@link #send} has reached its maximum number of iterations.
+     */
     MORE
   }
 
   /**
-   * Sends until nothing is left, the socket's send buffer is full, or the given number of rounds is
-   * used up.
-   *
+   * Sends requests until none is left, the socket's send buffer is full, or {@code rounds} iterations have run.
    * @param next supplies the next request, or null if there is none
    */
   Result send(ClientSocket socket, Supplier<Outgoing> next, int rounds) throws IOException {
@@ -77,7 +79,9 @@ final class RequestStream {
     sending = request;
   }
 
-  /** Returns the request whose data has not yet completely left the caller's buffer, or null. */
+  /**
+   * Returns the request whose payload is still being sent from the caller's buffer, or null if there is none.
+   */
   NbdRequest sending() {
     return sending;
   }

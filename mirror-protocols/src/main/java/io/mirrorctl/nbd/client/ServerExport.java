@@ -16,19 +16,14 @@ import java.util.UUID;
 
 /**
  * The properties of an export as negotiated with its server.
- *
  * @param sizeBytes the size that the server reports
  * @param flags the transmission flags, {@code Nbd.FLAG_*}
- * @param blockSizes the limits that this client observes: never less than a sector of 512 bytes,
- *     because mirrorctl does not use smaller units, and never more than the payload that every
- *     server accepts
+ * @param blockSizes the request size limits that this client observes. The minimum is at least 512 bytes, because mirrorctl does not use smaller units. The maximum is at most the payload size that every NBD server accepts.
  * @param structuredReplies whether replies arrive in chunks
  * @param allocationContext the ID of {@code base:allocation}, if extents can be queried
  * @param description the server's human-readable description; empty if there is none
- * @param storage the storage ID, if the server identifies its clients; it stays the same as long as
- *     the server has lost no data
- * @param endsSessions whether the server terminates the {@linkplain SessionId sessions} that this
- *     client has abandoned before it admits the next session
+ * @param storage the storage ID, if the server identifies its clients; the ID stays the same as long as the server has lost no data
+ * @param endsSessions whether the server terminates this client's abandoned {@linkplain SessionId sessions} before it admits the next session
  */
 record ServerExport(
     long sizeBytes,
@@ -48,9 +43,7 @@ record ServerExport(
       new BlockSizes(SectorRange.SECTOR_BYTES, 4096, Nbd.DEFAULT_MAX_PAYLOAD);
 
   /**
-   * Returns whether the client can safely reset a connection. This is the case if the server never
-   * executes an old request after it has been resent, and the next session proves that no unflushed
-   * write was lost.
+   * Returns whether the client can safely reset a connection. A reset is safe if the server gives two guarantees: it never executes the original of a request that has been resent, and it reports in the next session whether unflushed writes may have been lost.
    */
   boolean toleratesResets() {
     return endsSessions && storage.isPresent();
@@ -161,9 +154,7 @@ record ServerExport(
   }
 
   /**
-   * Returns the reason why a device that was opened on this export cannot continue with the export
-   * that the server offers now, or empty if it can. Every capability on which this client relies
-   * must still be present. Additional capabilities are allowed.
+   * Compares this export with the export that the server offers now. Returns the reason why an open device cannot continue with the new export, or empty if the two are compatible. Every capability on which this client relies must still be present. Additional capabilities are allowed.
    */
   Optional<String> incompatibilityWith(ServerExport now) {
     if (now.sizeBytes != sizeBytes) {

@@ -18,24 +18,13 @@ import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The link between a device and its server. It maintains a session, reconnects when the session is
- * lost, and decides what happens to the requests in flight.
+ * The link between an NBD device and its server. The link maintains a session, reconnects when the session is lost, and decides whether the requests in flight are resent or fail.
  *
- * <p>If a session is lost after the server has acknowledged writes that no flush covers, the server
- * may have lost those writes. Every request then fails with {@link IoFailure#VOLATILE_LOSS} until
- * {@link #acknowledgeLoss} is called. On a shared device this happens whenever a session is lost,
- * because other nodes have written too. A server that reports a storage ID, as the mirrorctl disk
- * server does, has lost nothing as long as the ID is unchanged. If no writes can have been lost,
- * requests wait for the next session and are resent, which is safe for every request type. When the
- * retry limit expires, the waiting requests fail and new requests fail immediately, but the link
- * keeps trying to reconnect.
+ * <p>If a session is lost while acknowledged writes are still unflushed, the server may have lost those writes. After such a possible data loss, every request fails with {@link IoFailure#VOLATILE_LOSS} until {@link #acknowledgeLoss} is called. On a shared device, every lost session counts as a possible data loss, because other nodes have written too. Some servers, such as the mirrorctl disk server, report a storage ID; an unchanged ID proves that no data was lost. If no writes can have been lost, requests wait for the next session and are resent, which is safe for every request type. When the retry limit expires, the waiting requests fail and new requests fail immediately, but the link keeps trying to reconnect.
  *
- * <p>A new session accepts requests only after its disk has been {@linkplain DiskIdentityCheck
- * checked}. The outage lasts until then.
+ * <p>A new session accepts requests only after the identity of its disk has been {@linkplain DiskIdentityCheck checked}. An outage ends only when that check has passed.
  *
- * <p>Threading: any thread may call {@link #submit} and the accessors. One thread, the keeper,
- * waits for a session to end and opens the next session. The monitor guards all state. It is not
- * held across blocking operations or while calling into sessions.
+ * <p>Threading: any thread may call {@link #submit} and the accessors. One thread, the keeper, waits for a session to end and opens the next session. The monitor guards all state. The monitor is not held across blocking operations or while calling into sessions.
  */
 final class ServerLink {
   private static final System.Logger LOG = System.getLogger(NbdDevice.class.getName());
@@ -81,11 +70,13 @@ final class ServerLink {
   @GuardedBy("this")
   private Optional<LostSession> latest;
 
-  /** Guarded by the monitor, which is never held while failures are reported. */
+  /**
+   * The requests that are waiting for a session. The monitor guards them, but is never held while their failures are reported.
+   */
   private final ParkedRequests parked = new ParkedRequests();
 
   /**
-   * The reason why acknowledged writes may have been lost; null if there is no unacknowledged loss.
+   * The reason why the server may have lost writes; null if no data loss is suspected or {@link #acknowledgeLoss} has cleared it.
    */
   @GuardedBy("this")
   private Failure loss;
@@ -136,7 +127,8 @@ final class ServerLink {
   /** Makes the first connection, which is not retried. */
   static ServerLink open(ClientSession.Setup setup) throws IOException {
     if (setup.uri().tls()) {
-      // The first use of TLS in a process is slow, so it happens before the timeout starts.
+      // The first use of TLS in a process is slow, so TLS is initialized before the connect timeout
+      // starts.
       setup.config().tls().check();
     }
     var first = ClientSession.open(setup, Optional.empty(), setup.connectDeadline());
@@ -153,7 +145,9 @@ final class ServerLink {
     return link;
   }
 
-  /** Returns the export as first negotiated. Every later session is compatible with it. */
+  /**
+   * Returns the export that the first session negotiated. Every later session is compatible with that export.
+   */
   ServerExport export() {
     return export;
   }
@@ -185,8 +179,7 @@ final class ServerLink {
   }
 
   /**
-   * Like {@link #submit(NbdRequest)}, for a request that starts when its batch is submitted.
-   *
+   * Submits a request like {@link #submit(NbdRequest)}, but the request starts only when its batch is submitted.
    * @return false if the request would have to wait for a session, in which case nothing was done
    */
   boolean submit(NbdRequest request, Batch with) {
@@ -201,7 +194,9 @@ final class ServerLink {
     }
   }
 
-  /** Withdraws a request that no server has seen. Returns false if it is too late. */
+  /**
+   * Withdraws a request that has not been sent to any server. Returns false if the request can no longer be withdrawn.
+   */
   synchronized boolean withdraw(NbdRequest request) {
     return parked.withdraw(request);
   }
@@ -209,8 +204,8 @@ final class ServerLink {
   /** See {@link io.mirrorctl.core.block.VolatileDevice#acknowledgeLoss}. */
   synchronized void acknowledgeLoss() {
     if (loss != null) {
-      // No request was served since the loss, so this discards only the writes that may have been
-      // lost.
+      // No request has been served since the data loss was suspected, so only the writes that may
+      // have been lost are forgotten.
       unflushed.forget();
       loss = null;
       admit();
@@ -234,7 +229,7 @@ final class ServerLink {
   }
 
   /**
-   * Fails all requests permanently, unless a session later than the given one may have resent them.
+   * Fails all requests permanently, and returns true. Does nothing and returns false if a session newer than {@code cut} may have resent the requests.
    */
   boolean abandon(LostSession cut) {
     synchronized (this) {
@@ -364,8 +359,7 @@ final class ServerLink {
   }
 
   /**
-   * Decides the fate of all requests of a session that has ended. Returns false if the link is
-   * closing.
+   * Decides whether the requests of an ended session are resent or fail. Returns false if the link is closing.
    */
   private synchronized boolean handleSessionEnd(ClientSession ended, boolean first) {
     session = null;
@@ -390,7 +384,7 @@ final class ServerLink {
       lost(SHARED_LOSS.withCause(ended.reason()));
     } else if (storage.isEmpty() && unflushed.exist()) {
       lost(LOSS.withCause(ended.reason()));
-    } // Otherwise the next session will reveal any loss.
+    } // In all other cases, the next session will reveal whether the server has lost writes.
     var _ = failIfRetryLimitExpired();
     return true;
   }
@@ -411,8 +405,8 @@ final class ServerLink {
         backoff.failed();
         attemptFailed(e, deadline.equals(full));
       } catch (RuntimeException | OutOfMemoryError e) {
-        // Either threads or memory are exhausted, or there is a bug. An array member must not hang
-        // because of that.
+        // Threads or memory are exhausted, or there is a bug. Treat this as a failed attempt, so
+        // that the array member does not hang.
         backoff.failed();
         attemptFailed(new IOException("connecting failed unexpectedly: " + e, e), true);
       }
@@ -447,15 +441,14 @@ final class ServerLink {
         try {
           TimeUnit.NANOSECONDS.timedWait(this, left);
         } catch (InterruptedException e) {
-          // The link owns this thread and stops it by other means.
+          // Ignore the interrupt. The link owns this thread and stops it through the closing flag.
         }
       }
     }
   }
 
   /**
-   * Returns the time at which the waiting requests must fail, or {@code withoutLimit} if requests
-   * already fail immediately.
+   * Returns the time at which the waiting requests must fail. Returns {@code withoutLimit} if the link is already failing all new requests.
    */
   private synchronized Deadline retryDeadline(Deadline withoutLimit) {
     return outage.failure() != null ? withoutLimit : outage.deadline();
@@ -490,7 +483,8 @@ final class ServerLink {
       connectingIsOver();
       setup.owed().markDelivered(next.refused());
       if (setup.owed().any() && !closing) {
-        // Another node has to be fenced since this session sent its list to the server.
+        // After this session sent the server its list of nodes to fence, another node was added to
+        // the list.
         next.abort(new DeviceException(IoFailure.CLOSED, "not used"));
         return false;
       }
@@ -535,8 +529,7 @@ final class ServerLink {
   }
 
   /**
-   * Admits requests if there is a session, the link is not closing, and there is no unacknowledged
-   * loss.
+   * Lets requests through to the session, unless there is no session, the link is closing, or a possible data loss has not been acknowledged.
    */
   @GuardedBy("this")
   private void admit() {

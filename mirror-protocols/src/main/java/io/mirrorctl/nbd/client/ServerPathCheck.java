@@ -7,9 +7,7 @@ import java.time.Duration;
 import java.util.Optional;
 
 /**
- * A query that asks a disk server whether its disk would survive a restart. NBD allows options only
- * during the handshake, so each query needs its own connection, and its result is cached for a few
- * seconds.
+ * A check that asks a disk server whether the server would find its disk again after a restart. NBD allows options only during the handshake, so each query needs its own connection. The result is cached for a few seconds.
  *
  * <p>Threading: thread-safe.
  */
@@ -23,8 +21,7 @@ final class ServerPathCheck {
   private Deadline expiry;
 
   /**
-   * The link's reconnect count at the time the server rejected the option. Upgrading the server
-   * causes a reconnect, after which the option is tried again.
+   * The link's reconnect count when the server last rejected the path check as unsupported. Upgrading the server causes a reconnect, after which the check is tried again.
    */
   private long unsupportedAt = -1;
 
@@ -34,7 +31,9 @@ final class ServerPathCheck {
     this.expiry = setup.in(Duration.ZERO);
   }
 
-  /** Returns the last known fault. NBD servers that are not disk servers are never contacted. */
+  /**
+   * Returns the last known problem with the server's path to its disk, if any. NBD servers that are not mirrorctl disk servers are never queried.
+   */
   synchronized Optional<String> check() throws IOException {
     NbdStatus status = link.status();
     if (link.export().endsSessions()
@@ -63,7 +62,9 @@ final class ServerPathCheck {
     return fault.map(text -> "on its disk server, " + text);
   }
 
-  /** Returns the report that came with the last check. */
+  /**
+   * Returns the report about its host that the disk server sent during the last check.
+   */
   String hostReport() {
     return hostReport;
   }

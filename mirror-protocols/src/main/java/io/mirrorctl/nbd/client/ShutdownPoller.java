@@ -28,7 +28,9 @@ final class ShutdownPoller {
   private final CountDownLatch closed = new CountDownLatch(1);
   private final FutureTask<Void> task = new FutureTask<>(this::run, null);
 
-  /** The link's reconnect count when the server rejected the option. An upgrade reconnects. */
+  /**
+   * The link's reconnect count when the server last rejected shutdown polling as unsupported. Upgrading the server causes a reconnect, after which polling is tried again.
+   */
   private long unsupportedAt = -1;
 
   ShutdownPoller(ClientSession.Setup setup, ServerLink link, ShutdownListener listener) {

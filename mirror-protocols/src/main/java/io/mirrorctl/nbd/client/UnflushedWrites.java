@@ -24,8 +24,7 @@ final class UnflushedWrites {
   }
 
   /**
-   * Returns a mark to take before a flush is sent, and to pass to {@link #flushed} when the flush
-   * has succeeded.
+   * Returns the number of writes acknowledged so far. Call this method before sending a flush, and pass the result to {@link #flushed} when the flush has succeeded.
    */
   long beforeFlush() {
     return answered.get();

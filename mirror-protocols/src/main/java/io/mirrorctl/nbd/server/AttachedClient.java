@@ -17,11 +17,7 @@ import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The single client that has an export attached, and its sessions. The client keeps the export
- * until its last session has ended and all its requests have completed. If another client is
- * waiting, sessions whose host is unresponsive are terminated. Unless the client has reported that
- * it detached the array, the export stays {@linkplain AttachGracePeriod reserved} for it for a
- * grace period.
+ * The single client that has an export attached, and its sessions. The client keeps the export until its last session has ended and all its requests have completed. If another client is waiting, sessions whose host is unresponsive are terminated. After a disconnect, the export stays {@linkplain AttachGracePeriod reserved} for a grace period, unless the client has reported that it detached the array.
  *
  * <p>Threading: thread-safe.
  */
@@ -29,8 +25,7 @@ final class AttachedClient {
   private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(20);
 
   /**
-   * How long the hosts are probed. The time is limited because a client that wants the array
-   * retries after a while.
+   * How long the attached client's host is probed for a response. Probing can stop after this time, because a waiting client will retry and start a new probe.
    */
   private static final long PROBE_DURATION_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -50,7 +45,9 @@ final class AttachedClient {
   @GuardedBy("this")
   private boolean detached;
 
-  /** Used only by the thread that has set {@link #taking}. */
+  /**
+   * The grace period of a disconnected client. Only the thread that has set {@link #taking} uses it.
+   */
   private final AttachGracePeriod gracePeriod = new AttachGracePeriod();
 
   /** The number of threads in {@link #endUnresponsiveSessions}. */

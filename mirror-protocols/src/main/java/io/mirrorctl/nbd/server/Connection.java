@@ -39,8 +39,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   private @Nullable ByteBuffer inputMemory;
 
   /**
-   * The export that the client may write to, or wants to write to; null if the client only reads.
-   * Used by one thread.
+   * The export whose writer lock this connection has acquired for its client; null if the client only reads. Only one thread uses this field.
    */
   private @Nullable Export written;
 
@@ -80,7 +79,9 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
     return session;
   }
 
-  /** Aborts the handshake. An established session must be ended through its own methods. */
+  /**
+   * Aborts the handshake. To end an established session, use the methods of {@link Session} instead.
+   */
   void abort() {
     closed = true;
     line.abort();
@@ -138,8 +139,7 @@ final class Connection implements Runnable, ConnectionWatchdog.Watched, Negotiat
   }
 
   /**
-   * Returns how long the client may be kept waiting. This is half of its remaining time, which must
-   * also cover the rest of the handshake.
+   * Returns how long the client may be kept waiting for admission. The limit is half of the time until the handshake deadline, which leaves time for the rest of the handshake.
    */
   private long maxWaitNanos() {
     return (deadline - server.env().ticker().read()) / 2;

@@ -7,11 +7,9 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The clients that have a disk server's disk open. The writers are either nodes of one cluster or a
- * single client, and they exclude all other writers.
+ * The clients that have a disk server's disk open. At any time, either the nodes of one cluster or a single client may write to the disk.
  *
  * <p>Threading: not thread-safe.
- *
  * @param <S> the type of a connection
  */
 final class DiskUsers<S> {
@@ -55,9 +53,7 @@ final class DiskUsers<S> {
   }
 
   /**
-   * Returns the writer that may have changed the disk since a reconnecting client last had it open.
-   * If there is such a writer, the client's knowledge of the disk is stale, and the client must not
-   * base writes on it.
+   * Returns the writer that may have changed the disk while a reconnecting client was disconnected. If there is such a writer, the client's knowledge of the disk is stale, and the client must not base writes on that knowledge.
    */
   Optional<DiskClient> successorOf(DiskClient client) {
     boolean returns = client instanceof DiskClient.Single single && single.returns();

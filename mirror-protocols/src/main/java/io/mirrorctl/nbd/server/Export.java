@@ -20,14 +20,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * A device exported under a name, and the sessions that use it.
  *
- * <p>A client that reconnects after losing its connection must not race with its own earlier
- * writes. A new session is therefore admitted only when no closed session has a write in flight,
- * and every other session is known to have still been open when the new client connected. If
- * clients identify themselves, the sessions of other clients are ignored.
+ * <p>A client that reconnects after losing its connection must not race with its own earlier writes. A new session is therefore admitted only under two conditions. First, no closed session may have a write in flight. Second, every other session must be known to have still been open when the new client connected. If clients identify themselves, the sessions of other clients are ignored.
  *
- * <p>This does not cover a client whose disconnect never arrives, because its host or the network
- * failed, and that does not state which {@linkplain SessionId session} it is starting. Its old
- * session appears idle until the keepalive timeout closes it.
+ * <p>One case is not protected: the server never sees a client's disconnect because the host or the network failed, and the client reconnects without a {@linkplain SessionId session ID}. The old session of such a client appears idle until the keepalive timeout closes it.
  *
  * <p>Threading: thread-safe.
  */
@@ -85,7 +80,9 @@ final class Export {
     return attached;
   }
 
-  /** Returns the lock that must be acquired for each client that is otherwise allowed to write. */
+  /**
+   * Returns the lock that the server must acquire before it lets a client write to this export.
+   */
   WriterLock writerLock() {
     return writerLock;
   }
@@ -239,8 +236,7 @@ final class Export {
   }
 
   /**
-   * Waits, for at most the given time, for the end of sessions whose clients had already
-   * disconnected when this method was called.
+   * Waits until the sessions of already disconnected clients have ended, or until the time limit expires.
    */
   void awaitLeaving(Duration limit) throws InterruptedException {
     List<Session> all;
@@ -318,7 +314,8 @@ final class Export {
       return;
     }
     try {
-      // The clients may have reported that they will not reconnect.
+      // Let disconnecting clients finish first, because they may have reported that they will not
+      // reconnect.
       awaitLeaving(all, DISCONNECT_TIMEOUT);
       all.forEach(Session::drain);
       Ticker ticker = all.getFirst().ticker();

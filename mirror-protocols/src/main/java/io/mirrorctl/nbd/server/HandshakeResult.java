@@ -7,12 +7,11 @@ import java.util.Optional;
 
 /**
  * The parameters that a client and the server agreed on during the handshake.
- *
  * @param export the export that is served
  * @param rules the rules for validating requests
  * @param headers the header format of requests and replies
- * @param client the client's identity, as far as the client has stated it to a disk server
- * @param session the session of the client's device, if the client has stated it
+ * @param client the identity that the client has sent to a disk server, if any
+ * @param session the session ID of the client's device, if the client has sent one
  */
 record HandshakeResult(
     Export export,

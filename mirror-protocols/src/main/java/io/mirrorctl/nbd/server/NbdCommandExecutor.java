@@ -28,8 +28,7 @@ final class NbdCommandExecutor {
   private static final System.Logger LOG = System.getLogger(NbdCommandExecutor.class.getName());
 
   /**
-   * The maximum number of descriptors in one reply. This is ample for a client to make progress,
-   * and the client requests the rest.
+   * The maximum number of descriptors in one block status reply. A client that needs more descriptors sends another request for the rest of the range.
    */
   private static final int MAX_DESCRIPTORS = 1 << 14;
 

@@ -47,8 +47,7 @@ public final class NbdExports {
 
   /**
    * Exports a device like {@link #add(String, BlockDevice, String, boolean)}, with the given locks.
-   *
-   * @param lock admits one at a time of the clients that request exclusive attachment
+   * @param lock ensures that only one client at a time has the export attached exclusively
    * @param writers decides which clients may write
    */
   public void add(
@@ -64,16 +63,13 @@ public final class NbdExports {
             name,
             new Export(name, device, description, readOnly, new AttachedClient(lock), writers))
         != null) {
-      throw new IllegalArgumentException("there is an NBD export \"" + name + "\" already");
+      throw new IllegalArgumentException("an NBD export named \"" + name + "\" already exists");
     }
   }
 
   /**
-   * Sets whether clients may write to an export, provided that its device is writable. Clients
-   * learn the setting when they connect.
-   *
-   * @return the connected writers that prevent the export from becoming read-only; if there are
-   *     any, nothing was changed
+   * Sets whether clients may write to an export, provided that its device is writable. Clients learn the setting when they connect.
+   * @return the connected writers that prevent the export from becoming read-only; if the list is not empty, the setting was not changed
    */
   public List<String> allowWrites(String name, boolean allowed) {
     Export export = byName.get(name);
@@ -81,8 +77,7 @@ public final class NbdExports {
   }
 
   /**
-   * Restricts clients that connect from now on to reading, until {@link #allowWrites} is called.
-   *
+   * Gives new clients of an export read-only access until {@link #allowWrites} is called.
    * @return the connected clients that can continue to write
    */
   public List<String> admitOnlyReaders(String name) {
@@ -91,8 +86,7 @@ public final class NbdExports {
   }
 
   /**
-   * Waits until the sessions of clients that have just disconnected from an export have ended,
-   * because they could otherwise cause a refusal. Waits at most one second for a busy session.
+   * Waits for the sessions of recently disconnected clients of an export to end. A leftover session could otherwise cause an operation on the export to be refused. This method waits at most one second for a busy session.
    */
   public void awaitLeaving(String name) {
     Export export = byName.get(name);
@@ -116,8 +110,7 @@ public final class NbdExports {
   }
 
   /**
-   * Returns the host that has an export attached and is connected. A dead host is disconnected soon
-   * after this call.
+   * Returns the host that has an export attached and is connected. If that host is dead, the server closes its sessions a few seconds after this call.
    */
   public Optional<String> connectedHost(String name, Env env) {
     Export export = byName.get(name);

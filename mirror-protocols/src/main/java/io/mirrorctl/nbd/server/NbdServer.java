@@ -38,8 +38,7 @@ public final class NbdServer implements Closeable {
   private static final System.Logger LOG = System.getLogger(NbdServer.class.getName());
 
   /**
-   * The maximum number of clients above the connection limit that are sent an explicit refusal at
-   * one time. Further connections are simply closed.
+   * The maximum number of excess connections that can be waiting for a refusal message at the same time. The server closes further excess connections without a message.
    */
   private static final int MAX_CONCURRENT_REFUSALS = 16;
 
@@ -86,10 +85,8 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom
-   * threshold for the shared reader.
-   *
-   * @param many the number of busy connections at which one thread reads them all
+   * Starts a server like {@link #start(NbdServerConfig, NbdExports, Optional, Env)}, with a custom threshold for the shared reader.
+   * @param many the number of busy connections at which a single shared thread takes over reading from them
    */
   static NbdServer start(
       NbdServerConfig config, NbdExports exports, Optional<NodeFences> fences, Env env, int many)
@@ -147,7 +144,9 @@ public final class NbdServer implements Closeable {
     return listeners.stream().map(Listener::address).toList();
   }
 
-  /** Returns the number of connections, including handshakes but not polls for a shutdown. */
+  /**
+   * Returns the number of connections. The count includes connections that are still in the handshake, and excludes connections that only poll for a shutdown announcement.
+   */
   public int connections() {
     return Math.max(0, connectionQuota.used() - server.shutdown().connections());
   }
@@ -214,9 +213,7 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Announces to the nodes that this disk server is about to be closed, and keeps serving until
-   * they have stopped using the disk.
-   *
+   * Announces to the nodes that this disk server is about to shut down, and keeps serving until the nodes have stopped using the disk.
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */
   public void announceShutdown(Duration rebuildTimeout) throws InterruptedException {
@@ -224,9 +221,7 @@ public final class NbdServer implements Closeable {
   }
 
   /**
-   * Stops the server. It stops accepting connections, completes requests in flight as far as {@link
-   * NbdServerConfig#drainLimit} allows, and then closes every connection. When this method returns,
-   * the devices are no longer in use. The exports are not changed.
+   * Stops the server. The server stops accepting connections, waits up to {@link NbdServerConfig#drainLimit} for requests in flight, and then closes every connection. When this method returns, the devices are no longer in use. The exports are not changed.
    */
   @Override
   public void close() throws IOException {

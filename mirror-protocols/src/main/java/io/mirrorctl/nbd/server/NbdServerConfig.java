@@ -70,8 +70,7 @@ public record NbdServerConfig(
   }
 
   /**
-   * Enough payload to keep disks and networks busy. The array uses the same amount again while its
-   * members process the requests.
+   * The default limit on payload in memory, which is enough to keep disks and networks busy. The array needs an equal amount of additional memory while its members process the requests.
    */
   private static final long IN_FLIGHT_BYTES = 32L << 20;
 

@@ -33,14 +33,12 @@ final class Negotiation {
   static final int CONTEXT_ID = 1;
 
   /**
-   * The maximum size of an option's data, enough for two long names and a few queries. A larger
-   * option is skipped and rejected.
+   * The maximum size of an option's data, enough for two long names and a few queries. The server discards the data of a larger option and replies with an error.
    */
   private static final int MAX_OPTION_BYTES = 32 << 10;
 
   /**
-   * The maximum size of an option that is skipped. Anything larger is an attack or is not an
-   * option.
+   * The maximum size of an oversized option that the server reads and discards. The server treats a larger length as an attack or as invalid data, and closes the connection.
    */
   private static final int MAX_SKIPPED_BYTES = 1 << 20;
 
@@ -88,7 +86,9 @@ final class Negotiation {
   private DiskClient client = new DiskClient.Unknown();
   private Optional<SessionId> session = Optional.empty();
 
-  /** Whether the client has sent an option that nodes of earlier releases never sent. */
+  /**
+   * Whether the client has sent an option that proves that the client is not a node of an earlier release.
+   */
   private boolean unlikeReleasedNode;
 
   Negotiation(
@@ -127,10 +127,10 @@ final class Negotiation {
       int length = header.getInt();
       if (length < 0 || length > MAX_SKIPPED_BYTES) {
         throw new ProtocolViolation(
-            "option %d with %d bytes".formatted(option, Integer.toUnsignedLong(length)));
+            "option %d with %d bytes of data exceeds the size limit".formatted(option, Integer.toUnsignedLong(length)));
       }
       if (!fixed && option != Nbd.OPT_EXPORT_NAME) {
-        throw new ProtocolViolation("option " + option + " without fixed newstyle");
+        throw new ProtocolViolation("option " + option + " was sent without fixed newstyle negotiation");
       }
       Step step = option == Nbd.OPT_EXPORT_NAME ? exportName(length) : option(option, length);
       if (step != Step.NEXT_OPTION) {
@@ -287,8 +287,8 @@ final class Negotiation {
     if (wanted.contains(Nbd.INFO_DESCRIPTION) && !export.description().isEmpty()) {
       replies.text(Nbd.INFO_DESCRIPTION, export.description());
     }
-    // Sent even if not requested, because a client such as nbd-client may know the size from
-    // elsewhere.
+    // The block sizes are sent even if the client did not request them, because a client such as
+    // nbd-client may have obtained the block size from another source.
     replies.blockSizes(export.advertisedSizes(server.config().maxRequestBytes()));
     HandshakeResult agreed = resultFor(export, name, option == Nbd.OPT_GO);
     replies.exportInfo(export.device().sizeBytes(), agreed.rules().flags());
@@ -307,16 +307,16 @@ final class Negotiation {
 
   private Step exportName(int length) throws IOException, InterruptedException {
     if (length > Nbd.MAX_STRING) {
-      throw new ProtocolViolation("an export name of %d bytes".formatted(length));
+      throw new ProtocolViolation("an export name of %d bytes is too long".formatted(length));
     }
     ByteBuffer bytes = ByteBuffer.allocate(length);
     input.readFully(bytes);
     if (mustEncrypt()) {
-      throw new ProtocolViolation("an export chosen without TLS");
+      throw new ProtocolViolation("the client selected an export without TLS, but this server requires TLS");
     }
     if (headers == Headers.EXTENDED) {
       throw new ProtocolViolation(
-          "an export chosen with EXPORT_NAME after extended headers were negotiated");
+          "the client selected an export with EXPORT_NAME after extended headers were" + " negotiated");
     }
     String name;
     try {
@@ -355,11 +355,7 @@ final class Negotiation {
   }
 
   /**
-   * Returns whether a writer may be offered multiple connections. A disk server cannot distinguish
-   * further connections of an anonymous client from connections of other clients, so it does not
-   * offer them to such a client. Nodes of earlier releases are an exception. They are anonymous and
-   * open only one connection, but they do not reconnect to a server that has stopped offering
-   * multiple connections.
+   * Returns whether the server may offer multiple connections to a writer. A disk server does not offer multiple connections to an anonymous client, because the server cannot tell which connections belong to that client. The exception is a node of an earlier release, which is anonymous but opens only one connection. Such a node would refuse to reconnect to a server that has stopped offering multiple connections.
    */
   private boolean mayOfferMultiConn(boolean allocation) {
     boolean likeReleasedNode = headers.haveChunks() && allocation && !unlikeReleasedNode;
@@ -493,7 +489,10 @@ final class Negotiation {
     }
   }
 
-  /** Returns the client's node identity, which the given request requires. */
+  /**
+   * Returns the client's node identity, or throws if the client has not identified itself as a node.
+   * @param request the name of the request that needs the identity, for the error message
+   */
   private NodeIdentity node(String request) throws Malformed {
     if (!(client instanceof DiskClient.Member(NodeIdentity node))) {
       throw new Malformed(

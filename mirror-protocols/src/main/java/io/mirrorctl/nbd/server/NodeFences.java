@@ -26,21 +26,13 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The access control of a disk server, which decides which clients may use the disk
- * (docs/protocols/fencing.md). The writers are either the unfenced nodes of one cluster, or a
- * single client that is not a node. Other clients may only read.
+ * The access control of a disk server, which decides which clients may use the disk (docs/protocols/fencing.md). The writers are either the unfenced nodes of one cluster, or a single client that is not a node. Other clients may only read.
  *
- * <p>A node that connects with a new incarnation thereby fences all of its earlier incarnations. A
- * fence is acknowledged only after it is durable and the disk has completed the victim's last
- * request.
+ * <p>When a node connects with a new incarnation, all earlier incarnations of that node are fenced. The server acknowledges a fence only after the fence is durable and the disk has completed the fenced node's last request.
  *
- * <p>This does not protect against a state file that is removed or restored from a backup, or
- * against writes that the disk itself delays, for example because it is also remote. Nor does it
- * detect a client that reconnects after another client has written, if the client does not identify
- * itself or the server has restarted in between.
+ * <p>Fencing is ineffective if the state file is removed or restored from a backup. Fencing also cannot stop writes that the disk itself delays, for example because the disk is remote too. The server normally detects a client that reconnects after another client has written. That detection fails if the returning client is anonymous or the server has restarted in between.
  *
- * <p>Threading: thread-safe. {@link #identify}, {@link #fence}, {@link #cut}, {@link
- * #isReadOnlyFor} and {@link #admit} block.
+ * <p>Threading: thread-safe. {@link #identify}, {@link #fence}, {@link #cut}, {@link #isReadOnlyFor} and {@link #admit} block.
  */
 public final class NodeFences {
   private static final System.Logger LOG = System.getLogger(NodeFences.class.getName());
@@ -110,8 +102,7 @@ public final class NodeFences {
   }
 
   /**
-   * Returns the storage ID, which shows clients whether their writes still exist; see {@link
-   * #load}.
+   * Returns the storage ID, which changes if written data may have been lost; see {@link #load}.
    */
   UUID storage() {
     return storage;
@@ -127,13 +118,9 @@ public final class NodeFences {
   }
 
   /**
-   * Records a client's node identity, and fences the node's earlier incarnations. If a writer that
-   * is not a node has the disk open, nothing is changed, so that the disk is not marked as
-   * belonging to a cluster.
-   *
+   * Records a client's node identity, and fences the node's earlier incarnations. If a non-node client has the disk open for writing, this method records nothing, so that the disk does not become reserved for a cluster.
    * @throws RefusedException if the node may not use the disk
-   * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are
-   *     still in flight
+   * @throws IOException if the change cannot be stored, or requests of an earlier incarnation are still in flight
    */
   void identify(NodeIdentity who) throws RefusedException, IOException, InterruptedException {
     synchronized (this) {
@@ -155,7 +142,7 @@ public final class NodeFences {
   }
 
   private static String conflictMessage(DiskUsers.Present<Session> other) {
-    return "%s has it open for writing, from %s; stop that client first"
+    return "%s has the disk open for writing, from %s; stop that client first"
         .formatted(other.client(), other.connection().peer());
   }
 
@@ -194,7 +181,8 @@ public final class NodeFences {
       }
     }
     fenceUpTo(victims, "fenced by " + asker);
-    // Otherwise a node has just connected and is reporting all dead nodes.
+    // A request with several victims is not logged, because it comes from a newly connected node
+    // that reports all dead nodes.
     if (victims.size() == 1) {
       LOG.log(Level.INFO, "{0} is fenced, by {1}", victims.getFirst(), asker);
     }
@@ -220,11 +208,8 @@ public final class NodeFences {
   }
 
   /**
-   * Terminates sessions that a node of the requester's cluster has lost. Nothing needs to be
-   * stored, because that node may open later sessions and sends no more requests through these.
-   *
-   * @param last the latest session to terminate; the earlier sessions of its device are terminated
-   *     too
+   * Terminates sessions that a node in the requester's cluster has lost. The termination is not recorded in the state file, because that node sends no more requests through the lost sessions and is allowed to open new ones.
+   * @param last the latest session to terminate; the earlier sessions of its device are terminated too
    * @throws RefusedException if the requester is fenced, or the sessions belong to another cluster
    * @throws IOException if requests of those sessions are still in flight
    */
@@ -307,11 +292,7 @@ public final class NodeFences {
   }
 
   /**
-   * Returns whether a client gets read-only access. That is the case if the client requests it, or
-   * if the client is anonymous and would not be the only writer. An anonymous client may have lost
-   * the connection over which it wrote and reconnected before the server noticed, so this method
-   * waits a while for the other connection to end.
-   *
+   * Returns whether a client gets read-only access. Access is read-only if the client requests that, or if the client is anonymous and would not be the only writer. The other writer may be an old connection of the same anonymous client that the server has not yet detected as broken. This method therefore waits for a limited time for the other connection to end.
    * @param arrival the ticker time at which the client connected
    * @param nanos the maximum time to wait
    */
@@ -328,8 +309,7 @@ public final class NodeFences {
   }
 
   /**
-   * Returns whether a writer is certainly a different client from an anonymous client that
-   * connected later.
+   * Returns whether an existing writer was still active after an anonymous client connected at {@code arrival}, which proves that the two are different clients.
    */
   private static boolean isDifferentClient(DiskUsers.Present<Session> writer, long arrival) {
     PeerSocket line = writer.connection().line();
@@ -348,10 +328,7 @@ public final class NodeFences {
   }
 
   /**
-   * Admits a session, which stays registered until {@link #ended} is called. A writer waits a while
-   * for clients that are not nodes to disconnect, because most of them only probe the disk, and the
-   * connection of a dead client ends soon.
-   *
+   * Admits a session, which stays registered until {@link #ended} is called. Before admitting a writer, this method waits for a limited time for conflicting non-node clients to disconnect. Most such clients only probe the disk, and the connection of a dead client ends soon.
    * @param writer whether the handshake granted the client write access
    * @param arrival the ticker time at which the client connected
    * @param nanos the maximum time to wait
@@ -407,7 +384,7 @@ public final class NodeFences {
     }
     Optional<DiskClient> successor = users.successorOf(client);
     if (successor.isPresent()) {
-      return "%s has written to it since %s lost its connection; the disk has to be opened again"
+      return "%s has written to the disk since %s lost its connection; the disk has to be opened again"
           .formatted(successor.get(), client);
     }
     if (!(client instanceof DiskClient.Member) && isReservedForNodes()) {
@@ -418,10 +395,9 @@ public final class NodeFences {
   }
 
   /**
-   * Waits until the users that prevent the client from writing have disconnected.
-   *
-   * @param stays returns whether waiting for a user is pointless
-   * @return whether all of those users have disconnected
+   * Waits until the writers that conflict with the client have disconnected.
+   * @param stays returns true for a writer that is not expected to disconnect, which ends the wait
+   * @return whether all conflicting writers have disconnected
    */
   @GuardedBy("this")
   private boolean awaitConflictingWriters(

@@ -46,7 +46,7 @@ final class OptionData {
   /** Reads a string of the given length in bytes. */
   String string(int bytes) throws Malformed {
     if (bytes > Nbd.MAX_STRING) {
-      throw new Malformed("a string of %d bytes".formatted(bytes));
+      throw new Malformed("a string of %d bytes is too long".formatted(bytes));
     }
     require(bytes, "a string");
     ByteBuffer text = data.slice(data.position(), bytes);
@@ -54,11 +54,11 @@ final class OptionData {
     try {
       String string = StandardCharsets.UTF_8.newDecoder().decode(text).toString();
       if (string.indexOf('\0') >= 0) {
-        throw new Malformed("a string with NUL in it");
+        throw new Malformed("a string contains a NUL character");
       }
       return string;
     } catch (CharacterCodingException e) {
-      throw new Malformed("a string that is not UTF-8");
+      throw new Malformed("a string is not valid UTF-8");
     }
   }
 
@@ -113,13 +113,13 @@ final class OptionData {
   /** Checks that all data has been consumed. */
   void end() throws Malformed {
     if (data.hasRemaining()) {
-      throw new Malformed("%d bytes too many".formatted(data.remaining()));
+      throw new Malformed("the option data has %d bytes too many".formatted(data.remaining()));
     }
   }
 
   private void require(int bytes, String what) throws Malformed {
     if (data.remaining() < bytes) {
-      throw new Malformed("%d bytes where %s needs %d".formatted(data.remaining(), what, bytes));
+      throw new Malformed("the option data has only %d bytes left, but %s needs %d".formatted(data.remaining(), what, bytes));
     }
   }
 

@@ -20,8 +20,7 @@ import java.util.Arrays;
  */
 final class ReplyBatch implements Outbox.BatchEncoder<Reply> {
   /**
-   * The maximum staging space that one reply needs, which is for the chunk headers of a sparse
-   * read.
+   * The maximum space that one reply needs in the staging buffer. The worst case is a sparse read, which has many chunk headers.
    */
   private static final int SHORT_BYTES = 4096;
 

@@ -47,13 +47,13 @@ record RequestError(int error, String text) {
           case IoFailure.READ_ONLY -> Nbd.EPERM;
           case IoFailure.INVALID -> Nbd.EINVAL;
           case IoFailure.CLOSED -> Nbd.ESHUTDOWN;
-          // The protocol reserves ENOTSUP for this one case.
+          // The NBD protocol allows ENOTSUP only in the reply to a fast zero request.
           case IoFailure.NOT_SUPPORTED ->
               request.has(Nbd.CMD_FLAG_FAST_ZERO) ? Nbd.ENOTSUP : Nbd.EINVAL;
           case GONE, TIMEOUT ->
               client instanceof DiskClient.Attached
                   ? Nbd.ESHUTDOWN
-                  : Nbd.EIO; // An attached client waits.
+                  : Nbd.EIO; // ESHUTDOWN makes an attached client wait and retry.
           case MEDIUM, VOLATILE_LOSS, BUSY, OTHER -> Nbd.EIO;
         };
     return new RequestError(error, text);

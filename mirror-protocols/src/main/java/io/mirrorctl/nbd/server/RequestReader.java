@@ -89,8 +89,7 @@ final class RequestReader {
   }
 
   /**
-   * Returns whether part of a request has arrived that {@link #tryNext} can handle once the rest
-   * arrives. If so, the client must send the rest within the stall limit.
+   * Returns whether an incomplete request is buffered and will fit into the buffer, so that {@link #tryNext} can read it later. In that case this method starts the stall timer, which limits how long the client may take to send the rest.
    */
   boolean awaitsRest() {
     int arrived = input.buffered();
@@ -181,9 +180,7 @@ final class RequestReader {
   }
 
   /**
-   * Returns the unsigned payload length of the request whose header starts at the given position. A
-   * write has a payload even without the flag that extended headers require, because QEMU omits
-   * that flag.
+   * Returns the unsigned payload length of the request whose header starts at the given position. Extended headers require a flag on requests with a payload, but QEMU omits the flag on writes. A write is therefore always assumed to have a payload.
    */
   private long payload(ByteBuffer header, int at) {
     boolean hasPayload =
@@ -259,7 +256,7 @@ final class RequestReader {
   private void skip(long length) throws IOException {
     if (Long.compareUnsigned(length, (long) MAX_SKIP_FACTOR * rules.maxRequest()) > 0) {
       throw new ProtocolViolation(
-          "a request with %s bytes of data".formatted(Long.toUnsignedString(length)));
+          "a request with %s bytes of data is too large".formatted(Long.toUnsignedString(length)));
     }
     patience.begin(length);
     input.skip(length);

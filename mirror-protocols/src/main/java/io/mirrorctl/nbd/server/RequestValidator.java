@@ -50,10 +50,10 @@ record RequestValidator(BlockDevice device, int flags, boolean allocation, int m
       case Nbd.CMD_TRIM -> change(type, offset, length, offered(Nbd.FLAG_SEND_TRIM));
       case Nbd.CMD_BLOCK_STATUS -> {
         if (!allocation) {
-          yield RequestError.invalid("block status of an export without a selected context");
+          yield RequestError.invalid("block status was requested without a selected context");
         }
         yield length == 0
-            ? RequestError.invalid("block status of an empty range")
+            ? RequestError.invalid("block status was requested for an empty range")
             : range(type, offset, length);
       }
       default -> range(type, offset, length, request.has(Nbd.CMD_FLAG_DF));

@@ -57,8 +57,7 @@ final class ServerTls {
   }
 
   /**
-   * Performs the TLS handshake on a connection whose client has been asked to start it.
-   *
+   * Performs the TLS handshake on a connection. The client must already have been told to start TLS.
    * @throws ProtocolViolation if the handshake fails
    */
   Transport accept(PeerSocket line) throws IOException {

@@ -20,12 +20,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An NBD connection in the transmission phase. This class handles the NBD requests, their memory,
- * and their effect on the device. The {@link RequestDispatcher} receives, schedules and answers
- * them.
+ * An NBD connection in the transmission phase. This class executes NBD requests on the device and manages their buffers. The {@link RequestDispatcher} receives and schedules the requests, and sends the replies.
  *
- * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed,
- * which may be before the session ends. The other methods are thread-safe.
+ * <p>Threading: {@link #serve} is called once and returns when its thread is no longer needed, which may be before the session ends. The other methods are thread-safe.
  */
 final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   private final String peer;
@@ -134,7 +131,9 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
     return mayWrite;
   }
 
-  /** Returns the client's identity, as far as the client has stated it. */
+  /**
+   * Returns the identity that the client has reported, which may be incomplete.
+   */
   DiskClient client() {
     return client;
   }
@@ -147,8 +146,7 @@ final class Session implements RequestDispatcher.Protocol<Request, Reply> {
   }
 
   /**
-   * Returns whether this is the given session of a client's device, or an earlier session of that
-   * device.
+   * Returns whether this session is {@code last}, or an earlier session that the same client device opened.
    */
   boolean isUpTo(SessionId last) {
     return id.filter(own -> own.equals(last) || own.isEarlierThan(last)).isPresent();

@@ -13,18 +13,21 @@ import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 
 /**
- * Announces a disk server's shutdown to the clients that poll for it, and collects their votes
- * (docs/protocols/fencing.md, Planned shutdown).
+ * Announces a disk server's shutdown to the clients that poll for it. Each poll carries a vote, which says whether the client still needs the disk (docs/protocols/fencing.md, Planned shutdown).
  *
- * <p>Threading: any thread.
+ * <p>Threading: thread-safe.
  */
 final class ShutdownAnnouncer {
   private static final System.Logger LOG = System.getLogger(ShutdownAnnouncer.class.getName());
 
-  /** How long a poll is held while there is nothing to announce. */
+  /**
+   * How long the server delays its reply to a poll while there is no shutdown to announce.
+   */
   private static final Duration POLL = Duration.ofSeconds(2);
 
-  /** The vote of a client that has stopped polling expires, because its host may be dead. */
+  /**
+   * How long a client's vote remains valid. Votes expire because a client that has stopped polling may be on a dead host.
+   */
   private static final Duration VOTE_LIFETIME = POLL.plus(Timeouts.RECONNECT);
 
   private static final long RECHECK_MILLIS = 100;
@@ -40,7 +43,9 @@ final class ShutdownAnnouncer {
     this.ticker = ticker;
   }
 
-  /** Records a connection's vote, and returns whether a shutdown is announced within a poll. */
+  /**
+   * Records a connection's vote, waits up to {@link #POLL} for a shutdown announcement, and returns whether a shutdown was announced.
+   */
   boolean poll(Object connection, Vote vote) throws InterruptedException {
     cast(connection, vote);
     return stopping.await(POLL.toMillis(), TimeUnit.MILLISECONDS) && announced;
@@ -56,7 +61,9 @@ final class ShutdownAnnouncer {
     ballots.remove(connection);
   }
 
-  /** Returns the number of connections that only poll. */
+  /**
+   * Returns the number of connections that are used only to poll for a shutdown announcement.
+   */
   int connections() {
     return ballots.size();
   }
@@ -108,7 +115,9 @@ final class ShutdownAnnouncer {
     return Duration.ofNanos(ticker.read() - sinceNanos).compareTo(time) >= 0;
   }
 
-  /** Ends the polls that are being held, without announcing anything. */
+  /**
+   * Completes all waiting polls without announcing a shutdown.
+   */
   void close() {
     stopping.countDown();
   }

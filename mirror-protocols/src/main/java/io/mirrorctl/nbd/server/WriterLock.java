@@ -3,8 +3,7 @@ package io.mirrorctl.nbd.server;
 import java.time.Duration;
 
 /**
- * A lock that decides whether clients of an export may write, for a device that others may be using
- * in a way that excludes such writes.
+ * A lock that decides whether the clients of an export may write. An export needs this lock if another user of its device may require exclusive write access.
  *
  * <p>Threading: thread-safe.
  */
@@ -27,7 +26,9 @@ public interface WriterLock {
     YES,
     /** The client may only read. */
     NO,
-    /** The answer cannot be determined now. */
+    /**
+     * The lock cannot currently determine whether the client may write.
+     */
     UNKNOWN
   }
 

@@ -16,12 +16,13 @@ final class ZeroRuns {
   private static final int PAGE = 4096;
 
   /**
-   * The minimum length of a hole within data. A shorter hole costs more in chunks than it saves in
-   * bytes.
+   * The minimum length of a run of zeroes that is sent as a hole between data. For a shorter run, the extra reply chunks cost more than the omitted bytes save.
    */
   private static final int MIN_HOLE_BYTES = 16 << 10;
 
-  /** The maximum number of runs in one reply, which the client has to reassemble. */
+  /**
+   * The maximum number of data and zero runs in one reply. The client has to reassemble the runs.
+   */
   static final int MAX_RUNS = 64;
 
   private static final MemorySegment ZEROES =
@@ -29,7 +30,9 @@ final class ZeroRuns {
 
   private ZeroRuns() {}
 
-  /** Returns adjacent runs that cover the data from position 0 to the limit. */
+  /**
+   * Splits the buffer, from position 0 to its limit, into consecutive runs of data and of zeroes.
+   */
   static List<Reply.Run> of(ByteBuffer data) {
     MemorySegment segment = MemorySegment.ofBuffer(data);
     int length = data.limit();

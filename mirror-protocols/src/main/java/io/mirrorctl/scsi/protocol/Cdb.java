@@ -65,7 +65,7 @@ public final class Cdb {
   }
 
   /**
-   * Returns a field of up to eight bytes. A field of eight bytes is returned as by {@link #u64}.
+   * Returns an unsigned field of up to eight bytes. As with {@link #u64}, an eight-byte value that is too large for a long is negative.
    */
   long number(int at, int length) {
     long number = 0;

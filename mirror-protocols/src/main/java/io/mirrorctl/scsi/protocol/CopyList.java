@@ -28,7 +28,7 @@ public record CopyList(int id, boolean asked, List<Long> units, List<Segment> se
   private static final int SEGMENT_BYTES = 28;
 
   /**
-   * The placeholder for a unit that is identified by a kind of designator that no unit here has.
+   * The placeholder for a logical unit that the list identifies by a designator type that this target does not use.
    */
   private static final long NO_UNIT = 0;
 

@@ -8,12 +8,14 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * The results of the copies that one nexus has requested from one unit, keyed by list identifier.
+ * The results of the EXTENDED COPY commands that one I_T nexus has sent to one logical unit, keyed by list identifier.
  *
  * <p>Threading: safe to call from any thread.
  */
 public final class CopyResults {
-  /** The maximum number of results that are kept. Beyond this, the oldest result is discarded. */
+  /**
+   * The maximum number of results that are kept. When this limit is reached, the oldest result is discarded.
+   */
   public static final int MAX_RESULTS = 16;
 
   private static final int TRANSFERRED_KIB = 1;

@@ -10,7 +10,9 @@ public final class Lun {
 
   private Lun() {}
 
-  /** Decodes a logical unit number. Returns -1 if no unit here can have that number. */
+  /**
+   * Decodes a logical unit number. Returns -1 if the address has a format that this target does not support.
+   */
   public static int decode(long wire) {
     int first = (int) (wire >>> 48);
     if (wire << 16 != 0) {

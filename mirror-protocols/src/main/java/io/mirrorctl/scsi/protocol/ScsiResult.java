@@ -18,7 +18,9 @@ public record ScsiResult(
     ScsiStatus status, @Nullable ByteBuffer sense, @Nullable ByteBuffer data, boolean pooled) {
   public static final ScsiResult GOOD = of(ScsiStatus.GOOD);
 
-  /** The result of a command that its own nexus has aborted. */
+  /**
+   * The result of a command that was aborted through its own I_T nexus. No response is sent for such a command.
+   */
   public static final ScsiResult UNANSWERED = of(ScsiStatus.UNANSWERED);
 
   /** Returns a result that consists only of a status. */

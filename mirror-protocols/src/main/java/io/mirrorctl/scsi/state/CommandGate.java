@@ -8,25 +8,28 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BooleanSupplier;
 
 /**
- * A gate that counts the commands that are running under a unit's record, and blocks new commands
- * while the record changes.
+ * An admission barrier that counts the SCSI commands that are running on a logical unit, and blocks new commands while the unit's {@link LunRecord} changes.
  *
  * <p>Threading: safe to call from any thread, but only one thread at a time may close the gate.
  */
 final class CommandGate {
-  /** The maximum time for which a disk that does not complete its commands may stall the unit. */
+  /**
+   * The maximum time to wait for running commands to end. This limits how long an unresponsive disk can block new commands.
+   */
   private static final long DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   private final Env env;
 
-  /** Guards only the waits, and is held briefly. */
+  /**
+   * The lock for the two conditions. It guards no other state and is held only briefly.
+   */
   private final ReentrantLock lock = new ReentrantLock();
 
   private final Condition opened = lock.newCondition();
   private final Condition drained = lock.newCondition();
 
   /**
-   * The number of commands inside the gate. It briefly includes commands that find the gate closed.
+   * The number of admitted commands that are still running. The count briefly includes commands that find the gate closed.
    */
   private final AtomicInteger inside = new AtomicInteger();
 
@@ -74,10 +77,8 @@ final class CommandGate {
   }
 
   /**
-   * Closes the gate until {@link #open}, and waits for the admitted commands to end.
-   *
-   * @return false if the device does not complete them in time, in which case the gate is open
-   *     again
+   * Blocks new commands until {@link #open} is called, and waits for the admitted commands to end.
+   * @return false if the device does not complete the admitted commands in time, in which case new commands are admitted again
    */
   boolean close() throws InterruptedException {
     closed = true;
@@ -93,8 +94,7 @@ final class CommandGate {
   }
 
   /**
-   * Leaves the gate open for up to the drain timeout, so that other commands get the same amount of
-   * time before it is closed again.
+   * Waits, with the gate open, until no command is running or the drain timeout expires. After a failed {@link #close}, this pause lets commands run for as long as they were blocked.
    */
   void pauseBeforeRetry() throws InterruptedException {
     boolean _ = awaitEmpty();

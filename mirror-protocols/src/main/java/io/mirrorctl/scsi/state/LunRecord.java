@@ -6,12 +6,11 @@ import java.util.function.LongPredicate;
 
 /**
  * The state of a logical unit on which all its heads and initiators must agree.
- *
  * @param version a counter that increases by one with each change
  * @param identity the unit's NAA designator, which never changes
  * @param modes the current mode settings
  * @param savedModes the mode settings that apply after a reset
- * @param holds the state that ends with sessions and heads
+ * @param holds the non-persistent state, such as a RESERVE(6) reservation, which is released when its session or head ends
  * @param roles the roles of the heads; meaningless if there is only one head
  * @param change the change that produced this version from the previous one
  */
@@ -46,7 +45,9 @@ public record LunRecord(
      * Like PREEMPT, but also aborts the commands of the initiators that lost their registration.
      */
     PREEMPT_AND_ABORT,
-    /** RESERVE(6), RELEASE(6), PREVENT ALLOW MEDIUM REMOVAL, or the end of a session. */
+    /**
+     * A change of the {@link SessionHolds}, caused by RESERVE(6), RELEASE(6), PREVENT ALLOW MEDIUM REMOVAL, or the end of a session.
+     */
     HOLD,
     MEDIUM,
     SANITIZE,
@@ -83,8 +84,7 @@ public record LunRecord(
   }
 
   /**
-   * Returns the record with which a head starts when no other head is serving. It omits the state
-   * that ended with the previous head.
+   * Returns the record with which a head starts when no other head is serving the unit. The result has no {@link SessionHolds} and no master, and uses the saved mode settings.
    */
   public LunRecord started() {
     return with(SessionHolds.NONE)
@@ -94,8 +94,7 @@ public record LunRecord(
   }
 
   /**
-   * Returns the state that must survive a restart. The result is equal for all versions that differ
-   * only in other state.
+   * Returns the part of this record that must survive a restart. Versions that differ only in non-persistent state have equal results.
    */
   LunRecord persistentState() {
     HeadRoles unled = roles.withMaster(Optional.empty());
@@ -111,14 +110,15 @@ public record LunRecord(
         START);
   }
 
-  /** Returns this record without the state that ends with the given session. */
+  /**
+   * Returns a copy of this record without the given session's RESERVE(6) reservation and medium removal prevention.
+   */
   public LunRecord without(NexusSession session) {
     return with(holds.without(session));
   }
 
   /**
-   * Returns this record without the state that ends with the heads whose incarnations match the
-   * predicate.
+   * Returns a copy of this record without the {@link SessionHolds} and the master role of departed heads. The predicate matches the incarnations of those heads.
    */
   public LunRecord withoutHeads(LongPredicate gone) {
     return with(holds.withoutHeads(gone))

@@ -14,9 +14,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The encoder and decoder for a unit's record as lines of text; see docs/reference/formats.md.
- * Equal records have equal texts. A text that the encoder would not produce is refused, so no
- * information is lost by reading it.
+ * The encoder and decoder for a unit's record as lines of text; see docs/reference/formats.md. Equal records have equal texts. The decoder rejects any text that the encoder would not produce, so decoding never loses information.
  */
 public final class LunRecordCodec {
   private static final int VERSION = 1;

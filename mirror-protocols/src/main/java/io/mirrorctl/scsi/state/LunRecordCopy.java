@@ -10,10 +10,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * One head's copy of a LUN record, together with the commands that are checked against it. Its
- * {@link LunGate} keeps it up to date.
+ * One head's copy of a LUN record, together with the admission of the commands that are checked against the record. The head's {@link LunGate} keeps the copy up to date.
  *
- * <p>Threading: any thread may read it. Only one thread at a time may drain, change and open it.
+ * <p>Threading: any thread may read the copy. Only one thread at a time may drain, change and open the copy.
  */
 public final class LunRecordCopy {
   private enum Phase {
@@ -33,7 +32,7 @@ public final class LunRecordCopy {
   private final List<BiConsumer<LunRecord, LunRecord>> listeners = new CopyOnWriteArrayList<>();
 
   /**
-   * Guards the replacement of the record and {@link #isNewest}. It is held during the store's I/O.
+   * Guards the replacement of the record and {@link #isNewest}. This lock is held during the store's I/O.
    */
   private final ReentrantLock recordLock = new ReentrantLock(true);
 
@@ -75,8 +74,7 @@ public final class LunRecordCopy {
   }
 
   /**
-   * Returns the lock that serializes this head's changes. It is acquired before any lock of the
-   * gate.
+   * Returns the lock that serializes this head's changes of the record. This lock is acquired before any lock of the {@link LunGate}.
    */
   public Turns changes() {
     return changes;
@@ -124,7 +122,9 @@ public final class LunRecordCopy {
     commands.open();
   }
 
-  /** Opens the copy with the newest record, without notifying the listeners. */
+  /**
+   * Installs the newest record and admits commands, without notifying the listeners.
+   */
   public void serve(LunRecord newest) {
     recordLock.lock();
     try {
@@ -137,15 +137,16 @@ public final class LunRecordCopy {
     open();
   }
 
-  /** Marks the record as lost and opens the copy. */
+  /**
+   * Marks the record as lost and admits commands.
+   */
   public void markLost() {
     phase = Phase.LOST;
     open();
   }
 
   /**
-   * Resets the copy, which must be drained, to its initial state. The listeners are notified if it
-   * had a record.
+   * Resets the copy to its initial state, and notifies the listeners if the record was known. The caller must have called {@link #drain}.
    */
   public void forget() {
     boolean known = isKnown();
@@ -156,8 +157,7 @@ public final class LunRecordCopy {
   }
 
   /**
-   * Records that another head may change the record from now on, so this head must not {@link
-   * #restore} it.
+   * Marks this copy as possibly stale, because another head may change the record from now on. After this call, {@link #restore} no longer writes this copy to the store.
    */
   public void markPossiblyStale() {
     recordLock.lock();
@@ -198,7 +198,9 @@ public final class LunRecordCopy {
     }
   }
 
-  /** Releases the holds of a session in this copy only. */
+  /**
+   * Releases a session's {@link SessionHolds} in this head's copy only, without writing to the store.
+   */
   void free(Change why, NexusSession session) {
     recordLock.lock();
     try {

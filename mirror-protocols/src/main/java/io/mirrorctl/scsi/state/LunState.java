@@ -17,12 +17,9 @@ import java.util.function.LongPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The record of a unit, as used and changed by the unit's commands. While a command is admitted,
- * the record does not change on any head. The {@link LunGate} represents the other heads; a
- * standalone node uses the {@link SingleHeadGate}.
+ * The interface through which SCSI commands read and change a unit's {@link LunRecord}. While a command is admitted, the record does not change on any head. The {@link LunGate} coordinates with the other heads; a standalone node uses the {@link SingleHeadGate}.
  *
- * <p>Threading: safe to call from any thread. An admitted command must neither change the record
- * nor wait for an initiator.
+ * <p>Threading: safe to call from any thread. An admitted command must neither change the record nor wait for an initiator.
  */
 public class LunState implements Closeable {
   /** The reason with which a unit is refused while {@link #isLost} is true. */
@@ -31,12 +28,13 @@ public class LunState implements Closeable {
   private static final System.Logger LOG = System.getLogger(LunState.class.getName());
 
   /**
-   * The time after which an initiator receives BUSY, which is before it would give up on the
-   * command.
+   * How long a command may wait before its initiator receives BUSY. The time is shorter than the initiator's own command timeout.
    */
   private static final long BUSY_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(25);
 
-  /** Polling interval for changes that come with no notification. */
+  /**
+   * The polling interval for changes that come with no notification.
+   */
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
   private static final String HELD_ELSEWHERE =
@@ -78,8 +76,7 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Starts participating in serving a unit. The first head continues with the stored record,
-   * without the state that ended with the previous head. See {@link LunGate#begin}.
+   * Opens the state of a unit, so that this head starts serving the unit. The first head uses the stored record, without the non-persistent state of the previous head. See {@link LunGate#begin}.
    */
   public static LunState open(LunRecordCopy copy, LunGate gate) throws IOException {
     var state = new LunState(copy, gate);
@@ -101,16 +98,14 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Returns whether this head admits commands, either immediately or after a change of the record.
-   * Other heads may admit commands regardless.
+   * Returns whether this head admits commands, either immediately or once a change of the record has finished. The result says nothing about the other heads.
    */
   public boolean isServed() {
     return copy.isKnown() && !copy.isStopped();
   }
 
   /**
-   * Returns whether the record is lost, and with it the reservations of the initiators. No
-   * initiator can read or write in that case.
+   * Returns whether the LUN record, which includes the initiators' reservations, is lost. No initiator can read or write while the record is lost.
    */
   public boolean isLost() {
     return copy.isLost();
@@ -140,8 +135,7 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Returns the record, or leaves the gate and returns null if this head may not serve. A sole head
-   * skips the check, because its medium refuses commands once the unit is closed.
+   * Returns the record for an admitted command. If this head may not serve the unit, cancels the admission and returns null. A sole head skips this check, because its medium refuses commands once the unit is closed.
    */
   private @Nullable LunRecord recordOrLeave() {
     if (!isAlone && (copy.isStopped() || !gate.hasLease())) {
@@ -184,16 +178,10 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Changes the record. When this method returns, the new record is durable, and no command that
-   * was admitted under an older record is at the device on any head. The effects of the listeners
-   * are visible to all commands that are admitted later.
-   *
-   * @param to computes the next version from the current record while nothing else runs; an equal
-   *     result changes nothing, except for a reset
+   * Changes the LUN record. When this method returns, the new record is durable, and no head still has device I/O in flight for a command that was admitted under an older record. The effects of the listeners are visible to all commands that are admitted later.
+   * @param to computes the next version from the current record while nothing else runs; an equal result changes nothing, except for a reset
    * @return the current record
-   * @throws Refusal if the transition throws it, or BUSY if the device does not complete its
-   *     commands; nothing has changed in these cases. The refusal may also come from {@link
-   *     LunGate#failed}.
+   * @throws Refusal if the transition throws it, or BUSY if the device does not complete its commands; nothing has changed in these cases. The refusal may also come from {@link LunGate#failed}.
    */
   public LunRecord change(Change why, Transition to) throws Refusal, InterruptedException {
     long deadline = env.ticker().read() + BUSY_TIMEOUT_NANOS;
@@ -202,7 +190,8 @@ public class LunState implements Closeable {
       if (seen.changed(why, to).equals(seen)) {
         return seen; // A command that changes nothing must not block other commands.
       }
-      // Check while admitted: once the record is found again, the snapshot is no longer the record.
+      // Check for a lost record while this command is still admitted. If the record were recovered
+      // first, the snapshot above would be out of date.
       if (isLost()) {
         throw busy(LOST);
       }
@@ -284,15 +273,14 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Handles the end of a session whose commands have ended. Whatever the session held is released
-   * as soon as the record can be changed. This method does not block and cannot fail.
-   *
-   * @return a future that completes when the holds are released or the unit is no longer served
+   * Handles the end of a session whose commands have ended. The session's {@link SessionHolds} are released as soon as the record can be changed. This method does not block and cannot fail.
+   * @return a future that completes when the session's state is released or the unit is no longer served
    */
   public CompletableFuture<Void> ended(NexusSession session) {
     var why = new Change(Cause.HOLD, Optional.of(session));
     LunRecord seen = record();
-    // This only releases holds, so commands may stay admitted, and a restart releases them too.
+    // This change only releases non-persistent state, which a restart would also release, so
+    // running commands need not be drained.
     if (isAlone) {
       copy.free(why, session);
     } else if (!seen.without(session).equals(seen)) {
@@ -302,7 +290,9 @@ public class LunState implements Closeable {
     return CompletableFuture.completedFuture(null);
   }
 
-  /** Releases the holds of the sessions at heads that are gone. */
+  /**
+   * Releases the {@link SessionHolds} of the sessions on departed heads.
+   */
   private void freeForHeads(LongPredicate gone) {
     LunRecord seen = record();
     if (!seen.withoutHeads(gone).equals(seen)) {
@@ -326,9 +316,8 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Makes all heads continue with a new record without reservations if the old record is lost.
-   *
-   * @throws IOException if that is not possible now; the message gives the reason
+   * Replaces a lost LUN record on all heads with a new record that has no reservations.
+   * @throws IOException if the record cannot be replaced now; the message gives the reason
    */
   public void renew() throws IOException {
     gate.renew();
@@ -340,9 +329,7 @@ public class LunState implements Closeable {
   }
 
   /**
-   * Adopts a newer record that was found on the array's disks. Applies only to a unit with one
-   * head. No initiator has read or written under the old record, because the array was not
-   * available.
+   * Adopts a newer record that was found on the array's disks. This method applies only to a unit with one head. No initiator has read or written under the old record, because the array was not available.
    */
   public void adoptNewer(LunRecord newer) throws IOException {
     copy.continueWith(newer);

@@ -112,8 +112,7 @@ public record RegistrationRequest(
         .ifPresent(most ->
             LOG.log(
                 Level.WARNING,
-                "a LUN takes no more registrations: it has {0}, and {1} of them belong"
-                    + " to {2}; a registered host can remove them with CLEAR",
+                "a LUN accepts no more registrations: it has {0}, and {1} of them" + " belong to {2}; a registered host can remove them with CLEAR",
                 Reservations.MAX_REGISTRATIONS,
                 most.getValue(),
                 most.getKey()));

@@ -8,8 +8,7 @@ import java.util.function.LongPredicate;
 import java.util.stream.Stream;
 
 /**
- * The non-persistent holds on a unit, which end with a session, a reset or a head.
- *
+ * The non-persistent state that sessions have set on a unit: a RESERVE(6) reservation, medium removal preventions, and an ejection. This state is released by a reset, or when the session or head that set it ends.
  * @param reserved the session that has reserved the unit with RESERVE(6)
  * @param preventing the sessions that prevent medium removal
  * @param ejected the session that ejected the medium, if it is ejected
@@ -21,7 +20,9 @@ public record SessionHolds(
   public static final SessionHolds NONE =
       new SessionHolds(Optional.empty(), ImmutableSet.of(), Optional.empty());
 
-  /** Returns the holds that remain after a session has ended. An ejected medium stays ejected. */
+  /**
+   * Returns the state that remains after a session has ended. An ejected medium stays ejected.
+   */
   SessionHolds without(NexusSession session) {
     return new SessionHolds(
         reserved.filter(one -> !one.equals(session)),
@@ -30,8 +31,7 @@ public record SessionHolds(
   }
 
   /**
-   * Returns the holds that remain after the heads with the matching incarnations are gone. A medium
-   * that was ejected through such a head is loaded again.
+   * Returns the state that remains after the heads with the matching incarnations have departed. A medium that was ejected through such a head is loaded again.
    */
   SessionHolds withoutHeads(LongPredicate gone) {
     return new SessionHolds(

@@ -9,7 +9,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 import java.util.function.LongPredicate;
 
-/** The gate of a unit that only one head serves at a time. It grants every request immediately. */
+/**
+ * The {@link LunGate} of a unit that only one head serves at a time. This implementation grants every request immediately.
+ */
 public final class SingleHeadGate implements LunGate {
   private static final System.Logger LOG = System.getLogger(SingleHeadGate.class.getName());
 
@@ -38,7 +40,9 @@ public final class SingleHeadGate implements LunGate {
     }
   }
 
-  /** Starts serving with the stored record, minus the state that ended with the previous head. */
+  /**
+   * Starts serving the unit with the stored record, without the non-persistent state of the previous head.
+   */
   private void start(boolean mayBeNew) throws IOException {
     Optional<LunRecord> found = store.load();
     if (found.isEmpty()) {
@@ -84,8 +88,7 @@ public final class SingleHeadGate implements LunGate {
   public void endTurn(boolean exclusive) {}
 
   /**
-   * Refuses the change. The store holds the old record again, so the unit continues with that
-   * record.
+   * Returns the refusal for a change that could not be stored. The store contains the old record again, so the unit keeps running with that record.
    */
   @Override
   public Refusal failed(IOException why) {

@@ -154,7 +154,7 @@ class HostileHeadsTest {
 
       assertThatThrownBy(socket::startHandshake).hasMessageContaining("protocol_version");
     }
-    await().untilAsserted(() -> assertThat(head.trouble()).startsWith("it does not speak TLS 1.3"));
+    await().untilAsserted(() -> assertThat(head.trouble()).startsWith("the peer does not support TLS 1.3"));
     assertThat(head.events).isEmpty();
   }
 
@@ -172,7 +172,7 @@ class HostileHeadsTest {
         assertThatThrownBy(socket::startHandshake).isInstanceOf(SSLException.class);
       }
       await()
-          .untilAsserted(() -> assertThat(dials.trouble()).startsWith("it does not speak TLS 1.3"));
+          .untilAsserted(() -> assertThat(dials.trouble()).startsWith("the peer does not support TLS 1.3"));
       assertThat(dials.events).isEmpty();
     }
   }

@@ -73,16 +73,16 @@ class LinkCertificatesTest {
   void anExpiredOneIsRefused() throws Exception {
     checkRefused(
         TestHead.config(ours, "old"),
-        "its certificate is not valid today",
-        "it does not accept this head's certificate");
+        "the peer's certificate is not valid today",
+        "the peer does not accept this head's certificate");
   }
 
   @Test
   void oneOfAForeignAuthorityIsRefused() throws Exception {
     checkRefused(
         TestHead.config(strangers, "n2"),
-        "has signed its certificate",
-        "it does not accept this head's certificate");
+        "has signed the peer's certificate",
+        "the peer does not accept this head's certificate");
   }
 
   @Test
@@ -91,8 +91,8 @@ class LinkCertificatesTest {
     checkRefused(
         new LinkConfig(
             good.address(), good.certificate(), good.key(), strangers.file("ca-cert.pem")),
-        "it does not accept this head's certificate",
-        "has signed its certificate");
+        "the peer does not accept this head's certificate",
+        "has signed the peer's certificate");
   }
 
   @Test
@@ -105,7 +105,7 @@ class LinkCertificatesTest {
       await()
           .untilAsserted(() ->
               assertThat(first.trouble())
-                  .isEqualTo("its certificate is made for [n2], and the other head is n3"));
+                  .isEqualTo("the peer's certificate was issued for [n2], but the other head is n3"));
       assertThat(first.events).isEmpty();
       assertThat(second.events).isEmpty();
     }
@@ -116,7 +116,7 @@ class LinkCertificatesTest {
     assertThatThrownBy(() -> new TestHead(1, TestHead.config(ours, "n2")))
         .isInstanceOf(IOException.class)
         .hasMessageEndingWith(
-            "n2-cert.pem is made for [n2], not for the node n1; make one with"
+            "n2-cert.pem was issued for [n2], not for the node n1; create one with"
                 + " subjectAltName=DNS:n1");
     assertThatThrownBy(() -> new TestHead(1, TestHead.config(ours, "missing")))
         .isInstanceOf(IOException.class)

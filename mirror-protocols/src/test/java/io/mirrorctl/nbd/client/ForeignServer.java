@@ -19,7 +19,9 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 import org.awaitility.Awaitility;
 
-/** A foreign NBD server, run as a program of this machine. */
+/**
+ * A third-party NBD server that runs as a process on this machine.
+ */
 final class ForeignServer implements Closeable {
   private final List<String> command;
   private final SocketAddress address;
@@ -36,7 +38,9 @@ final class ForeignServer implements Closeable {
     start();
   }
 
-  /** nbdkit on a Unix socket in the directory. */
+  /**
+   * Starts nbdkit on a Unix socket in the directory.
+   */
   static ForeignServer nbdkit(Path dir, String... arguments) throws IOException {
     Path socket = dir.resolve("nbdkit.sock");
     var command = new ArrayList<>(List.of("nbdkit", "-f", "-U", socket.toString()));
@@ -48,7 +52,9 @@ final class ForeignServer implements Closeable {
         dir.resolve("nbdkit.log"));
   }
 
-  /** nbdkit with TLS on a TCP port of this machine. */
+  /**
+   * Starts nbdkit with TLS on a TCP port of this machine.
+   */
   static ForeignServer nbdkitOverTls(Path dir, Path certificates, String... arguments)
       throws IOException {
     int port = FreePorts.next();
@@ -71,7 +77,9 @@ final class ForeignServer implements Closeable {
         dir.resolve("nbdkit.log"));
   }
 
-  /** qemu-nbd on a TCP port of this machine; the arguments end with the file. */
+  /**
+   * Starts qemu-nbd on a TCP port of this machine. The last argument is the file to export.
+   */
   static ForeignServer qemuNbd(Path dir, String scheme, String... arguments) throws IOException {
     int port = FreePorts.next();
     var command =
@@ -92,7 +100,9 @@ final class ForeignServer implements Closeable {
         dir.resolve("qemu-nbd.log"));
   }
 
-  /** qemu-storage-daemon that exports a file on a Unix socket in the directory. */
+  /**
+   * Starts qemu-storage-daemon, which exports a file on a Unix socket in the directory.
+   */
   static ForeignServer storageDaemon(Path dir, Path file) throws IOException {
     Path socket = dir.resolve("qsd.sock");
     return new ForeignServer(
@@ -113,7 +123,9 @@ final class ForeignServer implements Closeable {
     return uri;
   }
 
-  /** Starts the server, again if it was killed, and waits until it takes connections. */
+  /**
+   * Starts the server, or restarts it after a kill, and waits until it accepts connections.
+   */
   void start() throws IOException {
     if (address instanceof UnixDomainSocketAddress unix) {
       Files.deleteIfExists(unix.getPath());
@@ -144,13 +156,17 @@ final class ForeignServer implements Closeable {
     }
   }
 
-  /** SIGKILL. */
+  /**
+   * Kills the server with SIGKILL.
+   */
   void kill() {
     process.destroyForcibly();
     waitForTheEnd();
   }
 
-  /** Another signal, by name. */
+  /**
+   * Sends the signal with the given name to the server.
+   */
   void signal(String name) throws IOException, InterruptedException {
     new ProcessBuilder("sh", "-c", "kill -%s %d".formatted(name, process.pid())).start().waitFor();
   }

@@ -5,13 +5,16 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 
-/** A script that holds requests of a kind until it is opened. */
+/**
+ * A server script that blocks matching requests until {@link #open} is called.
+ */
 final class Gate implements FakeServer.Script {
   private final Predicate<FakeServer.Request> held;
   private final CountDownLatch reached;
   private final CountDownLatch opened = new CountDownLatch(1);
 
   /**
+   * Creates a closed gate.
    * @param count how many requests {@link #awaitReached} waits for
    */
   Gate(int count, Predicate<FakeServer.Request> held) {
@@ -32,7 +35,9 @@ final class Gate implements FakeServer.Script {
     return false;
   }
 
-  /** Returns when so many requests are held. */
+  /**
+   * Waits until the configured number of requests are blocked.
+   */
   void awaitReached() throws InterruptedException {
     if (!reached.await(GiveUp.SECONDS, TimeUnit.SECONDS)) {
       throw new AssertionError("the request did not come");

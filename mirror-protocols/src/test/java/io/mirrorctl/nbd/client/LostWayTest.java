@@ -31,13 +31,17 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A client that loses its way to a disk server, and has it back, though neither has ended. */
+/**
+ * Tests a client that loses its network path to a disk server and regains it, while both processes keep running.
+ */
 @Timeout(GiveUp.SECONDS)
 class LostWayTest {
   private static final int BLOCK = 512;
   private static final UUID DEVICE = new UUID(7, 8);
 
-  /** Requests have their whole timeout all the same, however soon the client notices the loss. */
+  /**
+   * A configuration without retries. Requests still get their full timeout, however soon the client notices the lost path.
+   */
   private static final NbdClientConfig WITHOUT_RETRY =
       NbdClientConfig.DEFAULT.sharedBy(node(1, 6)).withRetryLimit(Duration.ZERO);
 
@@ -51,7 +55,7 @@ class LostWayTest {
     if (hold != null) {
       hold.release();
     }
-    if (server != null) { // else the test was skipped
+    if (server != null) { // The server is null if the test was skipped.
       server.close();
     }
   }
@@ -93,12 +97,12 @@ class LostWayTest {
     holdWrites();
     try (RawClient lost = using(new SessionId(DEVICE, 1));
         RawClient next = identified(new SessionId(DEVICE, 2))) {
-      for (int i = 0; i < 200; i++) { // more than begin at a time
+      for (int i = 0; i < 200; i++) { // This is more requests than the server starts concurrently.
         lost.sendWrite(0, i, 0, block(1));
       }
       hold.awaitHeld(1);
       CompletableFuture<OptionReply> answer = CompletableFuture.supplyAsync(() -> go(next));
-      lost.receiveAll(); // the server has hung up
+      lost.receiveAll(); // The server has closed the connection.
       assertThat(answer).isNotDone();
       hold.release();
       assertThat(answer.get().type()).isEqualTo(Nbd.REP_ACK);
@@ -123,7 +127,9 @@ class LostWayTest {
     }
   }
 
-  /** It is the kernels that notice: neither side has closed anything. */
+  /**
+   * The kernels must detect the lost path, because neither side has closed the connection.
+   */
   @Test
   void requestsGoOnWhenTheWayIsBackAndNothingCountsAsLost() throws Exception {
     try (OtherHost host = OtherHost.start()) {
@@ -143,7 +149,9 @@ class LostWayTest {
     assertThat(disk.peek(0, BLOCK)).isEqualTo(block(2));
   }
 
-  /** What it has sent has arrived: nobody sends that again. */
+  /**
+   * The client's request has already arrived, so no retransmission can reveal that the server is unreachable.
+   */
   @Test
   void aServerThatOwesAnAnswerAndHasGoneIsNoticedToo() throws Exception {
     try (OtherHost host = OtherHost.start()) {
@@ -153,7 +161,8 @@ class LostWayTest {
         holdWrites();
         CompletableFuture<Void> written = CompletableFuture.runAsync(() -> write(device, 2));
         hold.awaitHeld(1);
-        device.read(0, ByteBuffer.allocate(BLOCK)); // whose answer shows that the write is there
+        // The reply to this read shows that the write has arrived.
+        device.read(0, ByteBuffer.allocate(BLOCK));
         host.pullOut();
         Awaitility.await().until(() -> !device.isConnected());
         hold.release();
@@ -181,7 +190,9 @@ class LostWayTest {
     }
   }
 
-  /** It learns no storage id, so after a reset it would have to report unflushed writes as lost. */
+  /**
+   * A client that is not a node receives no storage ID, so after a reset it would have to report unflushed writes as lost.
+   */
   @Test
   void aClientThatIsNoNodeKeepsItsConnection(@TempDir Path elsewhere) throws Exception {
     try (OtherHost host = OtherHost.start()) {

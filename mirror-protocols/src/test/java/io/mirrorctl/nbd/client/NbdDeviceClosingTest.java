@@ -13,7 +13,9 @@ import java.util.concurrent.Future;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** What becomes of requests whose thread is interrupted, or whose device is closed. */
+/**
+ * Tests what happens to requests when their thread is interrupted or their device is closed.
+ */
 class NbdDeviceClosingTest extends FakeServerSetup {
   // ---- interrupts
 

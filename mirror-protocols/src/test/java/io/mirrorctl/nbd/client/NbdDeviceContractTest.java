@@ -17,14 +17,20 @@ import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The device keeps its contract over every server there is. */
+/**
+ * Verifies that the NBD device fulfills the block device contract with every available server.
+ */
 class NbdDeviceContractTest {
-  /** What the suites have in common: a server that ends after each test. */
+  /**
+   * The base class of the suites, with a server that is stopped after each test.
+   */
   abstract static class OverAServer extends BlockDeviceContract {
     @TempDir Path dir;
     private Closeable server;
 
-    /** Behind the suite, which closes the device. */
+    /**
+     * Stops the server after the suite has closed the device.
+     */
     @RegisterExtension
     final AfterEachCallback stopTheServer =
         _ -> {
@@ -129,7 +135,9 @@ class NbdDeviceContractTest {
     }
   }
 
-  /** Where nobody waits in the device. */
+  /**
+   * Runs the suite with asynchronous transfers, so that no thread waits in the device.
+   */
   @Nested
   class ByTransfersToOurOwnServer extends OverAServer {
     @Override

@@ -32,8 +32,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Servers die at random moments under random requests of several threads. What was answered is read
- * back; if it was not flushed, it may be missing, but only when a loss was reported.
+ * Kills servers at random moments while several threads send random requests. Acknowledged writes are read back. An unflushed write may be missing, but only if the device reported a loss.
  */
 class NbdDeviceCrashTest {
   private static final int BLOCK = 512;
@@ -42,7 +41,9 @@ class NbdDeviceCrashTest {
 
   @TempDir Path dir;
 
-  /** Kills a server without mercy, waits a moment, and starts it again. */
+  /**
+   * Kills a server abruptly, waits briefly, and restarts it.
+   */
   private interface Crash {
     void run(Random random) throws Exception;
   }
@@ -151,17 +152,23 @@ class NbdDeviceCrashTest {
     return workers.stream().mapToInt(worker -> worker.answers.get()).sum();
   }
 
-  /** One thread with blocks of its own and a model of each. */
+  /**
+   * A thread that uses its own blocks and keeps a model of each block.
+   */
   private static final class Worker {
     private final BlockDevice device;
     private final long base;
     private final Random random;
     private final AtomicInteger answers = new AtomicInteger();
 
-    /** What a block was last answered to hold; -1 if that is not known. */
+    /**
+     * The last acknowledged content of each block, or -1 if the content is unknown.
+     */
     private final int[] answered = new int[BLOCKS_EACH];
 
-    /** What it may hold if unflushed writes are lost. */
+    /**
+     * The contents that each block may have if unflushed writes are lost.
+     */
     private final List<Set<Integer>> possible = new ArrayList<>();
 
     private Worker(BlockDevice device, int number, Random random) {
@@ -173,7 +180,9 @@ class NbdDeviceCrashTest {
       }
     }
 
-    /** Works until the round is over or a loss is reported; then nothing is sure. */
+    /**
+     * Sends requests until the round is over or a loss is reported. After a loss, the contents of the blocks are uncertain.
+     */
     private Void run(AtomicBoolean over, boolean durably) throws IOException {
       while (!over.get()) {
         int block = random.nextInt(BLOCKS_EACH);
@@ -216,7 +225,9 @@ class NbdDeviceCrashTest {
       }
     }
 
-    /** After a crash. */
+    /**
+     * Verifies the blocks after a crash.
+     */
     private void check(boolean loss) throws IOException {
       for (int block = 0; block < BLOCKS_EACH; block++) {
         check(block, loss);

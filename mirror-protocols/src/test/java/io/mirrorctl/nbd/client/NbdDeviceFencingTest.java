@@ -31,7 +31,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** A device of a shared array on a disk server: fences, and what a lost connection means. */
+/**
+ * Tests fencing and the effects of a lost connection, for a device of a shared array on a disk server.
+ */
 @Timeout(GiveUp.SECONDS)
 class NbdDeviceFencingTest {
   private static final int BLOCK = 512;

@@ -22,7 +22,7 @@ import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
 /**
- * A server whose answers are damaged, cut off or late: every request ends, and all is well again.
+ * Tests a server whose replies are corrupt, truncated or late. Every request must complete, and the device must recover.
  */
 class NbdDeviceHostileTest extends FakeServerSetup {
   private static final int THREADS = 6;
@@ -71,7 +71,7 @@ class NbdDeviceHostileTest extends FakeServerSetup {
     assertThat(seen).as("that requests failed at all").isNotEmpty();
     server.script = (_, _) -> false;
     Awaitility.await()
-        .ignoreExceptions() // a busy machine may be silent for too long, now and then
+        .ignoreExceptions() // A busy machine may occasionally cause a timeout.
         .until(() -> {
           device.acknowledgeLoss();
           write(1, 7);

@@ -13,7 +13,9 @@ import java.util.concurrent.Future;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** What a server gets of a node that stands still in the middle of a request. */
+/**
+ * Tests which requests reach a server when the node's lease expires in the middle of a request.
+ */
 class NbdDeviceLeaseTest extends FakeServerSetup {
   private final Lease lease = new Lease();
 

@@ -17,7 +17,9 @@ import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 
-/** A loss of answered writes is reported exactly when there can be one. */
+/**
+ * Tests that a loss of acknowledged writes is reported if and only if such a loss is possible.
+ */
 class NbdDeviceLossTest extends FakeServerSetup {
   private void dropAndNotice() throws Exception {
     int before = server.accepted();
@@ -207,7 +209,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
     }
   }
 
-  // ---- random sequences of one thread, where the loss is known exactly
+  // ---- random single-threaded sequences, in which the lost writes are known exactly
 
   private static final int BLOCKS = 16;
 
@@ -228,7 +230,9 @@ class NbdDeviceLossTest extends FakeServerSetup {
     }
   }
 
-  /** Returns how many losses there were. */
+  /**
+   * Runs one sequence, and returns how many times writes were lost.
+   */
   private int sequence(int seed) throws Exception {
     Random random = new Random(seed);
     byTransfers = seed % 2 == 1;
@@ -254,11 +258,15 @@ class NbdDeviceLossTest extends FakeServerSetup {
     }
   }
 
-  /** Random operations and crashes, with a model of what must come of them. */
+  /**
+   * A sequence of random operations and crashes, with a model of the expected results.
+   */
   private final class Sequence {
     private final Random random;
 
-    /** The content of each block, as answered. */
+    /**
+     * The content of each block according to the acknowledged writes.
+     */
     private final int[] content = new int[BLOCKS];
 
     private final boolean[] unflushed = new boolean[BLOCKS];
@@ -308,7 +316,7 @@ class NbdDeviceLossTest extends FakeServerSetup {
       content[block] = value;
       unflushed[block] = false;
       if ((server.flags & Nbd.FLAG_SEND_FUA) == 0) {
-        // it took a flush, which covers all that was written before
+        // Without FUA, the durable write needed a flush, which covers all earlier writes.
         flushed();
       }
     }
@@ -318,7 +326,9 @@ class NbdDeviceLossTest extends FakeServerSetup {
       dirty = false;
     }
 
-    /** The server goes down while it has a request, which it may have carried out. */
+    /**
+     * Crashes the server while it has a request, which the server may or may not have executed.
+     */
     private void crashDuring(int block, int value) throws Exception {
       boolean writing = random.nextBoolean();
       boolean durable = random.nextBoolean();
@@ -362,7 +372,9 @@ class NbdDeviceLossTest extends FakeServerSetup {
       }
     }
 
-    /** After a crash: a loss if there were unflushed writes, and nothing to be noticed if not. */
+    /**
+     * Checks the device after a crash. The device must report lost writes if there were unflushed writes, and no error otherwise.
+     */
     private void settle() throws IOException {
       if (!dirty) {
         for (int block = 0; block < BLOCKS; block++) {

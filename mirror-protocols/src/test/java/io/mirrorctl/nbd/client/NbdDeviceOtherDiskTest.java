@@ -37,7 +37,9 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** When the connection is back, another disk is served at its address. */
+/**
+ * Tests a device that finds a different disk at its server's address after reconnecting.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class NbdDeviceOtherDiskTest {
   private static final int BLOCK = 512;
@@ -106,7 +108,7 @@ class NbdDeviceOtherDiskTest {
         .allMatch(done -> done.operation().kind() == SimOperation.Kind.READ);
   }
 
-  // ---- servers that do not ask who their clients are
+  // ---- servers that do not identify their clients
 
   @Test
   void requestsWaitForTheRightDisk() throws Exception {
@@ -182,14 +184,16 @@ class NbdDeviceOtherDiskTest {
             return true;
           };
       server.dropConnections();
-      asked.await(); // so the first one was given up
+      asked.await(); // Another request proves that the first attempt was abandoned.
       device.close();
     }
   }
 
   // ---- disk servers
 
-  /** A disk server in a directory of its own, found at the device's address. */
+  /**
+   * Starts a disk server at the device's address, with its own state directory.
+   */
   private FencedServer serve(String name, SimDisk disk) throws IOException {
     Path home = Files.createDirectories(directory.resolve(name));
     FencedServer server = new FencedServer(home, disk).start();
@@ -245,7 +249,9 @@ class NbdDeviceOtherDiskTest {
     }
   }
 
-  /** The servers may change places after the device has looked. */
+  /**
+   * The servers may swap addresses after the device has checked the disk.
+   */
   @Test
   void aServerWithOtherStorageIsNotAskedToFence() throws Exception {
     try (FencedServer server = serve("right", own)) {

@@ -31,7 +31,9 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.Test;
 
-/** What becomes of requests when connections are lost, late, renewed or closed. */
+/**
+ * Tests what happens to requests when connections are lost, slow, re-established or closed.
+ */
 class NbdDeviceReconnectTest extends FakeServerSetup {
   private static final NbdClientConfig DEFAULT = NbdClientConfig.DEFAULT;
 
@@ -39,7 +41,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     return DEFAULT.withRetryLimit(Duration.ofMillis(millis));
   }
 
-  // ---- lost and found
+  // ---- lost and re-established connections
 
   @Test
   void requestsUnderWayAreSentAgainAndNobodyNotices() throws Exception {
@@ -121,7 +123,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
         (request, _) -> {
           if (request.offset() == 13 * BLOCK) {
             int before = reads.get();
-            while (reads.get() == before) { // so that each connection was of some use
+            while (reads.get() == before) { // Ensure that each connection serves at least one request.
               Thread.sleep(1);
             }
             server.dropConnections();
@@ -139,7 +141,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
                 read(1);
                 reads.incrementAndGet();
               } catch (DeviceException e) {
-                // those that wait with the poison are given up with it
+                // Requests that wait together with the poison request fail with it.
                 assertThat(e.failure()).isEqualTo(IoFailure.GONE);
               }
             }
@@ -201,7 +203,8 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
           if (asked.getAndIncrement() % 2 != 0) {
             return false;
           }
-          // the first chunk of the honest answer, and an error that is not the last word either
+          // Send the first chunk of the correct reply, followed by an error chunk that is not final
+          // either.
           byte[] honest = out.honestly(server, request);
           int first = Nbd.STRUCTURED_REPLY_BYTES + ByteBuffer.wrap(honest).getInt(16);
           out.raw(ByteBuffer.wrap(honest.clone(), 0, first).putShort(4, (short) 0).array(), first);
@@ -230,7 +233,9 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     }
   }
 
-  /** Negotiates like the fake one and then answers writes as soon as it has their headers. */
+  /**
+   * A server that negotiates like the fake server, but acknowledges each write as soon as it has received the header.
+   */
   private static final class EagerServer implements Closeable {
     private final ServerSocketChannel listener;
 
@@ -261,17 +266,17 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     }
   }
 
-  // ---- silent and slow
+  // ---- unresponsive and slow servers
 
   @Test
   void aServerThatNeverAnswersTimesOut() throws Exception {
     connect(retrying(100).withTimeouts(Duration.ofSeconds(5), Duration.ofMillis(150)));
-    // long enough for the reading thread to fall asleep
+    // Wait long enough for the reader thread to go idle.
     Thread.sleep(150);
     server.script = (_, _) -> true;
     fails(IoFailure.TIMEOUT, () -> read(1));
     server.script = (_, _) -> false;
-    // a busy machine may be silent for as long, now and then
+    // A busy machine may occasionally cause a timeout.
     Awaitility.await().ignoreExceptions().until(() -> read(1) == 0);
   }
 
@@ -307,7 +312,7 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
     assertThat(device.status().reconnects()).isZero();
   }
 
-  // ---- another export than before
+  // ---- exports that have changed after a reconnect
 
   @Test
   void anExportOfAnotherSizeIsNotTakenBack() throws Exception {
@@ -355,7 +360,8 @@ class NbdDeviceReconnectTest extends FakeServerSetup {
   }
 
   /**
-   * @param chunks whether replies come in chunks, and extents can be asked for
+   * Creates an export.
+   * @param chunks whether the server supports structured replies and block status requests
    */
   private static ServerExport export(int flags, BlockSizes sizes, boolean chunks) {
     OptionalInt context = chunks ? OptionalInt.of(1) : OptionalInt.empty();

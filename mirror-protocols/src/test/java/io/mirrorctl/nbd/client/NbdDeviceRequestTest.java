@@ -30,11 +30,15 @@ import java.util.Set;
 import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.Test;
 
-/** What a device offers and sends, by what its server offers. */
+/**
+ * Tests how the features of a server determine the device's features and the requests that the device sends.
+ */
 class NbdDeviceRequestTest extends FakeServerSetup {
   private static final NbdClientConfig READ_ONLY = NbdClientConfig.DEFAULT.withReadOnly(true);
 
-  /** The requests so far as command and flags. */
+  /**
+   * Returns the command and flags of each request that has been sent.
+   */
   private List<List<Integer>> sent() {
     return server.requests().stream().map(r -> List.of(r.command(), r.flags())).toList();
   }
@@ -350,7 +354,7 @@ class NbdDeviceRequestTest extends FakeServerSetup {
     assertThat(device.status().reconnects()).isZero();
   }
 
-  // ---- many at once
+  // ---- concurrent requests
 
   @Test
   void largeRequestsFromManyThreadsAndKindsOfBuffersAreKeptApart() throws Exception {

@@ -20,7 +20,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Exports that change their size while a client has them open. */
+/**
+ * Tests exports whose size changes while a client has them open.
+ */
 @Timeout(GiveUp.SECONDS)
 class NbdDeviceSizeTest {
   private static final int BEFORE = 1 << 20;
@@ -63,7 +65,9 @@ class NbdDeviceSizeTest {
     }
   }
 
-  /** A server that is not a node may refuse what was added on a connection made before. */
+  /**
+   * A server that is not a node may reject requests to the added space on an existing connection.
+   */
   @Test
   void anyOtherExportKeepsItsSize() throws IOException {
     try (var disk = FileDevice.open(directory.resolve("disk"), new DeviceAccess.Exclusive());

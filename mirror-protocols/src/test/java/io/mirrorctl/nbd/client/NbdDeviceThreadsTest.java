@@ -12,13 +12,19 @@ import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** A process that has no thread to give for a while. */
+/**
+ * Tests a device in a process that temporarily cannot start threads.
+ */
 @Timeout(GiveUp.SECONDS)
 class NbdDeviceThreadsTest extends FakeServerSetup {
-  /** So many tasks get a thread before others are refused one. */
+  /**
+   * The number of tasks that still get a thread before the refusals begin.
+   */
   private final AtomicInteger before = new AtomicInteger(Integer.MAX_VALUE);
 
-  /** So many are refused then. */
+  /**
+   * The number of tasks that are then refused a thread.
+   */
   private final AtomicInteger refusals = new AtomicInteger();
 
   private Env scarce() {

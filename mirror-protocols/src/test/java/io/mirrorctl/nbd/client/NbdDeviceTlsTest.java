@@ -42,7 +42,8 @@ class NbdDeviceTlsTest {
     certificates = new Certificates(shared.resolve("ours"), "localhost");
     strangers = new Certificates(shared.resolve("theirs"), "elsewhere");
     Security.setProperty("jdk.tls.keyLimits", "AES/GCM/NoPadding KeyUpdate 2^20");
-    certificates.trusting().check(); // from here on, Java keeps to no such limit
+    // This call disables TLS key updates, which overrides the limit set above.
+    certificates.trusting().check();
   }
 
   @AfterEach
@@ -81,7 +82,9 @@ class NbdDeviceTlsTest {
     refused("missing.pem", noServer, NbdClientTls.trusting(dir.resolve("missing.pem")));
   }
 
-  /** Writes and reads pieces of all sizes from many threads. */
+  /**
+   * Writes and reads ranges of various sizes from many threads.
+   */
   private static void exercise(NbdDevice device) throws Exception {
     try (var threads = Executors.newVirtualThreadPerTaskExecutor()) {
       List<Future<?>> shares = new ArrayList<>();

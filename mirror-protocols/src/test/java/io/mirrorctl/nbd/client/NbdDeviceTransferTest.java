@@ -31,7 +31,9 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** What becomes of requests that nobody waits for. */
+/**
+ * Tests asynchronous requests, for which no thread waits.
+ */
 @Timeout(GiveUp.SECONDS)
 class NbdDeviceTransferTest extends FakeServerSetup {
   private AioEngine submissions;
@@ -48,7 +50,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     submissions.close();
   }
 
-  /** A write that is asked for leave, and waits for its end in the test. */
+  /**
+   * A write that counts its permission checks and lets the test wait for its outcome.
+   */
   private class Write extends Transfer.Write {
     private final CompletableFuture<Outcome> end = new CompletableFuture<>();
     private final AtomicInteger asked = new AtomicInteger();
@@ -64,7 +68,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
       return allowed;
     }
 
-    /** Whoever hears of an end may want a lock, from behind which somebody asks the device. */
+    /**
+     * Verifies that the device holds no lock during the callback. A callback may need a lock whose holder is calling the device.
+     */
     @Override
     public void ended(Outcome outcome) {
       try {
@@ -112,7 +118,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     return NbdClientConfig.DEFAULT.withRetryLimit(Duration.ofMillis(millis));
   }
 
-  // ---- sent
+  // ---- sending
 
   @Test
   void nothingLeavesBeforeTheBatchIsSubmitted() throws Exception {
@@ -162,7 +168,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     assertThat(server.requests())
         .extracting(FakeServer.Request::offset)
         .containsExactly(2L * BLOCK);
-    device.close(); // waits for nothing
+    device.close(); // Closing must not block.
   }
 
   @Test
@@ -188,7 +194,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     }
   }
 
-  /** The thread that tells of ends goes on with what others have under way. */
+  /**
+   * The thread that reports completions must continue to serve the other requests in flight.
+   */
   @Test
   void whoeverHearsOfAnEndMayStartTheNextOrThrow() throws Exception {
     connect();
@@ -261,7 +269,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     assertThat(server.requests()).isEmpty();
   }
 
-  // ---- lost
+  // ---- lost connections
 
   @Test
   void whatIsUnderWayIsSentAgainAndNobodyNotices() throws Exception {
@@ -271,7 +279,7 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     List<Write> writes = List.of(start(1, 7), start(2, 8), start(3, 9));
     batch.submit();
     gate.awaitReached();
-    Write behind = start(4, 10); // not sent to this connection at all
+    Write behind = start(4, 10); // This write is never sent over the current connection.
     server.script = (_, _) -> false;
     server.dropConnections();
     for (Write write : writes) {
@@ -286,7 +294,9 @@ class NbdDeviceTransferTest extends FakeServerSetup {
     assertThat(device.status().reconnects()).isOne();
   }
 
-  /** Whoever may not begin any more when there is a connection again has not begun. */
+  /**
+   * A transfer that is no longer allowed to start when the connection returns must not be sent.
+   */
   @Test
   void whatNeverLeftIsAskedForAgain() throws Exception {
     connect();

@@ -30,9 +30,13 @@ import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.TestFactory;
 import org.slf4j.LoggerFactory;
 
-/** What comes over the wire, at a server and at a client. */
+/**
+ * Fuzz tests for the network input of the NBD server and the NBD client.
+ */
 class NbdFuzzTest {
-  /** Made when a target needs them, as targets also run without JUnit. */
+  /**
+   * The peers of the fuzz targets. They are created on demand, because the targets also run without JUnit.
+   */
   private static final class Peers {
     private static final StrictDevice DEVICE = new StrictDevice();
     private static final TestServer SERVER = TestServer.start().with("", DEVICE);
@@ -66,13 +70,17 @@ class NbdFuzzTest {
     return FuzzTests.of(NbdFuzzTest.class);
   }
 
-  /** All that a client says to a server. */
+  /**
+   * Fuzzes the entire input that a client sends to a server.
+   */
   static void nbdClientSays(byte[] input) throws IOException {
     say(input);
     Peers.DEVICE.takeChanges();
   }
 
-  /** Requests behind a good handshake: the device changes by what they say and by nothing else. */
+  /**
+   * Fuzzes the requests that follow a valid handshake. The device must change only as the requests specify.
+   */
   static void nbdRequests(byte[] input) throws IOException {
     say(Bytes.concat(HostileStream.beforeRequests(), input));
     var made = HashMultiset.create(Peers.DEVICE.takeChanges());
@@ -80,7 +88,9 @@ class NbdFuzzTest {
     assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
   }
 
-  /** The same with extended headers. */
+  /**
+   * Works like {@link #nbdRequests}, but with extended headers.
+   */
   static void nbdExtendedRequests(byte[] input) throws IOException {
     say(Bytes.concat(HostileStream.beforeExtendedRequests(), input));
     var made = HashMultiset.create(Peers.DEVICE.takeChanges());
@@ -88,7 +98,9 @@ class NbdFuzzTest {
     assertThat(permitted.containsAll(made)).as("%s in %s", made, permitted).isTrue();
   }
 
-  /** Returns when the server has closed the connection and holds nothing of it any more. */
+  /**
+   * Sends the bytes, and returns when the server has closed the connection and released its resources.
+   */
   private static void say(byte[] words) throws IOException {
     NbdServer server = Peers.SERVER.server;
     try (RawClient client = RawClient.connect(Peers.SERVER.address())) {
@@ -97,7 +109,7 @@ class NbdFuzzTest {
         client.send(words);
         client.sendNoMore();
       } catch (IOException e) {
-        // closed before all was sent, as may be
+        // The server may close the connection before all data is sent.
       }
       client.receiveAll();
     }
@@ -108,7 +120,9 @@ class NbdFuzzTest {
     assertThat(Peers.DEVICE.offences()).isEmpty();
   }
 
-  /** What a server answers to three requests; the first byte tells whether chunks were agreed. */
+  /**
+   * Fuzzes a server's replies to three requests. The first byte selects whether structured replies were negotiated.
+   */
   static void nbdReplies(byte[] input) {
     if (input.length > 0) {
       ReplyReaderTest.compareWithTheModel(
@@ -116,7 +130,9 @@ class NbdFuzzTest {
     }
   }
 
-  /** What a server says in the handshake. */
+  /**
+   * Fuzzes the data that a server sends during the handshake.
+   */
   static void nbdServerSays(byte[] input) {
     Peers.RECORDED.says(input);
     NbdUri uri = Peers.RECORDED.uri();

@@ -13,7 +13,9 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Nested;
 import org.junit.jupiter.api.Tag;
 
-/** Transfers keep their contract over every server there is. */
+/**
+ * Tests the contract of transfers against every available NBD server.
+ */
 class NbdTransferContractTest {
   private static final NbdClientConfig DEFAULT = NbdClientConfig.DEFAULT;
 
@@ -78,7 +80,9 @@ class NbdTransferContractTest {
     }
   }
 
-  /** Where each durable write is followed by a flush. */
+  /**
+   * With this server, each durable write is followed by a flush.
+   */
   @Nested
   @Tag("slow")
   class OverAServerWithSimpleRepliesOnly extends TransferContract {

@@ -15,9 +15,9 @@ import java.nio.file.Path;
 import java.util.concurrent.atomic.AtomicInteger;
 
 /**
- * Says the same bytes to every client whatever it asks, and nothing after them.
+ * A server that sends the same recorded bytes to every client, regardless of the client's requests.
  *
- * <p>Serves one connection at a time.
+ * <p>The server handles one connection at a time.
  */
 final class RecordedServer implements Closeable {
   private final Path socket;
@@ -34,17 +34,23 @@ final class RecordedServer implements Closeable {
     thread = Thread.ofPlatform().start(this::serve);
   }
 
-  /** What the next clients hear. */
+  /**
+   * Sets the bytes that subsequent clients receive.
+   */
   void says(byte[] bytes) {
     recording = bytes;
   }
 
-  /** Keeps the connection open behind the last byte, so that clients wait. */
+  /**
+   * Keeps the connection open after the last byte, so that clients wait.
+   */
   void staysOnTheLine() {
     hangsUp = false;
   }
 
-  /** Clients that have connected so far. */
+  /**
+   * Returns the number of clients that have connected.
+   */
   int callers() {
     return callers.get();
   }
@@ -91,7 +97,9 @@ final class RecordedServer implements Closeable {
     }
   }
 
-  /** Builds a recording. */
+  /**
+   * A builder for a recording.
+   */
   static final class Words {
     private final ByteArrayOutputStream bytes = new ByteArrayOutputStream();
     private final DataOutputStream out = new DataOutputStream(bytes);

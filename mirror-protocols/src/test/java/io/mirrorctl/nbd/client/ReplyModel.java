@@ -8,21 +8,26 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * What a stream of replies means, worked out from the whole of it in the plainest way: the oracle
- * for {@link ReplyReader}, which sees it in pieces.
+ * A simple model that decodes a complete stream of replies. The model is the test oracle for {@link ReplyReader}, which receives the stream in pieces.
  */
 final class ReplyModel {
-  /** A question, as the protocol sees it. */
+  /**
+   * A request at the protocol level.
+   */
   record Question(int command, long offset, int length) {}
 
-  /** What has been answered, in the order of the answers, and whether the stream is nonsense. */
+  /**
+   * The result of decoding a stream: the replies in order, and whether the stream is invalid.
+   */
   static final class Meaning {
     final List<Answer> answers = new ArrayList<>();
     boolean broken;
   }
 
-  /** One answer: an error, or data for a read, or extents as length and state alternately. */
-  @SuppressWarnings("ArrayRecordComponent") // compared by hand
+  /**
+   * One reply, which contains an error, the data of a read, or extents as alternating lengths and states.
+   */
+  @SuppressWarnings("ArrayRecordComponent") // The arrays are compared explicitly.
   record Answer(long cookie, boolean error, byte[] data, List<Long> extents) {}
 
   private static final class Nonsense extends Exception {
@@ -186,7 +191,8 @@ final class ReplyModel {
   }
 
   private static void refuse(Progress now, int error) throws Nonsense {
-    // the server is about to go away, which ends the stream like nonsense does
+    // ESHUTDOWN means that the server is shutting down, which ends the stream like invalid data
+    // does.
     check(error != Nbd.ESHUTDOWN);
     now.error = true;
   }

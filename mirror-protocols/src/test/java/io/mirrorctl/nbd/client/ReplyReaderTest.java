@@ -31,7 +31,9 @@ class ReplyReaderTest {
   private static final int CONTEXT = 5;
   private static final int GUARD = 16;
 
-  /** Requests that wait, and those that were answered, in order. */
+  /**
+   * The pending requests, and the answered requests in the order of their replies.
+   */
   private static final class Asked implements ReplyReader.Requests {
     private final Map<Long, NbdRequest> waiting = new HashMap<>();
     private final Map<Long, ByteBuffer> buffers = new HashMap<>();
@@ -93,7 +95,9 @@ class ReplyReaderTest {
         false);
   }
 
-  /** Reads a stream in pieces, the way a connection does. */
+  /**
+   * Feeds a stream to the reader in pieces, as a connection does.
+   */
   private static void feed(ReplyReader reader, byte[] stream, Random random) throws IOException {
     ByteBuffer received = ByteBuffer.allocateDirect(8192);
     for (int at = 0; at < stream.length; ) {
@@ -113,7 +117,7 @@ class ReplyReaderTest {
     }
   }
 
-  // ---- chunks, made by hand
+  // ---- manually built chunks
 
   private static byte[] simple(long cookie, int error, byte[] data) {
     return ByteBuffer.allocate(16 + data.length)
@@ -195,7 +199,9 @@ class ReplyReaderTest {
     return bytes;
   }
 
-  /** A read of 1024 bytes at 4096 under cookie 1, extents of the same under 2, a flush under 3. */
+  /**
+   * Returns three requests: a read of 1024 bytes at offset 4096 (cookie 1), a block status request for the same range (cookie 2), and a flush (cookie 3).
+   */
   private static Asked three() {
     var asked = new Asked();
     asked.read(1, 4096, 1024, true);
@@ -361,9 +367,11 @@ class ReplyReaderTest {
         .withMessageContaining("pieces");
   }
 
-  // ---- against the model
+  // ---- comparison with the model
 
-  /** Random requests, a stream that answers them all, and the same in the model's words. */
+  /**
+   * Generates random requests, and returns a stream that answers all of them. The requests are also recorded in the model's representation.
+   */
   private static byte[] randomStream(Asked asked, boolean chunks, Random random) {
     List<ArrayDeque<byte[]>> replies = new ArrayList<>();
     int count = 1 + random.nextInt(5);
@@ -427,7 +435,9 @@ class ReplyReaderTest {
     return chunks;
   }
 
-  /** Returns whether the stream was nonsense. */
+  /**
+   * Compares the reader with the model, and returns whether the stream was invalid.
+   */
   private static boolean compareWithTheModel(long seed, boolean damaged) {
     Random random = new Random(seed);
     boolean chunks = random.nextInt(4) != 0;
@@ -444,7 +454,9 @@ class ReplyReaderTest {
     }
   }
 
-  /** Of a stream that answers what {@link #three} asks. */
+  /**
+   * Compares the reader with the model, for a stream that answers the requests of {@link #three}.
+   */
   static void compareWithTheModel(byte[] stream, boolean chunks) {
     boolean _ = compareWithTheModel(stream, three(), chunks, new Random(stream.length));
   }

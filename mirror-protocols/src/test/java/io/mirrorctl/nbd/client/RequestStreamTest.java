@@ -68,7 +68,8 @@ class RequestStreamTest {
       while (stream.send(socket, requests::poll, 2) != Result.ALL_SENT) {
         socket.awaitWritable(deadline, "sending the rest");
       }
-      socket.read(ByteBuffer.allocate(1)); // or what TLS has said would reset the connection
+      // Consume pending TLS messages, because unread data would reset the connection.
+      socket.read(ByteBuffer.allocate(1));
       socket.abort();
       assertThat(counting.get()).isEqualTo(sent * (long) (Nbd.REQUEST_BYTES + LENGTH));
       server.abort();

@@ -24,14 +24,18 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Two arrays have a disk each on a server, and the servers come back in each other's places. */
+/**
+ * Tests two arrays that each have a disk on a server, when the servers restart at each other's addresses.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class SwappedServersTest {
   private static final int BYTES = 4096;
 
   @TempDir Path directory;
 
-  /** An array with a local disk and one on a server. */
+  /**
+   * An array with one local disk and one disk on a server.
+   */
   private final class Mirrored implements Closeable {
     private final int fill;
     private final SimDisk local;
@@ -58,7 +62,9 @@ class SwappedServersTest {
       }
     }
 
-    /** Waits as long as the server's disk is away. */
+    /**
+     * Starts a write, which waits for as long as the server's disk is unreachable.
+     */
     CompletableFuture<Void> write() {
       return CompletableFuture.runAsync(() -> {
         try {

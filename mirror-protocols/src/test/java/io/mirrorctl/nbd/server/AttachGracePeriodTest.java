@@ -18,7 +18,7 @@ class AttachGracePeriodTest {
 
   private final AttachGracePeriod place = new AttachGracePeriod();
   private final List<Runnable> later = new ArrayList<>();
-  private long now = Long.MAX_VALUE - 5; // a ticker may overflow
+  private long now = Long.MAX_VALUE - 5; // A ticker may overflow.
 
   private final Env env =
       new Env(
@@ -45,7 +45,9 @@ class AttachGracePeriodTest {
     }
   }
 
-  /** As for a process that stands still meanwhile. */
+  /**
+   * Advances the clock in one jump, as a paused process would observe it.
+   */
   private void passAtOnce(long seconds) {
     now += TimeUnit.SECONDS.toNanos(seconds);
     List<Runnable> due = List.copyOf(later);
@@ -83,7 +85,9 @@ class AttachGracePeriodTest {
     assertThat(place.refusalReason(next, env)).isEmpty();
   }
 
-  /** Else another host that asks first afterwards gets what this one could not come back to. */
+  /**
+   * Otherwise another host that asks first after the pause would get the array, although the attached host had no chance to reconnect.
+   */
   @Test
   void whileTheNodeStandsStillTheMinuteDoesToo() {
     AttachLock.Claim claim = AttachLock.Claim.NONE.next(H1);

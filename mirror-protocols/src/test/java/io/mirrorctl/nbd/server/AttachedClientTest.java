@@ -51,7 +51,9 @@ class AttachedClientTest {
     device.write(0, ByteBuffer.wrap(data), WriteOption.NONE);
   }
 
-  /** A client writes anew what it got no answer for, and newer data behind that. */
+  /**
+   * A client resends unanswered writes, and then writes newer data.
+   */
   @Test
   void aWriteOfALostConnectionDoesNotComeBehindThoseOfTheNext() throws Exception {
     var first = new AtomicBoolean(true);
@@ -63,7 +65,7 @@ class AttachedClientTest {
       NbdDevice lost = attach(server, false);
       CompletableFuture<Void> old = run(() -> write(lost, 1));
       hold.awaitHeld(1);
-      Thread.currentThread().interrupt(); // it does not wait for the answer
+      Thread.currentThread().interrupt(); // The interrupt keeps close() from waiting for the reply.
       lost.close();
       boolean _ = Thread.interrupted();
 
@@ -74,12 +76,12 @@ class AttachedClientTest {
             }
           });
       try {
-        next.get(1, TimeUnit.SECONDS); // time for what must not happen
+        next.get(1, TimeUnit.SECONDS); // Allow time for the incorrect behavior to occur.
       } catch (java.util.concurrent.TimeoutException e) {
-        // as it should be
+        // The timeout is expected.
       }
       boolean overtook = next.isDone();
-      hold.release(); // also for a server that has to end
+      hold.release(); // The release is also necessary for the server to stop.
       assertThat(overtook).isFalse();
       next.get(GiveUp.AFTER.toMillis(), TimeUnit.MILLISECONDS);
 
@@ -101,7 +103,9 @@ class AttachedClientTest {
     }
   }
 
-  /** An error would end its file system, and it can wait. */
+  /**
+   * An I/O error would shut down the host's file system, whereas the host can wait for a new connection.
+   */
   @ParameterizedTest
   @CsvSource({"GONE, GONE, MEDIUM", "TIMEOUT, GONE, MEDIUM", "MEDIUM, MEDIUM, MEDIUM"})
   void whereDisksAreAwayTheHostSeesNoErrorButALostConnection(
@@ -127,7 +131,9 @@ class AttachedClientTest {
     }
   }
 
-  /** Its file system would get an error, and another node may have memory. */
+  /**
+   * The host's file system would otherwise get an error, although another node may have memory available.
+   */
   @Test
   void whereANodeHasNoMemoryTheHostSeesNoErrorButALostConnection() throws Exception {
     disk.hook(_ -> {
@@ -145,7 +151,9 @@ class AttachedClientTest {
     }
   }
 
-  /** By that it knows that the next one needs more time. */
+  /**
+   * The error tells the host that the next flush needs more time.
+   */
   @Test
   void aHostIsToldThatAFlushHasTakenTooLongUnlessItGivesItTheTime() throws Exception {
     Duration limit = Duration.ofMillis(500);
@@ -168,7 +176,7 @@ class AttachedClientTest {
         device.flush(error -> assertThat(error).isNull());
         CompletableFuture<Void> flush = run(() -> device.drain(GiveUp.AFTER));
         second.awaitHeld(1);
-        Thread.sleep(limit.multipliedBy(2)); // time for what must not happen
+        Thread.sleep(limit.multipliedBy(2)); // Allow time for the incorrect behavior to occur.
         second.release();
         flush.get(GiveUp.AFTER.toMillis(), TimeUnit.MILLISECONDS);
       }
@@ -179,7 +187,9 @@ class AttachedClientTest {
     return Hold.uninterruptible(disk, operation -> operation.kind() == SimOperation.Kind.FLUSH);
   }
 
-  /** Else a command is refused for a host that has detached the array before it. */
+  /**
+   * Otherwise a command would be refused because of a host that has already detached the array.
+   */
   @Test
   void whoHasLeftIsForgottenWhenSomebodyAsks() throws Exception {
     try (TestServer server = TestServer.start().with("vol", disk);
@@ -200,7 +210,9 @@ class AttachedClientTest {
     }
   }
 
-  /** Else the host seems to have the array attached wherever that is used next. */
+  /**
+   * Otherwise the host would appear to have the array attached on the next node that uses the array.
+   */
   @Test
   void whoHasDetachedAnArrayThatIsStoppedThenDoesNotComeBack() throws Exception {
     try (TestServer server = TestServer.start()) {

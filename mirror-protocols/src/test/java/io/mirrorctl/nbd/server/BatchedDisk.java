@@ -13,14 +13,15 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 
 /**
- * A disk that begins reads and writes when their batch is submitted, and tells of the ends of all
- * on one thread, as the kernel's disks do.
+ * A disk that starts reads and writes when their batch is submitted, and reports all completions on one thread, as the kernel's disks do.
  */
 final class BatchedDisk extends ForwardingDevice {
   private final ExecutorService requests = Executors.newCachedThreadPool();
   private final ExecutorService ends = Executors.newSingleThreadExecutor();
 
-  /** Runs in each submit, which it may hold as a frozen file system does. */
+  /**
+   * An action that runs in each submit call. The action may block, which simulates a frozen file system.
+   */
   volatile Runnable submitting = () -> {};
 
   BatchedDisk(BlockDevice disk) {
@@ -52,7 +53,9 @@ final class BatchedDisk extends ForwardingDevice {
     }
   }
 
-  /** Its threads end. */
+  /**
+   * Stops the disk's threads.
+   */
   void stop() {
     requests.shutdown();
     ends.shutdown();

@@ -35,9 +35,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * Hosts without a cluster that all want the same array, whose members are on disk servers: they
- * come, write, fail members, leave and die by chance, and no acknowledged write is lost. With a
- * rule of the servers left out one is.
+ * A simulation of standalone hosts that compete for one array whose members are on disk servers. The hosts randomly start the array, write, fail members, leave and die. No acknowledged write may be lost. If one of the servers' rules is removed, the simulation must detect a lost write.
  */
 @Timeout(GiveUp.SECONDS)
 class DiskWritersSimulationTest {
@@ -47,16 +45,22 @@ class DiskWritersSimulationTest {
   private static final int BLOCKS = 3;
   private static final int BLOCK = 4096;
 
-  /** What a server keeps to. */
+  /**
+   * The rules that a server enforces.
+   */
   private enum Rules {
     ALL,
-    /** Planted: everybody may write beside everybody. */
+    /**
+     * Planted bug: any number of clients may write concurrently.
+     */
     NO_RULE,
     /**
-     * Planted: a dead client's connection counts as over although its last write has not landed.
+     * Planted bug: a dead client's connection counts as closed although its last write is still in flight.
      */
     OVER_WHEN_THE_CLIENT_IS,
-    /** Planted: who lost its connections goes on, whoever has written since. */
+    /**
+     * Planted bug: a client that lost its connections may continue, even if another client has written since.
+     */
     BACK_AS_IF_NOTHING_WAS
   }
 
@@ -94,7 +98,9 @@ class DiskWritersSimulationTest {
     return false;
   }
 
-  /** A disk and who has it open. */
+  /**
+   * A simulated disk server: a disk and the clients that have it open.
+   */
   private static final class Server {
     private final SimDisk disk;
     private final Rules rules;
@@ -126,7 +132,9 @@ class DiskWritersSimulationTest {
     }
   }
 
-  /** A client's end of a connection. When it dies, its last write may still be on the way. */
+  /**
+   * A client's end of a connection. When the client dies, its last write may still be in flight.
+   */
   private static final class Connection implements BlockDevice {
     private final Server server;
     private final DiskClient.Single client;
@@ -139,7 +147,9 @@ class DiskWritersSimulationTest {
       this.client = client;
     }
 
-    /** The network fails for a moment. The next request makes a new connection. */
+    /**
+     * Simulates a brief network failure. The next request opens a new connection.
+     */
     synchronized void lose() {
       lost = true;
       server.ended(this);
@@ -149,7 +159,9 @@ class DiskWritersSimulationTest {
       dead = true;
     }
 
-    /** The server has seen the end, and everything has returned from the disk. */
+    /**
+     * Lets the server detect that the connection has ended, and completes all of its disk requests.
+     */
     synchronized void settle() {
       last.ifPresent(Runnable::run);
       last = Optional.empty();
@@ -232,7 +244,9 @@ class DiskWritersSimulationTest {
     }
   }
 
-  /** One host, which has the array in use or not. */
+  /**
+   * One host, which may or may not be using the array.
+   */
   private static final class Host {
     private List<Connection> connections = List.of();
     private Optional<MirrorArray> array = Optional.empty();
@@ -246,7 +260,7 @@ class DiskWritersSimulationTest {
     private final List<Connection> ending = new ArrayList<>();
 
     /**
-     * What a read of each block may return: what was acknowledged last, and what was begun since.
+     * The values that a read of each block may return: the last acknowledged value, and the values of writes that were started later.
      */
     private final TreeMap<Integer, Set<Integer>> allowed = new TreeMap<>();
 
@@ -275,7 +289,9 @@ class DiskWritersSimulationTest {
       IntStream.range(0, BLOCKS).forEach(block -> allowed.put(block, new HashSet<>(Set.of(0))));
     }
 
-    /** What was lost first, if anything was. */
+    /**
+     * Returns a description of the first lost write, or empty if no write was lost.
+     */
     Optional<String> lost() throws IOException {
       try {
         for (int step = 0; step < STEPS; step++) {
@@ -307,7 +323,7 @@ class DiskWritersSimulationTest {
         case 0 -> close(host);
         case 1 -> {
           host.connections.forEach(Connection::die);
-          write(array, block); // which is on the way when it dies
+          write(array, block); // This write is in flight when the host dies.
           forget(host);
         }
         case 2 -> failOne(array);
@@ -350,7 +366,7 @@ class DiskWritersSimulationTest {
         array.device().flush();
         allowed.put(block, new HashSet<>(Set.of(value)));
       } catch (IOException e) {
-        // nothing is known about it
+        // The outcome of the write is unknown.
       }
     }
 
@@ -377,12 +393,14 @@ class DiskWritersSimulationTest {
         try {
           array.members().fail(inSync.getLast());
         } catch (IOException e) {
-          // its disks are those of another host now
+          // Another host is now using the disks.
         }
       }
     }
 
-    /** It is dead, and its servers do not know yet. */
+    /**
+     * Kills a host without notifying its servers.
+     */
     private void forget(Host host) {
       for (Connection connection : host.connections) {
         ending.add(connection);
@@ -399,7 +417,7 @@ class DiskWritersSimulationTest {
           host.array.get().close();
         }
       } catch (IOException e) {
-        // the dead cannot say goodbye to their disks
+        // A dead host cannot close its disks cleanly.
       }
       host.array = Optional.empty();
       host.connections = List.of();

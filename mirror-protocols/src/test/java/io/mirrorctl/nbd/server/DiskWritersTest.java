@@ -40,7 +40,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** One client at a time writes to the disk of a disk server, if it is no node of a cluster. */
+/**
+ * Tests that a disk server admits only one writer at a time, unless the writers are cluster nodes.
+ */
 @Timeout(GiveUp.SECONDS)
 class DiskWritersTest {
   private static final int BLOCK = 512;
@@ -70,7 +72,9 @@ class DiskWritersTest {
     server.start();
   }
 
-  /** As commands and nodes without a cluster open disks. */
+  /**
+   * Opens the disk as commands and standalone nodes do.
+   */
   private NbdDevice open(String user) throws IOException {
     return open(NbdClientConfig.DEFAULT.as(user));
   }
@@ -92,7 +96,7 @@ class DiskWritersTest {
   private void assertRefused(String user, String who) {
     assertThatExceptionOfType(DeviceException.class)
         .isThrownBy(() -> open(user).close())
-        .withMessageContaining(who + " has it open for writing, from user ")
+        .withMessageContaining(who + " has the disk open for writing, from user ")
         .withMessageContaining("; stop that client first")
         .satisfies(e -> assertThat(e.failure()).isEqualTo(IoFailure.BUSY));
   }
@@ -110,7 +114,7 @@ class DiskWritersTest {
       assertRefused("two", "one");
       assertThatIOException()
           .isThrownBy(() -> server.using(node(1, 6)))
-          .withMessageContaining("one has it open for writing");
+          .withMessageContaining("one has the disk open for writing");
       try (NbdDevice reader = open(NbdClientConfig.DEFAULT.as("r").withReadOnly(true))) {
         ByteBuffer into = ByteBuffer.allocate(BLOCK);
         reader.read(0, into);
@@ -131,7 +135,7 @@ class DiskWritersTest {
       try (RawClient node = server.identified(node(1, 6))) {
         OptionReply answer = FencedServer.fence(node, node(2, 5));
         assertThat(answer.type()).isEqualTo(Nbd.REP_ERR_POLICY);
-        assertThat(answer.text()).contains("one has it open for writing");
+        assertThat(answer.text()).contains("one has the disk open for writing");
         assertThat(node.go("disk").getLast().type()).isEqualTo(Nbd.REP_ERR_POLICY);
       }
       restart();
@@ -194,7 +198,8 @@ class DiskWritersTest {
       hold.awaitHeld(1);
     }
     coming = CompletableFuture.supplyAsync(() -> unchecked(() -> open("two")));
-    awaitConnections(2); // the dead one's, whose write is in the disk
+    // This count includes the dead client's connection, whose write is still in flight.
+    awaitConnections(2);
     assertThat(coming).isNotDone();
     hold.release();
     try (NbdDevice two = coming.get()) {
@@ -255,7 +260,9 @@ class DiskWritersTest {
     }
   }
 
-  /** What the server may have forgotten is written again, as the engine does. */
+  /**
+   * Writes and flushes a block, and repeats the write if the server may have lost it, as the array does.
+   */
   private static void writeAndFlush(NbdDevice device, int block, int value) throws IOException {
     while (true) {
       try {
@@ -306,7 +313,7 @@ class DiskWritersTest {
           .until(() ->
               one.status()
                   .trouble()
-                  .contains("two has written to it since one lost its connection"));
+                  .contains("two has written to the disk since one lost its connection"));
     }
     assertThat(onDisk(0)).isEqualTo((byte) 2);
     open("one").close();
@@ -338,9 +345,11 @@ class DiskWritersTest {
     }
   }
 
-  // ---- clients that say nothing of themselves: released nodes, and all others
+  // ---- clients that do not identify themselves: nodes of earlier releases, and other programs
 
-  /** As released nodes do, and as other programs do that know more of the protocol. */
+  /**
+   * Negotiates like a node of an earlier release, or like another program that uses more of the protocol, and returns the export's flags.
+   */
   private int flags(RawClient client, boolean foreign) throws IOException {
     if (foreign) {
       assertThat(client.option(Nbd.OPT_PEEK_EXPORT)).isEqualTo(Nbd.REP_ERR_UNSUP);
@@ -417,7 +426,7 @@ class DiskWritersTest {
     assertThat(onDisk(0)).isEqualTo((byte) 6);
   }
 
-  // ---- a host that dies says nothing
+  // ---- hosts that die without closing their connections
 
   @Test
   void aWriterWhoseHostDiedIsNoticedSoonAndMayNotWriteWhenItIsBack() throws Exception {

@@ -17,7 +17,9 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Requests and replies with 64-bit lengths. */
+/**
+ * Tests requests and replies with 64-bit lengths.
+ */
 @Timeout(GiveUp.SECONDS)
 class ExtendedHeadersTest {
   private static final long SIZE = 1L << 40;
@@ -64,7 +66,8 @@ class ExtendedHeadersTest {
     Chunk written = ask(PAYLOAD | Nbd.CMD_FLAG_FUA, Nbd.CMD_WRITE, 8192, 4096, data);
     assertThat(written.type()).isEqualTo(Nbd.REPLY_TYPE_NONE);
     assertThat(disk.log().getLast().operation().options()).containsExactly(WriteOption.DURABLE);
-    assertThat(ask(0, Nbd.CMD_WRITE, 8192, 4096, data).error()).isZero(); // as QEMU does
+    // QEMU sends writes in this form.
+    assertThat(ask(0, Nbd.CMD_WRITE, 8192, 4096, data).error()).isZero();
     Chunk read = ask(0, Nbd.CMD_READ, 8192, 4096);
     assertThat(read.type()).isEqualTo(Nbd.REPLY_TYPE_OFFSET_DATA);
     assertThat(read.buffer()).isEqualTo(ByteBuffer.allocate(4104).putLong(8192).put(data).flip());
@@ -74,7 +77,7 @@ class ExtendedHeadersTest {
   @Test
   void oneRequestZeroesTrimsAndDescribesMoreThanFourGigabytes() throws IOException {
     go();
-    int part = 65_536; // so much at a time the disk takes into use
+    int part = 65_536; // The disk allocates space in units of this size.
     ask(PAYLOAD, Nbd.CMD_WRITE, 5L << 30, part, new byte[part]);
     ask(PAYLOAD, Nbd.CMD_WRITE, 900L << 30, part, new byte[part]);
     ByteBuffer map = ask(0, Nbd.CMD_BLOCK_STATUS, 0, SIZE).buffer();

@@ -33,8 +33,7 @@ import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.LoggerFactory;
 
 /**
- * Streams from right to rubbish: the server never hangs, leaks, answers wrongly, or changes
- * anything that was not asked for.
+ * Tests client streams that range from valid to garbage. The server must never hang, leak resources, reply incorrectly, or modify data that no request covers.
  */
 class HostileClientsTest {
   private static final Logger LOG = (Logger) LoggerFactory.getLogger("io.mirrorctl.nbd");
@@ -138,7 +137,7 @@ class HostileClientsTest {
           client.sendNoMore();
         }
       } catch (IOException e) {
-        // closed before all was sent, as may be
+        // The server may close the connection before all data is sent.
       }
       answer = client.receiveAll();
     }
@@ -157,7 +156,9 @@ class HostileClientsTest {
     }
   }
 
-  /** All that comes behind the replies to the options must be chunks, one last one a request. */
+  /**
+   * Asserts that only chunks follow the option replies, and that each request has exactly one final chunk.
+   */
   private static void assertAnsweredOnce(byte[] answer, int requests) {
     ByteBuffer in = ByteBuffer.wrap(answer);
     while (in.getLong(in.position()) == Nbd.OPTION_REPLY_MAGIC) {

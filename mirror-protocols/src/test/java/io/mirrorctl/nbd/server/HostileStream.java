@@ -13,8 +13,7 @@ import java.util.List;
 import java.util.Random;
 
 /**
- * What a client sends, from right to rubbish, made from a seed; and which changes of the device a
- * server may make of it at most.
+ * A client's byte stream, generated from a seed and ranging from valid to garbage. The stream also lists the device changes that a server is permitted to make for it.
  */
 public final class HostileStream {
   private static final int[] OPTIONS = {
@@ -63,7 +62,9 @@ public final class HostileStream {
     }
   }
 
-  /** Rubbish with the beginning of a TLS handshake record, of many lengths. */
+  /**
+   * Returns garbage of random length that begins like a TLS handshake record.
+   */
   public static byte[] likeTls(long seed) {
     var random = new Random(seed);
     byte[] data = new byte[random.nextInt(400)];
@@ -80,17 +81,23 @@ public final class HostileStream {
     return bytes.clone();
   }
 
-  /** Whether nothing is wrong with its form, so that every request must be answered. */
+  /**
+   * Returns whether the stream is well-formed, so that every request must be answered.
+   */
   public boolean isWellFormed() {
     return wellFormed;
   }
 
-  /** Requests in a well-formed stream, without the goodbye; their cookies count from 0. */
+  /**
+   * Returns the number of requests in a well-formed stream, excluding the disconnect request. The cookies count from 0.
+   */
   public int requestCount() {
     return requests;
   }
 
-  /** The changes a server makes of the stream if it gets to execute all of it. */
+  /**
+   * Returns the changes that a server makes if it executes the whole stream.
+   */
   public List<StrictDevice.Change> permitted() {
     return permitted;
   }
@@ -120,12 +127,16 @@ public final class HostileStream {
     });
   }
 
-  /** All that a client says before its first request. */
+  /**
+   * Returns the bytes that a client sends before its first request.
+   */
   public static byte[] beforeRequests() {
     return concat(clientFlags(), toTransmission(Nbd.OPT_STRUCTURED_REPLY));
   }
 
-  /** The same with extended headers. */
+  /**
+   * Works like {@link #beforeRequests}, but negotiates extended headers.
+   */
   public static byte[] beforeExtendedRequests() {
     return concat(clientFlags(), toTransmission(Nbd.OPT_EXTENDED_HEADERS));
   }
@@ -201,12 +212,16 @@ public final class HostileStream {
     return out.toByteArray();
   }
 
-  /** Reads the transmission as the protocol says, one request after the other. */
+  /**
+   * Parses the transmission phase request by request, and returns the changes that the requests specify.
+   */
   public static List<StrictDevice.Change> changesIn(byte[] transmission) {
     return changesIn(transmission, false);
   }
 
-  /** The same with extended headers or without. */
+  /**
+   * Works like {@link #changesIn(byte[])}, with or without extended headers.
+   */
   public static List<StrictDevice.Change> changesIn(byte[] transmission, boolean extended) {
     List<StrictDevice.Change> changes = new ArrayList<>();
     ByteBuffer in = ByteBuffer.wrap(transmission);

@@ -22,7 +22,9 @@ import java.util.Set;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** What a client can take from a server, and from other clients, at most. */
+/**
+ * Tests the limits on the resources that one client can take from the server and from other clients.
+ */
 @Timeout(GiveUp.SECONDS)
 class LimitsTest {
   private static final int MEBIBYTE = 1 << 20;
@@ -65,7 +67,7 @@ class LimitsTest {
     }
     List<AddressRange> nobody = List.of(AddressRange.parse("203.0.113.7"));
     try (var server = TestServer.start(c -> c.withAllowed(nobody)).with("vol", disk)) {
-      server.client("vol", true).close(); // a Unix socket has permissions of its own
+      server.client("vol", true).close(); // A Unix socket is protected by file permissions instead.
     }
   }
 
@@ -104,7 +106,7 @@ class LimitsTest {
                         Duration.ofMillis(300), Duration.ofMinutes(1), Duration.ofSeconds(1)))
                 .with("vol", disk);
         RawClient person = RawClient.inTime(() -> asking(server))) {
-      // another one passes the limit in the meantime
+      // Meanwhile, another client exceeds the timeout.
       try (RawClient silent = silent(server)) {
         silent.assertClosed();
       }
@@ -120,7 +122,7 @@ class LimitsTest {
                         Duration.ofMillis(300), Duration.ofMillis(50), Duration.ofSeconds(1)))
                 .with("vol", disk);
         RawClient idle = RawClient.inTime(() -> server.client("vol", true))) {
-      // another one passes all limits in the meantime
+      // Meanwhile, another client exceeds all timeouts.
       try (RawClient silent = silent(server)) {
         silent.assertClosed();
       }
@@ -231,7 +233,8 @@ class LimitsTest {
         client.sendWrite(0, i, 512L * i, new byte[512]);
       }
       for (int i = 0; i < 100; i++) {
-        assertThat(client.error(i)).isZero(); // in order, as one thread cannot do otherwise
+        // The replies arrive in order, because a single thread serves the requests.
+        assertThat(client.error(i)).isZero();
       }
     }
   }
@@ -287,7 +290,9 @@ class LimitsTest {
     }
   }
 
-  /** A disk that shows another size and another longest request. */
+  /**
+   * A disk that reports a different size and a different maximum request length.
+   */
   private static final class Resized extends ForwardingDevice {
     private volatile long size;
     private final int longest;

@@ -23,13 +23,17 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Connections that one thread reads: whatever one of them does, it disturbs no other. */
+/**
+ * Tests connections that share one reader thread. No connection may disturb another, whatever its client does.
+ */
 @Timeout(GiveUp.SECONDS)
 class ManyConnectionsTest {
   private static final int BLOCK = 4096;
   private static final int BLOCKS = 64;
 
-  /** What each client has for itself. */
+  /**
+   * The size of each client's private region.
+   */
   private static final int REGION = BLOCKS * BLOCK;
 
   private static final int MANY = 12;
@@ -58,12 +62,16 @@ class ManyConnectionsTest {
     gather();
   }
 
-  /** Has every client send one request at a time until one thread reads for all of them. */
+  /**
+   * Makes every client send one request at a time, until a single thread reads from all connections.
+   */
   private void gather() throws IOException {
     gather(0);
   }
 
-  /** The same from this client on. */
+  /**
+   * Works like {@link #gather()} for the clients from the given index onward.
+   */
   private void gather(int from) throws IOException {
     while (server.server.readTogether() < clients.size() - from) {
       for (int i = from; i < clients.size(); i++) {
@@ -83,7 +91,9 @@ class ManyConnectionsTest {
     assertThat(client.error(1)).isZero();
   }
 
-  /** Every client from this one on writes, and reads that. */
+  /**
+   * Makes every client from the given index onward write data and read it back.
+   */
   private void useAll(int from) throws IOException {
     for (int i = from; i < clients.size(); i++) {
       int value = 1 + i;
@@ -208,7 +218,9 @@ class ManyConnectionsTest {
     }
   }
 
-  /** Else a client that lost its connection would wait for as long as others are idle. */
+  /**
+   * Otherwise a client that lost its connection would wait for as long as the other connections are idle.
+   */
   @Test
   void aNewConnectionHearsOfQuietOnesWhetherTheyAreOpen() throws Exception {
     connect(4);
@@ -269,7 +281,9 @@ class ManyConnectionsTest {
     assertThat(disk.peek(2 * BLOCK, BLOCK)).containsOnly(0);
   }
 
-  /** Clients that do all of it at the same time, and find what they wrote. */
+  /**
+   * Clients perform all of these actions concurrently, and must read back what they wrote.
+   */
   @Test
   void everyClientFindsWhatItWrote() throws Exception {
     connect(2);
@@ -307,7 +321,7 @@ class ManyConnectionsTest {
               client.sendRequest(0, Nbd.CMD_FLUSH, i, 0, 0);
               assertThat(client.error(i)).isZero();
             }
-            case 1 -> { // two at a time
+            case 1 -> { // Send two requests at a time.
               int other = (block + 1) % BLOCKS;
               expected[block] = (byte) i;
               expected[other] = (byte) life;

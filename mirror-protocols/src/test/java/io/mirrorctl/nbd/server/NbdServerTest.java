@@ -168,7 +168,8 @@ class NbdServerTest {
           before = openFiles();
         }
         try (RawClient client = RawClient.onExport(address, "vol", false)) {
-          // more than the socket holds, so that the server has to wait for its client
+          // Request more data than the socket buffer holds, so that the server has to wait for its
+          // client.
           client.sendRequest(0, Nbd.CMD_READ, 1, 0, 4 << 20);
           if (i % 2 == 0) {
             assertThat(client.simpleReply(1)).isZero();

@@ -47,7 +47,8 @@ class NbdTlsTest {
   static void makeCertificates() throws Exception {
     certificates = new Certificates(shared.resolve("pki"), "localhost");
     Security.setProperty("jdk.tls.keyLimits", "AES/GCM/NoPadding KeyUpdate 2^20");
-    var _ = new ServerTls(tls(Mode.REQUIRE)); // from here on, Java keeps to no such limit
+    // This call disables TLS key updates, which overrides the limit set above.
+    var _ = new ServerTls(tls(Mode.REQUIRE));
   }
 
   private static NbdTls tls(Mode mode) {
@@ -55,7 +56,9 @@ class NbdTlsTest {
         mode, certificates.file("server-cert.pem"), certificates.file("server-key.pem"));
   }
 
-  /** What a client without a certificate needs to know the server. */
+  /**
+   * Returns the directory with the files that a client without a certificate needs to verify the server.
+   */
   private Path anonymous() throws IOException {
     Path pki = Files.createDirectory(directory.resolve("anonymous"));
     Files.copy(certificates.file("ca-cert.pem"), pki.resolve("ca-cert.pem"));
@@ -66,7 +69,7 @@ class NbdTlsTest {
     return TestServer.start(c -> c.withTls(tls)).with("vol", disk);
   }
 
-  // ---- what is told without TLS
+  // ---- what the server reveals without TLS
 
   @Test
   void aServerThatRequiresTlsTellsNothingBefore() throws IOException {
@@ -149,7 +152,7 @@ class NbdTlsTest {
           .isEqualTo(Nbd.REP_ERR_INVALID);
       assertThat(client.option(Nbd.OPT_STARTTLS)).isEqualTo(Nbd.REP_ACK);
       client.send(new byte[100]);
-      // an alert at most
+      // The server may send at most a TLS alert.
       assertThat(client.receiveAll()).hasSizeLessThan(64);
     }
   }

@@ -33,13 +33,17 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Who may use the disk of a disk server, and that nothing of a fenced node gets there. */
+/**
+ * Tests which clients may use the disk of a disk server, and that no request of a fenced node reaches the disk.
+ */
 @Timeout(GiveUp.SECONDS)
 class NodeFencesTest {
   private static final int BLOCK = 512;
   private static final long SIZE = 8 << 20;
 
-  /** More than a connection has in the disk at a time. */
+  /**
+   * A number of requests that exceeds a connection's in-flight limit.
+   */
   private static final int MANY = 200;
 
   @TempDir Path directory;
@@ -92,7 +96,7 @@ class NodeFencesTest {
       hold.awaitHeld(1);
       CompletableFuture<OptionReply> answer =
           CompletableFuture.supplyAsync(() -> uncheckedFence(survivor, node(2, 7)));
-      victim.receiveAll(); // the server has hung up
+      victim.receiveAll(); // The server has closed the connection.
       assertThat(answer).isNotDone();
       hold.release();
       assertThat(answer.get().type()).isEqualTo(Nbd.REP_ACK);
@@ -105,7 +109,7 @@ class NodeFencesTest {
     }
     assertThat(before.stream().filter(o -> o.operation().kind() == SimOperation.Kind.WRITE))
         .hasSizeLessThan(MANY);
-    restart(); // no thread of the victim's session is left to write
+    restart(); // After the restart, no thread of the victim's session is left to write.
     for (int i = 0; i < MANY; i++) {
       assertThat(onDisk(i)).as("block %d, which held %d", i, then[i]).isEqualTo((byte) 9);
     }
@@ -238,7 +242,7 @@ class NodeFencesTest {
     assertThatIOException().isThrownBy(() -> server.using(node(2, 7)));
   }
 
-  // ---- clients that are no nodes
+  // ---- clients that are not nodes
 
   private RawClient anonymous(boolean readOnly) throws IOException {
     RawClient client = server.greeted();
@@ -264,7 +268,7 @@ class NodeFencesTest {
       assertThat(client.error(1)).isZero();
       assertThatIOException()
           .isThrownBy(() -> server.using(node(1, 6)))
-          .withMessageContaining("not a cluster node has it open for writing");
+          .withMessageContaining("not a cluster node has the disk open for writing");
     }
     assertThat(onDisk(0)).isEqualTo((byte) 3);
   }
@@ -315,7 +319,7 @@ class NodeFencesTest {
     }
   }
 
-  // ---- what hostile and other clients send
+  // ---- input from hostile and foreign clients
 
   private static List<OptionReply> option(RawClient client, int option, byte[] data)
       throws IOException {

@@ -28,7 +28,9 @@ import org.junit.jupiter.api.io.TempDir;
 import tools.jackson.databind.JsonNode;
 import tools.jackson.databind.json.JsonMapper;
 
-/** Programs that people use with NBD servers. */
+/**
+ * Tests the server with common third-party NBD clients.
+ */
 @Timeout(GiveUp.SECONDS)
 class RealClientsTest {
   private static final int SIZE = 32 << 20;
@@ -130,7 +132,9 @@ class RealClientsTest {
     }
   }
 
-  /** Runs Python with a connected handle {@code h} that checks nothing itself. */
+  /**
+   * Runs a Python script with a connected libnbd handle {@code h}, whose client-side checks are disabled.
+   */
   private void python(String export, String script) throws Exception {
     String prelude =
         """

@@ -22,7 +22,9 @@ import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** How sessions end, and what that means for those that follow. */
+/**
+ * Tests how sessions end, and how that affects later sessions.
+ */
 @Timeout(GiveUp.SECONDS)
 class SessionEndTest {
   private static final int SIZE = 4 << 20;
@@ -44,7 +46,9 @@ class SessionEndTest {
             .with("vol", disk);
   }
 
-  /** Whoever has to wait for others is soon refused. */
+  /**
+   * Restarts the server with a short timeout, so that a connection that has to wait for others is soon refused.
+   */
   private void startAnewWithoutPatience() {
     server.close();
     start(Duration.ofSeconds(3));
@@ -79,7 +83,7 @@ class SessionEndTest {
       hold.awaitHeld(2);
     }
     try (RawClient client = client()) {
-      // had they not been given up, this connection would not have been let in
+      // This connection is admitted only because the pending writes were abandoned.
       hold.release();
       assertThat(client.structuredRead(0, 8192)).containsOnly(0);
       client.sendWrite(0, 1, 0, filled(3));
@@ -99,13 +103,16 @@ class SessionEndTest {
     }
     hold.release();
     await().until(() -> server.server.connections() == 0);
-    // the limit of four was at the device; what followed was never begun once they were done
+    // Four requests, the in-flight limit, had reached the device. The later requests must never
+    // have started.
     try (RawClient client = client()) {
       assertThat(client.structuredRead(4096 * 8, 4096 * 12)).containsOnly(0);
     }
   }
 
-  /** R9: a held write goes out after its client has reconnected and written again. */
+  /**
+   * R9: a delayed write reaches the disk after its client has reconnected and written again.
+   */
   @Test
   void aNewConnectionWaitsForTheWritesOfAClosedOne() throws Exception {
     startAnewWithoutPatience();
@@ -183,7 +190,8 @@ class SessionEndTest {
         client.sendWrite(0, i, 4096L * i, filled(i + 1));
       }
       hold.awaitHeld(4);
-      // the limit of requests is reached, so an end behind them would not be seen
+      // The request limit is reached, so the server could not see a disconnect that follows the
+      // queued requests.
       try (RawClient second =
           RawClient.refused(server.address(), "vol", "another connection is too busy")) {
         hold.release();
@@ -211,13 +219,15 @@ class SessionEndTest {
     }
   }
 
-  /** R9. */
+  /**
+   * Covers R9, in which a delayed write reaches the disk after its client has reconnected.
+   */
   @Test
   void aWriteNeverLandsAfterItsConnectionWasReplaced() throws Exception {
     var random = new Random(1);
     disk.hook(operation -> {
       if (isWrite(operation) && operation.options().isEmpty()) {
-        // what belongs to the first connection of a round is slow
+        // The requests of each round's first connection are slow.
         Uninterruptibles.sleepUninterruptibly(Duration.ofNanos(500_000 + operation.length()));
       }
     });

@@ -21,7 +21,9 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
 
-/** One thread that reads for many connections and tells of the ends of their requests. */
+/**
+ * Tests the thread that reads from many connections and reports the completions of their requests.
+ */
 @Timeout(GiveUp.SECONDS)
 class SharedReaderTest {
   private static final int BLOCK = 4096;
@@ -30,7 +32,9 @@ class SharedReaderTest {
 
   @TempDir private Path directory;
 
-  /** In some rounds each thread is held while it submits, so that another one reads on. */
+  /**
+   * A device that, in some rounds, blocks each thread during submission, so that another thread takes over reading.
+   */
   private static final class Holding extends ForwardingDevice {
     private final BlockDevice disk;
     private int started;
@@ -52,18 +56,21 @@ class SharedReaderTest {
 
     private static void pause() {
       try {
-        Thread.sleep(20); // more than it takes to bring another thread
+        Thread.sleep(20); // Sleep longer than it takes to start a replacement thread.
       } catch (InterruptedException e) {
         Thread.currentThread().interrupt();
       }
     }
   }
 
-  /** All wait for their answers, so nothing arrives by which a thread would look for them. */
+  /**
+   * All clients wait for their replies, so no new input arrives that would make a thread check for completions.
+   */
   @Test
   void everyRequestIsAnsweredWhicheverThreadReadsOn() throws Exception {
     Path file = directory.resolve("disk");
-    Files.write(file, new byte[CLIENTS * BLOCK]); // not sparse, or threads write to it
+    // The file must not be sparse, or its writes would run on separate threads.
+    Files.write(file, new byte[CLIENTS * BLOCK]);
     List<RawClient> clients = new ArrayList<>();
     try (var disk = new Holding(FileDevice.open(file, new DeviceAccess.Exclusive()));
         var server = TestServer.start(config -> config, 0).with("vol", disk)) {

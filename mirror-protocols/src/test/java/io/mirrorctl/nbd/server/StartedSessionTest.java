@@ -20,7 +20,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
 /**
- * Sessions over a device that begins requests by batches: nobody waits who must not, or is lost.
+ * Tests sessions on a device that starts requests in batches. No request may be lost or blocked unnecessarily.
  */
 @Timeout(GiveUp.SECONDS)
 class StartedSessionTest {
@@ -32,7 +32,8 @@ class StartedSessionTest {
   private TestServer server;
 
   /**
-   * @param threads that connections may have beside their first
+   * Starts the server.
+   * @param threads the number of threads that connections may use in addition to their first
    */
   private void start(int threads) {
     start(threads, Duration.ofMinutes(1));
@@ -65,7 +66,9 @@ class StartedSessionTest {
     return Bytes.concat(RawClient.request(0, Nbd.CMD_WRITE, cookie, offset, 4096), filled(value));
   }
 
-  /** The next submits hold their threads until the thaw. Returns what tells of the first. */
+  /**
+   * Makes subsequent submit calls block until they are released. Returns a latch that signals the first blocked call.
+   */
   private CountDownLatch freeze() {
     var held = new CountDownLatch(1);
     batched.submitting =
@@ -112,7 +115,7 @@ class StartedSessionTest {
 
   @Test
   void aNewConnectionWaitsForWhatAClosedOneHasBegun() throws Exception {
-    start(8, Duration.ofSeconds(3)); // whoever has to wait is soon refused
+    start(8, Duration.ofSeconds(3)); // A connection that has to wait is soon refused.
     Hold hold = Hold.uninterruptible(disk, o -> o.kind() == SimOperation.Kind.WRITE);
     try (RawClient client = server.client("vol", true)) {
       for (int i = 0; i < 20; i++) {

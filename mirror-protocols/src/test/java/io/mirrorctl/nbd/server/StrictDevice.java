@@ -11,23 +11,26 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
 
-/** A device of zeroes that keeps account of every change and of every call it should not get. */
+/**
+ * A zero-filled device that records every change and every call that it should not receive.
+ */
 public final class StrictDevice implements BlockDevice {
   public static final int SIZE = 1 << 20;
   public static final int BLOCK = 512;
   private static final int LONGEST = 64 << 10;
 
   /**
-   * A change.
-   *
-   * @param hash of the data of a write
+   * A change to the device.
+   * @param hash the hash of a write's data
    */
   public record Change(int command, long offset, long length, boolean durable, int hash) {}
 
   private final List<Change> changes = new ArrayList<>();
   private final List<String> offences = new ArrayList<>();
 
-  /** The changes since the last call. */
+  /**
+   * Returns the changes since the last call.
+   */
   public synchronized List<Change> takeChanges() {
     List<Change> taken = List.copyOf(changes);
     changes.clear();

@@ -14,7 +14,9 @@ import java.time.Duration;
 import java.util.Optional;
 import java.util.function.UnaryOperator;
 
-/** A server on a Unix socket of its own, with limits that do not disturb a slow machine. */
+/**
+ * A server on its own Unix socket, with timeouts that are long enough for a slow machine.
+ */
 public final class TestServer implements Closeable {
   private final Path directory;
   public final NbdExports exports = new NbdExports();
@@ -39,9 +41,8 @@ public final class TestServer implements Closeable {
   }
 
   /**
-   * Starts one.
-   *
-   * @param many busy connections from which on one thread reads for them
+   * Starts a server.
+   * @param many the number of busy connections at which a single thread starts to read from all of them
    */
   public static TestServer start(UnaryOperator<NbdServerConfig> changes, int many) {
     try {
@@ -60,7 +61,9 @@ public final class TestServer implements Closeable {
     return server.addresses().getFirst();
   }
 
-  /** For programs that take URIs. */
+  /**
+   * Returns the URI of an export, for programs that accept URIs.
+   */
   public String uri(String export) {
     return "nbd+unix:///%s?socket=%s".formatted(export, directory.resolve("socket"));
   }

@@ -22,7 +22,9 @@ import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
-/** Clients that leave TLS, or begin it anew, while a disk works for them: no other one waits. */
+/**
+ * Tests clients that shut down or renegotiate TLS while their disk requests are in flight. Other clients must not be blocked.
+ */
 @Timeout(GiveUp.SECONDS)
 class TlsEndsTest {
   private static final int BLOCK = 4096;
@@ -75,7 +77,9 @@ class TlsEndsTest {
     hold.awaitHeld(HELD);
   }
 
-  /** The held reads end, and with them the connection, while another client is served. */
+  /**
+   * Asserts that another client is served while the blocked reads complete and their connection closes.
+   */
   private void assertHoldsNobody() throws Exception {
     hold.release();
     try (RawClient other = client("TLSv1.3")) {

@@ -22,7 +22,9 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-/** Which connections are told that writes were lost: those that were there, once each. */
+/**
+ * Tests which connections are notified of lost writes. Each connection that existed when the writes were lost is notified once.
+ */
 @Timeout(GiveUp.SECONDS)
 class ToldLossesTest {
   private final SimDisk disk = new SimDisk("disk", 1 << 20);
@@ -45,7 +47,9 @@ class ToldLossesTest {
     return client.error(7);
   }
 
-  /** As nbdcopy does: it flushes once, and ends without a goodbye. */
+  /**
+   * Behaves like nbdcopy, which flushes once and closes the connection without a disconnect request.
+   */
   private int copy() throws IOException {
     try (RawClient client = writer()) {
       return flush(client);
@@ -72,7 +76,9 @@ class ToldLossesTest {
     assertThat(copy()).isZero();
   }
 
-  /** It writes all again by a new connection, and an error there would end its file system. */
+  /**
+   * The host replays all writes over a new connection, and an error on that connection would shut down its file system.
+   */
   @Test
   void anAttachedHostIsNotToldAgainByItsNextConnection() throws IOException {
     try (RawClient one = writer();

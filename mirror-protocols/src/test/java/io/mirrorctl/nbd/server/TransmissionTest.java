@@ -150,7 +150,7 @@ class TransmissionTest {
       assertThat(client.error(1)).isEqualTo(Nbd.ENOTSUP);
     }
     try (RawClient client = client(true)) {
-      // not offered to this one
+      // Fast zeroing was not advertised to this client.
       client.sendRequest(Nbd.CMD_FLAG_FAST_ZERO, Nbd.CMD_WRITE_ZEROES, 1, 0, SIZE);
       assertThat(client.error(1)).isEqualTo(Nbd.EINVAL);
     }
@@ -266,7 +266,9 @@ class TransmissionTest {
     }
   }
 
-  /** Everything that is wrong by its header, and its error without and with structured replies. */
+  /**
+   * Tests each kind of invalid request header and its error code, with and without structured replies.
+   */
   @ParameterizedTest
   @CsvSource({
     // flags, type, offset, length, error
@@ -286,7 +288,7 @@ class TransmissionTest {
     "0, 4, 41942528, 1024, 22",
     "0, 5, 41942528, 1024, 22",
     "0, 7, 41942528, 1024, 22",
-    "0, 0, -512, 512, 22", // offset beyond all numbers
+    "0, 0, -512, 512, 22", // an offset that overflows
     "0, 1, -512, 512, 28",
     "0, 1, 9223372036854775296, 1024, 28",
     "0, 6, -1024, 1024, 28",
@@ -302,9 +304,9 @@ class TransmissionTest {
     "8, 6, 0, 512, 22",
     "4, 7, 0, 512, 22",
     "32768, 3, 0, 0, 22",
-    "0, 3, 0, 512, 22", // a flush of a part
+    "0, 3, 0, 512, 22", // a flush with a range
     "0, 3, 512, 0, 22",
-    "0, 7, 0, 0, 22", // status of nothing
+    "0, 7, 0, 0, 22", // block status of an empty range
     "0, 8, 0, 512, 22", // unknown commands
     "0, 4711, 0, 0, 22",
     "0, 65535, -1, 4294967295, 22",
@@ -414,7 +416,9 @@ class TransmissionTest {
     return client.error(7);
   }
 
-  /** A disk tells it once, and each of them may have written something that is gone. */
+  /**
+   * A disk reports lost writes only once, but any of the connections may have written the lost data.
+   */
   @Test
   void everyConnectionHearsOnceThatUnflushedWritesWereLost() throws IOException {
     try (RawClient one = client(true);

@@ -2,7 +2,9 @@ package io.mirrorctl.scsi.state;
 
 import java.util.Optional;
 
-/** Keeps nothing: each unit over it is new. */
+/**
+ * A store that persists nothing, so that every unit opened on it is new.
+ */
 public final class ForgetfulStore implements LunStore {
   @Override
   public Optional<LunRecord> load() {

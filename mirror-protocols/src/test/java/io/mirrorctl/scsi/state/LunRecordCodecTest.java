@@ -14,7 +14,9 @@ import java.util.Optional;
 import org.junit.jupiter.api.Test;
 
 class LunRecordCodecTest {
-  /** As docs/reference/formats.md has it. */
+  /**
+   * The example record, in the format of docs/reference/formats.md.
+   */
   private static final String TEXT =
       """
       mirrorctl-lun 1
@@ -43,7 +45,9 @@ class LunRecordCodecTest {
     assertThat(LunRecordCodec.decode(LunRecordCodec.encode(FRESH))).isEqualTo(FRESH);
   }
 
-  /** Such as a unit with one head has, and as they all were before there were several. */
+  /**
+   * A unit with one head has such a record, as did all units before multiple heads were supported.
+   */
   @Test
   void aRecordThatNamesNoHeadsIsReadToo() throws IOException {
     String plain = TEXT.replaceAll("(preferred|master) .*\n", "");

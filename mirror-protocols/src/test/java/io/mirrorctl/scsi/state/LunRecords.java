@@ -30,7 +30,9 @@ public final class LunRecords {
           HeadRoles.NONE,
           new Change(Cause.START, Optional.empty()));
 
-  /** Says something in each place. */
+  /**
+   * A record in which every field is set.
+   */
   static final LunRecord FULL =
       new LunRecord(
           7,
@@ -53,7 +55,9 @@ public final class LunRecords {
     return new NexusSession(new Registrant(new InitiatorPort(initiator, isid), PORT), 0x77, number);
   }
 
-  /** As a change by somebody. */
+  /**
+   * Returns a change with the given cause, made by the given nexus.
+   */
   public static Change by(Cause cause, NexusSession who) {
     return new Change(cause, Optional.of(who));
   }

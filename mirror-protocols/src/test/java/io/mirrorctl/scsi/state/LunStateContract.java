@@ -20,21 +20,31 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
 import org.junit.jupiter.api.Test;
 
-/** What {@link LunState} promises, of one head or of two. */
+/**
+ * Tests the contract of {@link LunState}, with one head or two.
+ */
 public abstract class LunStateContract {
   private static final Reservations REGISTERED =
       new Reservations(1, ImmutableMap.of(ALICE.registrant(), 5L), Optional.empty());
 
-  /** The state at the head where records are changed. */
+  /**
+   * Returns the state at the head that changes the records.
+   */
   protected abstract LunState here() throws Exception;
 
-  /** At the head where commands are; may be the same. */
+  /**
+   * Returns the state at the head that executes commands, which may be the same head.
+   */
   protected abstract LunState there() throws Exception;
 
-  /** Begins something on a thread of the head of that state. */
+  /**
+   * Starts a task on a thread of the head that owns the given state.
+   */
   protected abstract <T> CompletableFuture<T> begin(LunState at, Callable<T> work);
 
-  /** Whether the condition comes to hold before any patience ends. */
+  /**
+   * Returns whether the condition becomes true before any timeout expires.
+   */
   protected abstract boolean until(BooleanSupplier condition);
 
   private <T> T done(LunState at, Callable<T> work) throws Exception {
@@ -111,7 +121,9 @@ public abstract class LunStateContract {
         .isEqualTo(now.version() + 1);
   }
 
-  /** Of an initiator that gives its connection up while its command waits. */
+  /**
+   * The initiator closes its connection while its command is waiting.
+   */
   @Test
   void aChangeIsJudgedAgainWhenNothingElseRuns() throws Exception {
     LunState here = here();

@@ -120,7 +120,9 @@ public class LunStateTest {
     assertThat(state.tryEnter()).isNotNull();
   }
 
-  /** The thread that asks may serve other units too. */
+  /**
+   * The calling thread must not block, because it may also serve other units.
+   */
   @Test
   void nobodyWaitsForTheStoreToHearThatHeHasToWait() throws Exception {
     var saving = new CountDownLatch(1);
@@ -152,7 +154,9 @@ public class LunStateTest {
     assertThat(change.get().reservations()).isEqualTo(REGISTERED);
   }
 
-  /** An interrupt, say, comes when the new file is in its place already. */
+  /**
+   * For example, an interrupt may arrive when the new file is already in place.
+   */
   @Test
   void whatWasRefusedHasNotHappenedAfterARestartEither() throws Exception {
     var kept = new LunFile(file);
@@ -206,7 +210,9 @@ public class LunStateTest {
     assertThat(file).doesNotExist();
   }
 
-  /** A SANITIZE may still count its blocks. */
+  /**
+   * A SANITIZE may still be recording its progress.
+   */
   @Test
   void aUnitThatIsClosedWritesNoRecord() throws Exception {
     state.close();
@@ -239,7 +245,7 @@ public class LunStateTest {
             record.with(
                 new SessionHolds(
                     Optional.of(ALICE), ImmutableSet.of(ALICE, BOB), Optional.empty())));
-    state.tryEnter(); // somebody's command is at the device
+    state.tryEnter(); // Another command is in flight at the device.
     var _ =
         state.ended(LunRecords.session(ALICE.registrant().initiator().name(), 0x23d000000L, 99));
     assertThat(state.record().holds().reserved()).contains(ALICE);
@@ -266,7 +272,9 @@ public class LunStateTest {
     return task;
   }
 
-  /** Time passes by being waited for, at once. */
+  /**
+   * Returns an environment in which waiting advances the time immediately.
+   */
   public static Env withoutWaiting() {
     var now = new AtomicLong();
     var timer =

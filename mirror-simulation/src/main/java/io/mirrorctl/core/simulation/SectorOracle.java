@@ -28,7 +28,9 @@ public final class SectorOracle {
   private final AtomicIntegerArray durable;
   private final AtomicIntegerArray seen;
 
-  /** 1 for each sector whose observed version need not persist; see {@link #torn}. */
+  /**
+   * A flag for each sector, which is 1 if the version that reads have returned may still be lost; see {@link #torn}.
+   */
   private final AtomicIntegerArray torn;
 
   private final AtomicInteger losses = new AtomicInteger();
@@ -78,16 +80,14 @@ public final class SectorOracle {
   }
 
   /**
-   * Records that the node that was writing this sector died. If a member is lost too, the data that
-   * reads have seen of the write may be lost with it. Invariant I10 excludes this double fault.
+   * Records that the node that was writing this sector died. If a member is lost too, data of the interrupted write may be lost even though reads have already returned it. Invariant I10 does not cover this double fault.
    */
   public void torn(int sector) {
     torn.set(sector, 1);
   }
 
   /**
-   * Records that a member, or a part of it, is lost. The data that reads have seen of
-   * unacknowledged writes may be lost with it. Invariant I10 excludes this double fault.
+   * Records that a member, or a part of a member, is lost. Data of unacknowledged writes may then be lost even though reads have already returned it. Invariant I10 does not cover this double fault.
    */
   public void memberLost() {
     losses.incrementAndGet();
@@ -97,10 +97,7 @@ public final class SectorOracle {
   }
 
   /**
-   * Records the loss of a member like {@link #memberLost()}, for the case that the process has
-   * died, no read is in flight, and the contents of the members are known. Only data that the lost
-   * member had and the remaining member lacks may be lost.
-   *
+   * Records the loss of a member like {@link #memberLost()}, but more precisely. The process must have died, no read may be in flight, and the contents of the members must be known. Only data that the lost member had and the remaining member lacks may be lost.
    * @param lost the contents of the lost member, from sector 0
    * @param stays the contents of a remaining in-sync member, from sector 0
    */
@@ -117,14 +114,15 @@ public final class SectorOracle {
   }
 
   /**
-   * Returns the number of losses so far. A read during which a loss occurs may return any older
-   * version.
+   * Returns the number of member losses and power failures so far. A read that overlaps one of these events may return any older version.
    */
   public int losses() {
     return losses.get();
   }
 
-  /** Returns the versions that a flush that starts now must make durable. */
+  /**
+   * Returns, for each sector, the version that a flush must make durable if the flush starts now.
+   */
   public int[] beforeFlush() {
     return copy(acknowledged);
   }
@@ -158,7 +156,9 @@ public final class SectorOracle {
     }
   }
 
-  /** Returns the oldest versions that a read that starts now may return. */
+  /**
+   * Returns, for each sector, the oldest version that a read may return if the read starts now.
+   */
   public int[] beforeRead(int first, int count) {
     int[] least = new int[count];
     for (int i = 0; i < count; i++) {
@@ -168,8 +168,7 @@ public final class SectorOracle {
   }
 
   /**
-   * Checks the data that a read returned, and records it so that later reads must not return older
-   * versions.
+   * Checks the data that a read returned, and records its versions so that later reads must not return older versions.
    */
   public void checkRead(int first, byte[] data, int[] least) {
     for (int i = 0; i < least.length; i++) {
@@ -200,7 +199,9 @@ public final class SectorOracle {
     return copy(durable);
   }
 
-  /** Returns a text that is equal for all oracles whose {@link #check} accepts the same data. */
+  /**
+   * Returns a text that describes which data {@link #check} accepts. Two oracles that accept the same data return equal texts.
+   */
   public String accepted(int[] least) {
     StringBuilder accepted = new StringBuilder();
     for (int sector = 0; sector < sectors; sector++) {

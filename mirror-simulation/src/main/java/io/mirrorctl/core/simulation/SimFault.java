@@ -10,10 +10,9 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A fault for a {@link SimDisk}. It is created by a factory method of this class and activated by
- * {@link SimDisk#inject}. By default a fault is permanent.
+ * A fault for a {@link SimDisk}. A fault is created by a factory method of this class and activated by {@link SimDisk#inject}. By default a fault is permanent.
  *
- * <p>Threading: configure a fault before injecting it; afterwards the disk's lock guards it.
+ * <p>Threading: configure a fault before injecting it; afterwards the disk's lock guards the fault.
  */
 public final class SimFault {
   private static final SectorRange EVERYWHERE = new SectorRange(0, Long.MAX_VALUE / 512);

@@ -24,18 +24,16 @@ import java.util.function.Predicate;
 import java.util.stream.IntStream;
 
 /**
- * Checks invariants I1 and I2 against the contents of the disks, after every write that takes
- * effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync members differ, a
- * bitmap bit must be set in some slot on each of them, except on members that have had a failure
- * since they became in sync. Sectors in a member's bad-block log do not count as held by that
- * member.
+ * A checker that verifies invariants I1 and I2 against the contents of the disks after every write that takes effect. Each in-sync member must hold all acknowledged writes. Wherever in-sync members differ, each of those members must have the chunk's bit set in some bitmap slot. A member that has had a failure since it became in sync is exempt from the bitmap rule. Sectors in a member's bad-block log do not count as held by that member.
  */
 final class BitmapInvariantChecker {
   private static final SectorRange SUPERBLOCK = new SectorRange(8, 16);
 
   /** A listener for changes to the set of members. */
   interface MembershipListener {
-    /** Reports a change, and throws if a change is not allowed at this time. */
+    /**
+     * Reports a change to the set of members, and throws if such a change is not allowed at this time.
+     */
     void membersChanged(String what, Predicate<SharedDisk> leavesOut);
   }
 
@@ -50,8 +48,7 @@ final class BitmapInvariantChecker {
   private final Map<SharedDisk, Long> inSyncSinceEvents = new HashMap<>();
 
   /**
-   * The disks that a member with a newer superblock has removed. They retain their last superblock,
-   * and their device numbers may have been reused.
+   * The disks that a newer superblock on another member records as removed. These disks retain their last superblock, and their device numbers may have been reused.
    */
   private final Set<SharedDisk> removed = new HashSet<>();
 
@@ -103,8 +100,7 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Returns whether a returning disk is only receiving the state that the in-sync members already
-   * record.
+   * Returns whether a superblock write to a returning disk only repeats the state that the in-sync members already record.
    */
   private boolean isCatchingUp(SharedDisk disk, Superblock after) {
     return !isInSync(after)
@@ -183,9 +179,7 @@ final class BitmapInvariantChecker {
   }
 
   /**
-   * Checks that members with the same event count record the same roles (I5). If a change did not
-   * complete and a member that was to leave has stayed, some members may still mark that member as
-   * leaving.
+   * Checks that members with the same event count record the same roles (I5). After an incomplete membership change, some superblocks may still mark a member as leaving although that member has stayed.
    */
   private void checkRoles() {
     Map<Long, SharedDisk> byEvents = new HashMap<>();

@@ -10,12 +10,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A simulation scenario that crashes all hosts during or after a membership change, and then
- * restarts one host with a single disk and {@code --run}.
+ * A simulation scenario that crashes all hosts during or after a membership change, and then restarts one host with a single disk and {@code --run}.
  *
- * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk
- * with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale.
- * Both expectations are derived from the contents of the disks, not from the cluster's record.
+ * <p>A disk that lacks an acknowledged write must be rejected. The array must start from a disk with the newest superblock, even if ZooKeeper was restored to a time when that disk was stale. Both expectations are derived from the contents of the disks, not from the cluster's record in ZooKeeper.
  */
 final class BlackoutScenario {
   /** The time after which all sessions have expired and all requests have reached the disks. */

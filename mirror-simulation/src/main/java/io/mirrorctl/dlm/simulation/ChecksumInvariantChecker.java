@@ -24,13 +24,9 @@ import java.util.SplittableRandom;
 import java.util.UUID;
 
 /**
- * Checks invariants I13 and I14 during a simulation run of an array with checksums. After every
- * write that takes effect, the valid checksums must match the data, both for all in-sync members
- * together and for each member alone. No node may report correct data as corrupt.
+ * A checker that verifies invariants I13 and I14 during a simulation run of an array with checksums. After every write that takes effect, the valid checksums must match the data, both for all in-sync members together and for each member alone. No node may report correct data as corrupt.
  *
- * <p>Data is corrupted only where it has checksums: in blocks that no client writes, and at the
- * {@linkplain #end end} of the run. Without a valid checksum, a client or a copy may receive
- * corrupt data, so there would be nothing to verify.
+ * <p>The checker corrupts data only where valid checksums exist: in blocks that no client writes, and at the {@linkplain #end end} of the run. Without a valid checksum, the array may legitimately return or copy corrupt data, so there would be nothing to verify.
  */
 final class ChecksumInvariantChecker {
   static final ChecksumArea AREA =
@@ -40,8 +36,7 @@ final class ChecksumInvariantChecker {
   static final long ROOM = 4 * (AREA.end() - AREA.arrayBytes());
 
   /**
-   * The number of blocks at the start of the array whose checksum pages no client write affects,
-   * provided that the clients stay in one region.
+   * The number of blocks at the start of the array whose checksum pages are unaffected by client writes. This number assumes that the clients stay in one region.
    */
   private static final int UNWRITTEN_BLOCKS = 228;
 
@@ -211,8 +206,7 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Saves a member's content while all members are in sync, and lets the clients run briefly so
-   * that the disk has writes to lose.
+   * Saves a member's content while all members are in sync, and then lets the clients run briefly. The saved content is later used to simulate lost writes.
    */
   void beforeClientsEnd() {
     older = members().getFirst().peek(SimulatedCluster.DATA, (int) AREA.end());
@@ -220,8 +214,7 @@ final class ChecksumInvariantChecker {
   }
 
   /**
-   * Runs the final phase, after the clients have stopped and all bits are clear. It waits until all
-   * blocks have checksums, corrupts one disk, and verifies that the disk is repaired.
+   * Runs the final phase, after the clients have stopped and all bitmap bits are clear. This method waits until all blocks have checksums, corrupts one disk, and verifies that the disk is repaired.
    */
   void end(SimulationFaultInjector faults) {
     if (isSwitched() || !corruptDisk.isEmpty()) {
@@ -229,10 +222,12 @@ final class ChecksumInvariantChecker {
       return;
     }
     Host leaver = world.hosts().get(random.nextInt(world.hosts().size()));
-    leaver.want(random.nextBoolean()); // If the node stops, it leaves marks but no bitmap bits.
+    // If the node stops, it leaves checksum pages marked as outdated, but no bitmap bits set.
+    leaver.want(random.nextBoolean());
     world.await("no page of checksums is marked", () -> oracle.isUnmarked(members()));
     leaver.want(true);
-    // A page was corrupted, or the members differed when it was computed.
+    // Checksums are missing if a checksum page was corrupted, or if the members differed when the
+    // page was computed.
     if (!oracle.isCovered(members())) {
       awaitCheck(faults);
       Invariant.check(oracle.isCovered(members()), "I13: a check leaves blocks without checksums");

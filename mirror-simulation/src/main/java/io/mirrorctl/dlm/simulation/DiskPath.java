@@ -55,7 +55,9 @@ final class DiskPath implements VolatileDevice {
     /** Returns how many bytes of a write the disk stores. */
     int takes(long offset, int bytes);
 
-    /** Returns whether a write that reported an error took effect anyway. */
+    /**
+     * Returns whether a write that reported an error should take effect anyway.
+     */
     boolean isErrorWrong();
 
     /** Returns whether the other nodes have continued without this node. */
@@ -91,12 +93,13 @@ final class DiskPath implements VolatileDevice {
     boolean takesStarts();
 
     /**
-     * Returns whether such a request ends immediately as unfinished, because it would have to
-     * block.
+     * Returns whether a request that is started without a thread ends immediately as unfinished, because it would have to block.
      */
     boolean wouldWait();
 
-    /** Reports the completion of such a request, on the single thread that reports completions. */
+    /**
+     * Reports the completion of a request that was started without a thread. The callback runs on the single thread that reports completions.
+     */
     void tell(Runnable end);
 
     /** Returns the true simulation time in nanoseconds. */
@@ -104,8 +107,7 @@ final class DiskPath implements VolatileDevice {
   }
 
   /**
-   * Returns a path to a disk that an operator is adding. Until the node writes to it, reads do not
-   * count as reads of a member.
+   * Returns a path to a disk that an operator is adding. Until the node writes to the disk, reads do not count as reads of a member.
    */
   static DiskPath incoming(SharedDisk disk, NodeIncarnation life) {
     var path = new DiskPath(disk, life, false);
@@ -135,11 +137,9 @@ final class DiskPath implements VolatileDevice {
   }
 
   /**
-   * Runs the admission check for the disk to which a new connection leads, while all pending
-   * requests wait.
-   *
-   * @return whether the node accepts it as the expected disk
-   * @throws IOException if that cannot be determined
+   * Runs the admission check on the disk that a new connection has reached, while all pending requests wait.
+   * @return whether the node accepts that disk as the expected disk
+   * @throws IOException if the disk's identity cannot be determined
    */
   boolean admits(SharedDisk found) throws IOException {
     var visit = new DiskPath(found, life, true);

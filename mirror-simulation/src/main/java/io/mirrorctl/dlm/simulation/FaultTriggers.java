@@ -6,8 +6,7 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * Holds pending faults and triggers each when a node reaches a certain moment, such as a particular
- * kind of disk request.
+ * The pending faults of a simulation. Each fault is triggered when a node performs a certain action, such as a particular kind of disk request.
  */
 final class FaultTriggers {
   /** An action of a node that can trigger a fault. */
@@ -27,7 +26,9 @@ final class FaultTriggers {
     /** The node's lease has been renewed, and the node has not been notified yet. */
     RENEWAL;
 
-    /** Returns whether every node reaches this moment all the time. */
+    /**
+     * Returns whether every node performs this action frequently.
+     */
     boolean isFrequent() {
       return this == REQUEST || this == WRITE || this == RENEWAL;
     }
@@ -69,9 +70,7 @@ final class FaultTriggers {
   }
 
   /**
-   * Schedules a fault that hits a node soon after it has reached a moment the given number of
-   * times.
-   *
+   * Schedules a fault that hits a node soon after the node has performed an action the given number of times.
    * @param host the node; any node if empty
    */
   void await(Optional<Host> host, Moment moment, int count, Consumer<Host> fate) {

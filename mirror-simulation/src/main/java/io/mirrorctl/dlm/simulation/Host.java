@@ -36,16 +36,14 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A simulated host with one node. Like the node process of the command line, the node joins the
- * cluster, starts the array, and rejoins after losing its membership.
+ * A simulated host with one node. Like a {@code mirrorctl node} process, the node joins the cluster, starts the array, and rejoins after losing its membership.
  */
 final class Host {
   /** The settings for a session timeout of 1.2 s. */
   static final MemberSettings SETTINGS = MemberSettings.of(1).with(new Heartbeat(100, 3, 4));
 
   /**
-   * The maximum clock drift in microseconds per second. Two clocks together differ by less than one
-   * percent.
+   * The maximum clock drift in microseconds per second. With this limit, the rates of any two clocks differ by less than one percent.
    */
   private static final int MAX_DRIFT = 4000;
 
@@ -54,7 +52,9 @@ final class Host {
   /** The time that nodes wait for each other. */
   private static final Duration PEER_TIMEOUT = Duration.ofSeconds(35);
 
-  /** Matches that timeout in the reason why a node has halted. */
+  /**
+   * The pattern that finds {@link #PEER_TIMEOUT} in the reason why a node has halted.
+   */
   private static final Pattern TOO_LONG = Pattern.compile("\\b35(000 ms| s)\\b");
 
   private final int number;
@@ -78,8 +78,7 @@ final class Host {
   private boolean earlierRelease;
 
   /**
-   * Whether the operator follows the advice of a refusal and starts the array degraded, because all
-   * disks are available.
+   * Whether the next start is degraded. The simulated operator sets this flag when all disks are available and a refused start has advised a degraded start.
    */
   private boolean runs;
 
@@ -93,7 +92,7 @@ final class Host {
   Host(int number, SimulatedCluster world) {
     this.number = number;
     this.world = world;
-    // Slow copying lasts long enough for many faults to occur meanwhile.
+    // Copying is slowed down so that many faults can occur during a copy.
     this.speed =
         new SyncSpeed(
             (long) world.profile().pace().slowestCopying()
@@ -154,18 +153,24 @@ final class Host {
     }
   }
 
-  /** Restarts the killed process, which then starts the array from this disk alone. */
+  /**
+   * Restarts the killed process, which then starts the array from the given disk alone.
+   */
   void restartWithOnly(SharedDisk disk) {
     restart();
     onlyDisk = disk;
   }
 
-  /** Makes further starts automatic ones, which need a {@link DegradedStartProof}. */
+  /**
+   * Treats all further starts as automatic starts, which require a {@link DegradedStartProof}.
+   */
   void requireProof() {
     needsProof = true;
   }
 
-  /** Returns the current incarnation's view of that proof. */
+  /**
+   * Returns the array's {@link DegradedStartProof} as the current incarnation sees it.
+   */
   DegradedStartProof proof(UUID array) {
     return new DegradedStartProof(life.orElseThrow().node.lockspaces(), array, witness);
   }
@@ -175,7 +180,9 @@ final class Host {
     return Optional.ofNullable(refusal);
   }
 
-  /** From its next assembly on, the node neither records failures nor re-adds disks, if set. */
+  /**
+   * Sets whether the node behaves like an earlier release, which neither records failures nor re-adds disks. The setting takes effect with the next assembly.
+   */
   void actAsEarlierRelease(boolean earlier) {
     earlierRelease = earlier;
   }
@@ -234,9 +241,7 @@ final class Host {
   }
 
   /**
-   * Checks that no node keeps the other nodes waiting until they time out, however long a disk
-   * hangs. That is allowed only if all disks hang, or several take seconds for a write at the same
-   * time.
+   * Checks that no node keeps the other nodes waiting until they time out, however long a disk hangs. Such a timeout is allowed only if all disks hang, or if several disks concurrently take seconds for a write.
    */
   private void checkNoPeerTimeout(String reason) {
     if (world.profile().faults().contains(Fault.SILENT_DISK)
@@ -286,9 +291,7 @@ final class Host {
   }
 
   /**
-   * Checks that writes of different nodes do not overlap. Otherwise each disk could end up with a
-   * different write, or with parts of both. A disk that the other node has abandoned leaves the
-   * array before that write is acknowledged.
+   * Checks that writes of different nodes do not overlap. With overlapping writes, each disk could end up with a different write, or with parts of both. A write to a disk that its node has abandoned is exempt, because that disk leaves the array before the write is acknowledged.
    */
   private void checkOrdered(Data next, Life writer) {
     killed.removeIf(one -> one.data.isEmpty());
@@ -463,7 +466,9 @@ final class Host {
       return DiskPath.incoming(disk, this);
     }
 
-    /** Runs a client request on this node. The request ends at the latest when the process does. */
+    /**
+     * Runs a client request on this node. The request fails if the node's process is killed first.
+     */
     <T> CompletableFuture<T> ask(SimulatedCluster.Request<T> request) {
       var answer = new CompletableFuture<T>();
       requests.add(answer);
@@ -566,8 +571,7 @@ final class Host {
     }
 
     /**
-     * Returns how many bytes of a write take effect. A crash truncates atomic client writes; for
-     * all other writes, only individual sectors are atomic anyway.
+     * Returns how many bytes of a write take effect. A crash truncates writes only in runs that test atomic writes, because other writes promise atomicity only for individual sectors.
      */
     @Override
     public int takes(long offset, int bytes) {
@@ -597,10 +601,7 @@ final class Host {
     }
 
     /**
-     * Returns whether a request probes for another array's superblock or for the label of a redo
-     * area. A node does that before it joins the nodes that use the array or re-adds a disk. Other
-     * nodes may change the members meanwhile, because the node does not rely on what it reads until
-     * they no longer can.
+     * Returns whether a request probes for another array's superblock or for the label of a redo area. A node sends such probes before it joins the array or re-adds a disk. Other nodes may change the members during a probe, because the probing node does not rely on the result while such changes are possible.
      */
     private boolean isProbe(String what, SharedDisk disk, long offset, long length) {
       return (array.isEmpty() || !world.bitmaps().isInSync(disk))

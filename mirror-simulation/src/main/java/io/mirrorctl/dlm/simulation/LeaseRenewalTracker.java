@@ -6,11 +6,15 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.function.LongConsumer;
 
-/** Records when sessions renewed their leases, in true time and as the servers saw it. */
+/**
+ * A record of when each session last renewed its lease, in true time and as observed by the ZooKeeper servers.
+ */
 final class LeaseRenewalTracker {
   private static final String RENEWED = "/leases/";
 
-  /** The clocks of a simulation drift by less than one part in this number. */
+  /**
+   * The inverse of the maximum clock drift: simulated clocks drift by less than one part in this number.
+   */
   private static final int DRIFT = 200;
 
   private final Simulation simulation;

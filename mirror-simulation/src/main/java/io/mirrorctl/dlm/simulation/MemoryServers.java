@@ -23,10 +23,7 @@ import java.util.function.Consumer;
 /**
  * A simulated ZooKeeper ensemble, modelled as one server, which the nodes of a simulation share.
  *
- * <p>As with real servers, a session sees the commits of other sessions after its own delay, and
- * expires some time after the servers last heard from it. That time is usually between two thirds
- * and eleven tenths of the session timeout. Occasionally it is as short as a third, as when a
- * heartbeat never reached the leader.
+ * <p>As with real servers, a session sees the commits of other sessions after its own delay, and expires some time after the servers last heard from it. The expiry delay is usually between two thirds and eleven tenths of the session timeout. Occasionally the delay is as short as a third of the timeout, as happens when a heartbeat never reaches the leader.
  */
 public final class MemoryServers {
   /** A completed commit. */
@@ -80,7 +77,9 @@ public final class MemoryServers {
         : simulation.between(timeout * 2 / 3, timeout * 11 / 10);
   }
 
-  /** Sets how the servers appear to a client that asks for a session. */
+  /**
+   * Sets the error with which the servers refuse new sessions, or empty to accept them.
+   */
   public void refuse(Optional<Kind> kind) {
     refusing = kind;
   }

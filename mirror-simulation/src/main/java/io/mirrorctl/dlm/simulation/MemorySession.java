@@ -158,8 +158,7 @@ final class MemorySession {
   }
 
   /**
-   * Delivers a request to the server. After the connection breaks, a prefix of the requests sent
-   * earlier may still arrive, but only before the next connection.
+   * Delivers a request to the server. After the connection breaks, the first few requests in transit may still arrive, but only before the client reconnects.
    */
   private void arrives(Runnable request) {
     int sentOn = connection;

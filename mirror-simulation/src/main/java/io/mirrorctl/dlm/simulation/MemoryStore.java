@@ -95,15 +95,16 @@ public final class MemoryStore implements Store {
   }
 
   /**
-   * Breaks the connection at a future commit. It is re-established soon afterwards.
-   *
+   * Breaks the connection at a future commit. The connection is re-established soon afterwards.
    * @param nth the number of the commit, where 1 is the next commit
    */
   public void loseAnswer(int nth, Fate fate) {
     fates.put(counts.commits() + nth, fate);
   }
 
-  /** Breaks the connection. It is re-established soon afterwards. */
+  /**
+   * Breaks the connection. The connection is re-established soon afterwards.
+   */
   public void dropConnection() {
     session.cutConnection();
   }
@@ -261,8 +262,7 @@ public final class MemoryStore implements Store {
   }
 
   /**
-   * Handles the loss of the connection. The process notices it either immediately or after a read
-   * timeout.
+   * Handles the loss of the connection. The process notices the loss either immediately or after a read timeout.
    */
   void disconnected(int which) {
     boolean silently = !node.isConnected() && simulation.random().nextBoolean();

@@ -6,7 +6,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 
-/** The copies of in-sync records on a simulated host. They survive crashes of its node. */
+/**
+ * A simulated host's copies of the records that list the in-sync members. The copies survive crashes of the host's node.
+ */
 final class MemoryWitness implements InSyncWitness {
   private final Map<UUID, String> copies = new HashMap<>();
 

@@ -15,8 +15,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The sessions of a {@link DiskPath} with the disk's server. A request that was sent before the
- * node noticed the loss of its path arrives when the path returns, unless its session was cut.
+ * The sessions of a {@link DiskPath} with the disk's server. A request may be sent before the node notices that the path is lost. Such a request arrives when the path returns, unless the server has terminated its session.
  */
 final class PathSessions implements RemoteSessions {
   private static final UUID STORAGE = new UUID(0, 0);
@@ -39,7 +38,9 @@ final class PathSessions implements RemoteSessions {
     disk.sessions().add(this);
   }
 
-  /** A request, which receives only the first of its responses. */
+  /**
+   * A request on this path. Only the first response to the request is delivered.
+   */
   final class Request implements SharedDisk.ResultCallback {
     private final boolean wasSent = ways.isConnected(disk);
     private final SectorRange changes;
@@ -56,10 +57,13 @@ final class PathSessions implements RemoteSessions {
       waiting.add(this);
     }
 
-    /** Returns whether the request is dropped. Called when it is about to take effect. */
+    /**
+     * Returns whether the request is dropped. Called when the request is about to take effect.
+     */
     boolean isDropped() {
       if (abandoned.isEmpty()) {
-        return false; // If its session was cut, the next session has resent it.
+        // If the request's session was terminated, the next session has resent the request.
+        return false;
       }
       if (wasSent && cutUpTo < abandoned.get().number() && !changes.isEmpty()) {
         simulation.fail(

@@ -81,8 +81,7 @@ public record Profile(
     /** Clients mostly use the region that is being copied between members. */
     COPYING,
     /**
-     * Like {@link #COPYING}, but each client uses a node of its own, as soon as that node has
-     * started the array.
+     * Like {@link #COPYING}, but each client is bound to one node and uses that node as soon as it has started the array.
      */
     AT_HOME,
     /**
@@ -400,8 +399,8 @@ public record Profile(
                       EXPIRE,
                       KILL,
                       POWER_CUT)),
-          // No member fails, because data that was read after a power cut may exist only on that
-          // member.
+          // No member fails in this profile, because data that was read after a power cut may exist
+          // on only one member.
           MEMBERS
               .named("coherent-power")
               .with(
@@ -452,9 +451,7 @@ public record Profile(
   }
 
   /**
-   * Returns whether nodes re-add disks automatically. In the other profiles the simulated operator
-   * re-adds them almost immediately, which produces more races than the automatic re-add with its
-   * delay.
+   * Returns whether nodes re-add disks automatically. In the other profiles, the simulated operator re-adds disks almost immediately, which produces more races than the delayed automatic re-add.
    */
   boolean reAddsAutomatically() {
     return isUnattended()
@@ -463,7 +460,9 @@ public record Profile(
         || faults.contains(OTHER_DISK);
   }
 
-  /** Returns the mode that determines which party orders the requests of different nodes. */
+  /**
+   * Returns whether the clients or the array's range locks order the requests of different nodes.
+   */
   Coherence coherence() {
     return load.where() == AccessPattern.DISPUTED || load.where() == AccessPattern.ATOMIC
         ? Coherence.RANGE_LOCKS

@@ -5,8 +5,7 @@ import com.google.errorprone.annotations.FormatString;
 import java.util.function.Consumer;
 
 /**
- * The event trace of a simulation run. It always maintains a hash that distinguishes runs, and also
- * produces text if it has a reader.
+ * The event trace of a simulation run. The trace always maintains a hash that distinguishes runs, and also produces text if it has a reader.
  */
 final class RunTrace {
   private final Simulation simulation;

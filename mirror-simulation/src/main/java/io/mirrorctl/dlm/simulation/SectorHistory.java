@@ -7,17 +7,11 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A linearizability checker for a sector that all clients write concurrently. It records the
- * versions that clients observe, and checks that their requests could have taken effect in
- * sequence, each between its start and its response.
+ * A linearizability checker for a sector that all clients write concurrently. The checker records the versions that clients observe, and verifies that the requests could have taken effect in sequence, each between its start and its response.
  *
- * <p>Because every write is unique, the times at which each write was first and last observed are
- * enough to decide this. See P. B. Gibbons and E. Korach, Testing Shared Memories, SIAM Journal on
- * Computing 26 (1997), section 4.
+ * <p>Because every write is unique, the checker needs only the times at which each write was first and last observed. See P. B. Gibbons and E. Korach, Testing Shared Memories, SIAM Journal on Computing 26 (1997), section 4.
  *
- * <p>A power cut may undo writes, but it never undoes a durable write or restores a version that a
- * durable write has replaced. The surviving version is treated as if it had been written durably at
- * the time of the power cut.
+ * <p>A power cut may undo writes, but it never undoes a durable write or restores a version that a durable write has replaced. The surviving version is treated as if it had been written durably at the time of the power cut.
  */
 final class SectorHistory {
   private static final long NEVER = Long.MAX_VALUE;

@@ -23,18 +23,21 @@ import java.util.function.Consumer;
 final class SharedDisk {
   private static final long MIN_LATENCY_NANOS = 50_000;
 
-  /** One in this many delays is multiplied by this factor, so that requests overtake each other. */
+  /**
+   * The frequency and size of latency outliers. One in {@code OUTLIER_FACTOR} delays is multiplied by {@code OUTLIER_FACTOR}, so that requests overtake each other.
+   */
   private static final int OUTLIER_FACTOR = 12;
 
   /** The factor by which a response is slower when the disk reports a bad sector. */
   private static final int BAD_SECTOR_FACTOR = 10;
 
-  /** The maximum delay in nanoseconds, however slow or weak the disk is. */
+  /**
+   * The maximum delay in nanoseconds, regardless of any injected slowdown.
+   */
   private static final long MAX_DELAY_NANOS = 6_000_000_000L;
 
   /**
-   * The time after which a node that is asked to fail a disk abandons that disk if it is
-   * unresponsive.
+   * How long a node waits for an unresponsive disk after being asked to fail that disk. The node then abandons its requests to the disk.
    */
   private static final Duration ABANDON_TIMEOUT = Duration.ofMillis(500);
 
@@ -82,7 +85,7 @@ final class SharedDisk {
    */
   SharedDisk(String name, long bytes, Duration timeout, Simulation simulation, Runnable onFailure) {
     long least = Math.min(timeout.toNanos(), ABANDON_TIMEOUT.toNanos());
-    this.timeoutNanos = least - least / 100; // Clock drift is smaller than this margin.
+    this.timeoutNanos = least - least / 100; // The 1% margin covers clock drift.
     this.name = name;
     this.simulation = simulation;
     this.onFailure = onFailure;
@@ -230,16 +233,14 @@ final class SharedDisk {
   }
 
   /**
-   * Returns whether a request to this disk has failed or is overdue. If so, the disk's failure may
-   * be about to be recorded on the other members.
+   * Returns whether a request to this disk has failed or is overdue. In either case, a node may be about to record the disk's failure on the other members.
    */
   boolean hasFailed() {
     return failed || awaited.stream().anyMatch(this::isLate);
   }
 
   /**
-   * Returns whether any request to this disk has ever failed. A node that is unsure whether a flush
-   * succeeded stops clearing bits.
+   * Returns whether any request to this disk has ever failed. After a failure, bitmap bits may stay set, because a node stops clearing bits when it is unsure whether a flush succeeded.
    */
   boolean hasEverFailed() {
     return everFailed;

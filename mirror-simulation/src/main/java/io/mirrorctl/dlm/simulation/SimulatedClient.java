@@ -20,10 +20,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 
 /**
- * A simulated client that uses the array through all nodes and follows the rules for a disk shared
- * by several hosts. It writes only its own sector of each stripe. If a node does not complete a
- * write, the client retries it through another node, but only once no part of the first attempt is
- * still in flight.
+ * A simulated client that uses the array through all nodes and follows the rules for a disk shared by several hosts. Each client writes only its own sector of each stripe. If a node does not complete a write, the client retries the write through another node. The retry starts only when no part of the first attempt is still in flight.
  */
 final class SimulatedClient {
   private static final int SECTOR = 512;
@@ -320,7 +317,7 @@ final class SimulatedClient {
         starts ? node.start((long) sector * SECTOR, own, true, durable) : node.ask(byThread));
     if (load.where() == Profile.AccessPattern.TWICE) {
       sleepMicros(random.nextInt(1000));
-      if (!answers.getFirst().isDone()) { // This also implies that the node is still alive.
+      if (!answers.getFirst().isDone()) { // An incomplete request implies that the node is still alive.
         answers.add(node.ask(byThread));
       }
     }

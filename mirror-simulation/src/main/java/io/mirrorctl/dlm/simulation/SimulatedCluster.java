@@ -49,7 +49,7 @@ final class SimulatedCluster {
   private static final int SMALL_SECTORS = 2048;
 
   /**
-   * The number of shared sectors at the end of the array. No client uses them as private sectors.
+   * The number of sectors at the end of the array that all clients write concurrently. No client uses these sectors as private sectors.
    */
   private static final int DISPUTED_SECTORS = 2;
 
@@ -64,7 +64,7 @@ final class SimulatedCluster {
   static final long DATA = 1 << 20;
 
   /**
-   * The offset at which other metadata versions store their superblock. This array has data there.
+   * The offset at which other md metadata versions store their superblock. The simulated array stores data at that offset.
    */
   static final long LAST_SUPERBLOCK = DISK_BYTES - (8 << 10);
 
@@ -179,8 +179,7 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns whether the run is in its final phase, which needs neither many clients nor slow
-   * copying.
+   * Returns whether the run is in its final phase, which needs neither a heavy client load nor slow copying.
    */
   boolean isCalm() {
     return calm;
@@ -220,8 +219,7 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns a sector at or just before which a node is copying between members, or empty if no node
-   * is copying.
+   * Returns a sector at or just before the position at which a node is copying between members, or empty if no node is copying.
    */
   OptionalInt copied() {
     return copiedAt + RECENT_COPY_NANOS < simulation.nanos()
@@ -268,9 +266,7 @@ final class SimulatedCluster {
   }
 
   /**
-   * Accounts for sectors whose flush failed on one node but succeeded on others. That node could
-   * not notify the others before the power failed, so the effect is the same as if the disk had
-   * acknowledged a flush without performing it.
+   * Tells the oracle about sectors whose flush failed on one node but succeeded on other nodes. The node that saw the failure could not notify the others before the power cut. The effect is the same as if the disk had acknowledged a flush without performing it.
    */
   private void recordLossDespiteFlush(SharedDisk disk, List<Long> sectors) {
     for (long sector : sectors) {
@@ -425,8 +421,7 @@ final class SimulatedCluster {
   }
 
   /**
-   * Returns whether the array is fully in sync on all nodes. The check runs on the nodes' own
-   * threads, because a lock held by one of those threads would block the calling thread forever.
+   * Returns whether the array is fully in sync on all nodes. The check runs on the nodes' simulated threads, because the simulation's own thread would block forever on a lock that a simulated thread holds.
    */
   boolean isInSyncOnAllNodes() {
     List<CompletableFuture<Boolean>> answers =

@@ -8,7 +8,9 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Optional;
 
-/** Finds and opens the simulated disks for the automatic re-add of one node. */
+/**
+ * A disk locator that finds and opens the simulated disks for one node's automatic re-add.
+ */
 record SimulatedLocator(List<SharedDisk> disks, Host.Life node, ClusterArray array)
     implements DiskLocator {
   @Override

@@ -212,7 +212,7 @@ public final class SimulatedNode {
   }
 
   /**
-   * Returns the true time, in nanoseconds, in which this node's clock advances by the given delay.
+   * Converts a delay on this node's drifting clock to true simulation time, in nanoseconds.
    */
   long trueNanos(Duration delay) {
     return trueNanos(delay.toNanos());

@@ -6,13 +6,9 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a
- * virtual thread. The simulation resumes these threads one at a time on its own thread, in an order
- * that the seed determines, so locks, conditions and futures work unchanged.
+ * An executor that provides the threads of a simulated node, for code that blocks. Each thread is a virtual thread. The simulation resumes these threads one at a time on its own thread, in an order that the seed determines, so locks, conditions and futures work unchanged.
  *
- * <p>Code that runs here must follow two rules. It must take its time from {@link
- * io.mirrorctl.core.env.Env}, because JDK timeouts use the real clock, and it must never wait while
- * it holds a monitor.
+ * <p>Code that runs on these threads must take its time from {@link io.mirrorctl.core.env.Env}, because JDK timeouts use the real clock. The code must also never wait while it holds a monitor.
  */
 final class SimulatedThreads implements Executor {
   /** The maximum time that a thread waits for a processor, in nanoseconds. */
@@ -73,10 +69,7 @@ final class SimulatedThreads implements Executor {
     }
 
     /**
-     * Resumes the thread. Monitors, such as the buffer pool's, are shared with other simulations
-     * and with the JDK's own threads, and are held only briefly. The thread therefore acquires them
-     * within this step, as if they had been free, so that a run does not depend on other activity
-     * in the process.
+     * Resumes the thread. Monitors, such as the buffer pool's, are shared with other simulations and with the JDK's own threads, and are held only briefly. If the thread blocks on such a monitor, this method waits for the monitor within the same simulation step. A run therefore does not depend on other activity in the process.
      */
     private void resume(Runnable continuation) {
       continuation.run();

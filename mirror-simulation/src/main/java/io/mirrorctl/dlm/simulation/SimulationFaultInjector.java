@@ -22,7 +22,9 @@ import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
 
-/** Injects the faults and operator actions of a simulation run. Each fault ends after some time. */
+/**
+ * The injector of the faults and operator actions in a simulation run. Each fault ends after some time.
+ */
 final class SimulationFaultInjector {
   private static final long MILLI = 1_000_000;
 
@@ -371,8 +373,7 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Makes sectors unreadable on all disks. They are in a rarely accessed region, because each
-   * client read error delays copying.
+   * Makes sectors unreadable on all disks. The sectors are in a rarely accessed region, because each client read error delays copying.
    */
   private void loseSectors(Host host) {
     long first =
@@ -546,8 +547,7 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Performs an action that may occur while a disk has incorrect data, and that must not damage the
-   * correct copies.
+   * Crashes a node during a repair, or replaces a disk, while a disk has incorrect data. Neither action may damage the correct copies.
    */
   void besideWrongData() {
     Host host = any(world.hosts());
@@ -596,8 +596,7 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Re-adds the disks that were locked out for flapping, which are the only disks that may need an
-   * operator.
+   * Re-adds the disks that were excluded from automatic re-add for flapping. No other disks should need an operator.
    */
   private void reAddFlapping(ClusterArray array) throws IOException {
     for (ReAddStatus disk : array.array().reAdd().status()) {
@@ -622,8 +621,7 @@ final class SimulationFaultInjector {
   }
 
   /**
-   * Performs the operator actions that bring all members back. A node may have joined without some
-   * member.
+   * Performs the operator actions that return all members to the array. The actions run on every node, because a node may have joined without some member.
    */
   void repair() {
     world.hosts().stream()

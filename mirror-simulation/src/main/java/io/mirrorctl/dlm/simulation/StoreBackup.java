@@ -17,14 +17,18 @@ final class StoreBackup {
   private final MemoryServers servers;
   private final SequencedMap<String, Entry> saved;
 
-  /** Takes the backup now. It omits ephemeral entries, which would expire after a restore. */
+  /**
+   * Takes a backup of the current entries. The backup omits ephemeral entries, which would expire after a restore.
+   */
   StoreBackup(MemoryServers servers) {
     this.servers = servers;
     this.saved = entriesBelow(StorePath.ROOT);
     saved.values().removeIf(entry -> entry.session() != NO_SESSION);
   }
 
-  /** Lists parents before their children. */
+  /**
+   * Returns all entries below a path, with parents before their children.
+   */
   private SequencedMap<String, Entry> entriesBelow(String parent) {
     SequencedMap<String, Entry> entries = new LinkedHashMap<>();
     for (String name : servers.peekChildren(parent)) {

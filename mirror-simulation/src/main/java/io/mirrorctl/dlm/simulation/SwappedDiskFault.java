@@ -21,7 +21,9 @@ import java.util.Optional;
 final class SwappedDiskFault {
   private static final Duration OUTAGE = Duration.ofMillis(300);
 
-  /** The time after which all earlier writes have advanced the traces. */
+  /**
+   * The time after which the trace counters on the members reflect all earlier writes.
+   */
   private static final Duration OLD = Duration.ofSeconds(4);
 
   /** The time after which a member that is about to be failed has been excluded. */
@@ -89,8 +91,7 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Starts the outage. Only one disk is down at a time, because the other disks prove what it
-   * lacks.
+   * Starts the outage. Only one disk is down at a time, because the other disks are needed to detect that a returning disk lacks writes.
    */
   private void startOutage() {
     if (world.isCalm()) {
@@ -134,8 +135,7 @@ final class SwappedDiskFault {
   }
 
   /**
-   * Checks that a wrong disk was admitted only for an excluded member. Such a disk may return in
-   * any state, because it is then rebuilt.
+   * Checks that a node admitted a wrong disk only in place of an excluded member. The disk of an excluded member may return in any state, because that member is then rebuilt.
    */
   private void checkOut(Host.Life life) {
     boolean isUsed =

@@ -6,15 +6,9 @@ import java.util.Optional;
 import java.util.function.Consumer;
 
 /**
- * Runs simulations of whole clusters, each determined by a seed. Nodes with the production code,
- * disks, servers and clients all run in one thread and in virtual time, and faults are injected at
- * critical moments. Several runs may execute concurrently if the nodes do not log, because a logger
- * has a lock that all runs would share.
+ * The runner of whole-cluster simulations, each of which is determined by a seed. Nodes with the production code, disks, servers and clients all run in one thread and in virtual time, and faults are injected at critical moments. Several runs may execute concurrently if the nodes do not log, because a logger has a lock that all runs would share.
  *
- * <p>A seed produces the same run in every process. The production code must therefore not depend
- * on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do
- * not override {@code hashCode}. Its waits must take their time from {@link
- * io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
+ * <p>A seed produces the same run in every process. The production code must therefore not depend on the iteration order of {@code Set.of}, {@code Set.copyOf}, or a {@code HashMap} whose keys do not override {@code hashCode}. All waits in the production code must take their time from {@link io.mirrorctl.core.env.Env}, and no thread may wait while it holds a monitor.
  */
 public final class SystemSimulation {
   private SystemSimulation() {}

@@ -7,8 +7,7 @@ import java.lang.invoke.VarHandle;
 import java.util.concurrent.Executor;
 
 /**
- * Provides access to virtual thread internals that the JDK does not expose yet, so that the
- * simulation can schedule virtual threads itself.
+ * An accessor for virtual thread internals that the JDK does not expose yet. The simulation needs these internals to schedule virtual threads itself.
  */
 final class VirtualThreads {
   private static final MethodHandle BUILDER;

@@ -29,9 +29,7 @@ abstract class ArraySubcommand extends NodeSubcommand {
   }
 
   /**
-   * Returns the names under which the array knows the given disks. Kernel logs and by-id
-   * directories use other paths for the same disk. A disk that is not in the array keeps the name
-   * that was typed.
+   * Returns the names under which the array knows the given disks. The user may have typed another path for the same disk, such as one from the kernel log or a by-id directory. A disk that is not in the array keeps the name that was typed.
    */
   final List<String> resolveMemberNames(Console console, String... typed)
       throws IOException, InterruptedException {

@@ -302,8 +302,7 @@ public final class CreateCommand extends DiskSubcommand {
   }
 
   /**
-   * Makes the array a clustered one if the node is in a cluster, unless another bitmap was
-   * requested.
+   * Makes the new array clustered if the node is in a cluster, unless another bitmap type was requested.
    */
   private void adoptCluster(NewArrayStart starter) {
     Optional<String> ofNode = starter.topology().cluster();
@@ -361,7 +360,7 @@ public final class CreateCommand extends DiskSubcommand {
     }
     int _ = parsed(() -> checkLogicalBlock(logicalBlock));
     if (nodes != null && (nodes < 2 || nodes > 256)) {
-      throw usage("--nodes %d: 2 to 256 are expected", nodes);
+      throw usage("--nodes %d: a value from 2 to 256 is expected", nodes);
     }
     if (disks.size() > MAX_MEMBERS) {
       throw usage("%d members were specified, but an array has 1 to %d", disks.size(), MAX_MEMBERS);

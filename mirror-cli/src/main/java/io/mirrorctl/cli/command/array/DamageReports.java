@@ -57,7 +57,9 @@ final class DamageReports {
     return report.build();
   }
 
-  /** Returns the recorded entries that the findings of a check do not already include. */
+  /**
+   * Returns the recorded damage entries that the given check result does not already include.
+   */
   static List<Entry> notFoundBy(CheckResult result) {
     BadBlockLog found =
         BadBlockLog.of(
@@ -93,7 +95,9 @@ final class DamageReports {
         .build();
   }
 
-  /** Describes these entries, and what to do about each kind. */
+  /**
+   * Describes the given damage entries, followed by advice for each kind of damage.
+   */
   static List<String> lines(String array, DamageReport recorded, List<Entry> entries) {
     if (entries.isEmpty()) {
       return List.of();
@@ -140,7 +144,9 @@ final class DamageReports {
     };
   }
 
-  /** Returns whether the report justifies exit status 1. Uncertain sectors do not. */
+  /**
+   * Returns whether the report justifies exit status 1. Uncertain sectors alone do not count as a fault.
+   */
   static boolean hasFaults(DamageReport recorded) {
     return recorded.entries().stream().anyMatch(entry -> entry.kind() != Kind.UNCERTAIN);
   }

@@ -16,7 +16,7 @@ import java.util.List;
 /** Implements {@code create --start}: the local node starts the new array and remembers it. */
 record NewArrayStart(NodeClient node, String name, Topology topology) {
   /**
-   * Leaves room for hosts that are added later, because adding slots requires stopping the array.
+   * The smallest default number of bitmap slots. The value leaves room for hosts that are added later, because adding slots requires stopping the array.
    */
   private static final int MIN_SLOTS = 8;
 
@@ -52,7 +52,9 @@ record NewArrayStart(NodeClient node, String name, Topology topology) {
     return Math.max(MIN_SLOTS, topology.peers().size() + 1);
   }
 
-  /** Starts the array, whose disks must be closed. */
+  /**
+   * Asks the node to assemble and remember the new array. The caller must have closed the array's disks.
+   */
   void start(List<String> disks, boolean degraded, Console console)
       throws IOException, InterruptedException {
     String retry =

@@ -15,7 +15,9 @@ import java.util.concurrent.TimeoutException;
  * to cancel the operation, and keeps the process alive until the findings so far have been printed.
  */
 final class ScrubInterruptHandler implements AutoCloseable {
-  /** The time within which a healthy node responds. */
+  /**
+   * How long to wait for the findings after the cancellation. A healthy node responds within this time.
+   */
   private static final long TIMEOUT_SECONDS = 10;
 
   private final NodeClient node;
@@ -41,8 +43,7 @@ final class ScrubInterruptHandler implements AutoCloseable {
   }
 
   /**
-   * Records that all output has been printed and that the process should exit with the given
-   * status, which is returned.
+   * Records that all output has been printed and that the process should exit with the given status. Returns that status.
    */
   ExitCode ends(ExitCode code) {
     end.complete(code);
@@ -51,7 +52,7 @@ final class ScrubInterruptHandler implements AutoCloseable {
 
   @Override
   public void close() {
-    end.cancel(false); // This has no effect if the exit status has already been set.
+    end.cancel(false); // Cancelling has no effect if the exit status has already been set.
     hook.close();
   }
 }

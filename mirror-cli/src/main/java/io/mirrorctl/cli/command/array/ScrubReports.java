@@ -128,7 +128,9 @@ final class ScrubReports {
     return sectors + "differ: " + groups + verdict;
   }
 
-  /** Returns advice on the findings. The list is empty if checksums played no part in them. */
+  /**
+   * Returns advice on the findings. The list is empty if no finding is based on checksums.
+   */
   private static List<String> advice(String array, ScrubResult result) {
     List<String> advice = new ArrayList<>();
     if (result.mendedBytes() > 0) {

@@ -91,8 +91,7 @@ public final class StatusCommand extends NodeSubcommand {
   }
 
   /**
-   * Returns whether the problem makes {@code --test} fail. A problem of another node counts only if
-   * it affects the clients of an array that this node shares with that node.
+   * Returns whether a problem makes {@code --test} fail. A problem on another node counts only if it is critical and concerns an array that both nodes use.
    */
   private static boolean failsTest(Problem problem, String node, List<ArraySummary> arrays) {
     boolean critical = problem.severity() == Severity.CRITICAL;

@@ -21,9 +21,7 @@ public final class ClusterCommands {
       name = "eject",
       description = {
         "Eject another node from the cluster.",
-        "The ejected node's clients get errors, and another node takes over when its"
-            + " lease expires. A running node rejoins automatically, so stop it first to keep"
-            + " it out. Until it rejoins, its state is left instead of lost."
+        "The ejected node's clients get errors, and another node takes over when the" + " ejected node's lease expires. A running node rejoins automatically, so stop" + " it first to keep it out. Until it rejoins, the node is listed as having left," + " not as lost."
       })
   public static final class Eject extends NodeSubcommand {
     @Parameters(paramLabel = "NODE", description = "The name or number of the node.")

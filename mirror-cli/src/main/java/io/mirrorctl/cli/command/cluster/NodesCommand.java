@@ -34,8 +34,7 @@ public class NodesCommand extends NodeSubcommand {
   }
 
   /**
-   * Sends the request and returns the response, or empty if the node is out of its cluster or runs
-   * the first release.
+   * Sends a request and returns the response. Returns empty if the node is out of its cluster or its release is too old to know the request.
    */
   private <A> Optional<A> askIfAvailable(NodeRequest<A> request)
       throws IOException, InterruptedException {
@@ -166,7 +165,9 @@ public class NodesCommand extends NodeSubcommand {
     return Report.builder().data("array", slot.array()).data("slot", slot.slot()).build();
   }
 
-  /** An alias that keeps the earlier name of the {@code nodes} command. */
+  /**
+   * An alias that keeps {@code members}, the earlier name of the {@code nodes} command, working.
+   */
   @Command(
       name = "members",
       hidden = true,

@@ -25,8 +25,7 @@ import tools.jackson.dataformat.yaml.YAMLFactory;
 import tools.jackson.dataformat.yaml.YAMLParser;
 
 /**
- * Parses a configuration file. The file is in YAML, of which only tables, lists and plain values
- * are used.
+ * Parses a configuration file. The file uses a subset of YAML: mappings, lists and scalar values.
  */
 final class ConfigFileParser {
   private static final int MAX_DEPTH = 8;

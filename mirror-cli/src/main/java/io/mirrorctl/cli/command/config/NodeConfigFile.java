@@ -23,14 +23,10 @@ import picocli.CommandLine.Model.OptionSpec;
 import picocli.CommandLine.ParseResult;
 
 /**
- * The configuration file of a node. Its keys are the options of the {@code node} command without
- * the leading dashes, so that each setting has one name and one meaning. The file also has the keys
- * {@code disks}, {@code arrays} and {@code targets}.
- *
+ * The configuration file of a node. The file's keys are the options of the {@code node} command without the leading dashes, so that each setting has one name and one meaning. The file also has the keys {@code disks}, {@code arrays} and {@code targets}.
  * @param settings the options in the file
  * @param scan the configured disks and arrays
- * @param silentOnOrder the locations of the array entries that have no {@code coherent} key, by
- *     array name
+ * @param silentOnOrder the locations of the array entries that have no {@code coherent} key, by array name
  * @param targets the configured iSCSI targets
  */
 public record NodeConfigFile(
@@ -52,8 +48,7 @@ public record NodeConfigFile(
       ImmutableSet.of("config", "assemble", "run", "readonly", "force", "coherent", "check");
 
   /**
-   * The options that locate ZooKeeper. If the command line has any of them, it overrides all of
-   * them.
+   * The options that locate ZooKeeper. If any of these options is on the command line, all of them are ignored in the file.
    */
   private static final ImmutableSet<String> ZOOKEEPER_LOCATION_OPTIONS =
       ImmutableSet.of("zookeeper", "embedded-zookeeper", "zookeeper-listen");
@@ -195,9 +190,7 @@ public record NodeConfigFile(
   }
 
   /**
-   * Returns a warning for each of these arrays that has no {@code coherent} key, because a user may
-   * expect {@code --coherent} to apply to it. The option does not apply to arrays in the file,
-   * because nodes of earlier releases ignore it for them and all nodes must use the same setting.
+   * Returns a warning for each given array whose entry has no {@code coherent} key, because a user may expect {@code --coherent} to apply to it. {@code --coherent} does not apply to arrays in the configuration file. Nodes of earlier releases ignore the option for such arrays, and all nodes must use the same setting.
    */
   public List<String> silentOnOrder(List<WantedArray> arrays) {
     return arrays.stream()

@@ -1,5 +1,5 @@
 /**
- * The configuration file of a node: {@link NodeConfigFile}.
+ * The parser for a node's configuration file; see {@link NodeConfigFile}.
  *
  * <p>Not API: may change in any release.
  */

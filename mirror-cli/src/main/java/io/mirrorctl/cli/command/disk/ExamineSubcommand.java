@@ -31,7 +31,9 @@ abstract class ExamineSubcommand extends DiskSubcommand {
   abstract Optional<String> examine(
       BlockDevice device, MemberMetadata metadata, Report.Builder report) throws IOException;
 
-  /** Prints the reports of all disks and then their problems. Fails if any disk has a problem. */
+  /**
+   * Prints the reports of all disks, followed by the disks' problems. Fails if any disk has a problem.
+   */
   @Override
   protected final ExitCode run(Console console) throws IOException {
     Disks opener = disks();

@@ -68,8 +68,7 @@ public final class HaCommand extends GroupCommand {
   @Command(
       name = "prefer",
       description =
-          "Set the preferred node of a LUN. That node becomes the master within 30 s if"
-              + " it has assembled the array, and again 30 s after it returns from an outage.")
+          "Set the preferred node of a LUN. The preferred node becomes the master" + " within 30 s if it has assembled the array. After an outage, it becomes the" + " master again 30 s after it returns.")
   static final class Prefer extends NodeSubcommand {
     @Parameters(index = "0", paramLabel = "ARRAY", description = "The LUN's array.")
     private String array;
@@ -87,9 +86,7 @@ public final class HaCommand extends GroupCommand {
   @Command(
       name = "renew",
       description =
-          "Serve a LUN again after ZooKeeper has lost its reservations. First stop the"
-              + " hosts that rely on them, because any allowed initiator can write afterwards."
-              + " If the target has no mode, run the command on the node that serves it.")
+          "Serve a LUN again after ZooKeeper has lost the LUN's reservations. First" + " stop the hosts that rely on the reservations, because any allowed initiator" + " can write afterwards. If the target has no mode, run the command on the" + " node that serves the target.")
   static final class Renew extends NodeSubcommand {
     @Parameters(paramLabel = "ARRAY", description = "The LUN's array.")
     private String array;

@@ -147,8 +147,7 @@ public final class TargetCommand extends GroupCommand {
     @Option(
         names = "--shared-with-nbd",
         description =
-            "Let NBD clients write too. They ignore what initiators reserve or cache. Destroys data"
-                + " unless the programs on both sides coordinate their writes.")
+            "Let NBD clients write too. NBD clients ignore the reservations and caches" + " of initiators. This option destroys data unless the programs on both" + " sides coordinate their writes.")
     private boolean sharedWithNbd;
 
     @Option(

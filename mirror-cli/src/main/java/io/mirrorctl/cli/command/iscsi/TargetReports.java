@@ -73,14 +73,15 @@ public final class TargetReports {
   }
 
   /**
-   * Returns a description of the LUN as which an array is exported, or an empty string if the array
-   * is not a LUN.
+   * Returns a description of the LUN that exports an array, or an empty string if the array is not a LUN.
    */
   public static String text(String array, List<TargetStatus> targets) {
     return place(array, targets).map(LunLocation::toString).orElse("");
   }
 
-  /** Returns the LUN as which an array is exported, as a section of the array's report. */
+  /**
+   * Returns the section of an array's report that describes the array's LUN.
+   */
   public static Report lun(String array, List<TargetStatus> targets) {
     Optional<LunLocation> place = place(array, targets);
     Report.Builder report = Report.builder();

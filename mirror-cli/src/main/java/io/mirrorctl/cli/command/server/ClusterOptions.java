@@ -220,7 +220,9 @@ final class ClusterOptions {
             paths()));
   }
 
-  /** Warns if others can change what the cluster stores. */
+  /**
+   * Warns if other hosts can reach the embedded ZooKeeper and could therefore modify the cluster's state.
+   */
   void warn(Console console) {
     listen
         .map(HostAndPort::fromString)
@@ -282,7 +284,8 @@ final class ClusterOptions {
     if (trustStore.isEmpty()) {
       return options;
     }
-    // Otherwise the JVM prints a four-line warning about Netty that users cannot act on.
+    // Without this property, the JVM prints a four-line warning about Netty that users cannot act
+    // on.
     System.setProperty("io.netty.noUnsafe", System.getProperty("io.netty.noUnsafe", "true"));
     return options.withTls(
         new ZooKeeperOptions.Tls(trustStore.get(), trustStorePassword, keyStore, keyStorePassword));
@@ -314,7 +317,7 @@ final class ClusterOptions {
   }
 
   private Path defaultDirectory() throws CommandException {
-    // This rejects a name that is not a valid directory name.
+    // This call rejects a cluster name that is not a valid directory name.
     ClusterConfig.root(cluster.orElseThrow());
     return StateDirectory.ours().resolve(cluster.get());
   }

@@ -168,7 +168,7 @@ final class NbdListenOptions {
     try {
       return !InetAddress.getByName(host).isLoopbackAddress();
     } catch (UnknownHostException e) {
-      return false; // Listening there will fail with a better message.
+      return false; // Listening on an unknown host will fail later with a better message.
     }
   }
 }

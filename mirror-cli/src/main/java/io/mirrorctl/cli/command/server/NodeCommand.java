@@ -211,7 +211,7 @@ public final class NodeCommand extends DiskSubcommand {
     try {
       var _ = spec().root().commandLine().parseArgs(all.toArray(String[]::new));
       NodeConfig config = config(file.scan(), file.targets());
-      // Otherwise the option applies to the arrays of --assemble.
+      // If --assemble is given, --coherent applies to those arrays, and no note is needed.
       if (coherent && assemble.isEmpty()) {
         file.silentOnOrder(config.scan().arrays()).forEach(text -> console.note("%s", text));
       }

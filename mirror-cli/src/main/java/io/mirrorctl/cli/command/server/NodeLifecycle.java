@@ -20,9 +20,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Manages the node of this process from its start until the signal that terminates the process. If
- * a signal arrives during startup, the node finishes the array that it is assembling and then
- * stops. That may depend on other nodes and never complete, so it has a timeout.
+ * The manager of this process's node, from the node's start until the signal that terminates the process. If a signal arrives during startup, the node finishes the array that it is assembling and then stops. The assembly may depend on other nodes and never complete, so the wait for it has a timeout.
  */
 final class NodeLifecycle {
   private static final System.Logger LOG = System.getLogger(NodeLifecycle.class.getName());

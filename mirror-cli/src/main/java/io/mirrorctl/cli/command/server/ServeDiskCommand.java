@@ -157,8 +157,7 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Returns the state file of a block device. It is named after the path as typed, which may be a
-   * name that identifies the same disk after a reboot.
+   * Returns the state file of a block device. The file is named after the path that the operator typed, because that path may identify the same disk after a reboot.
    */
   static Path stateOf(Path typed, Path fences) throws CommandException {
     Path path = real(typed);
@@ -172,8 +171,7 @@ public final class ServeDiskCommand extends Subcommand {
   }
 
   /**
-   * Copies the state file of the first releases, which named it after the kernel's name for the
-   * device.
+   * Copies a state file from the location that the first releases used. Those releases named the file after the kernel's name for the device.
    */
   private static void migrateLegacyState(Path former, Path state) throws CommandException {
     if (Files.notExists(state) && Files.exists(former)) {

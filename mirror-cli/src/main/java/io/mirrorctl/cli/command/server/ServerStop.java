@@ -9,12 +9,16 @@ import java.time.Duration;
 
 /** Stops a node or disk server after the attachments of its host have written back their data. */
 final class ServerStop {
-  /** The final flushes report no progress. A server that needs longer than this counts as hung. */
+  /**
+   * The time limit for closing the server, after which the server counts as hung. A fixed limit is needed because the final flushes report no progress.
+   */
   private static final Duration CLOSE_TIMEOUT = Duration.ofMinutes(10);
 
   private ServerStop() {}
 
-  /** Closes the server and exits. A shutdown hook calls this. */
+  /**
+   * Closes the server and exits. This method is called by a shutdown hook.
+   */
   static void stop(Closeable server, Console console) {
     stop(server, () -> {}, console);
   }

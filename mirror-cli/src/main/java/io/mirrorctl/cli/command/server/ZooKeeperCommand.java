@@ -24,7 +24,9 @@ import picocli.CommandLine.Parameters;
           + " serving=true or ready serving=false."
     })
 public final class ZooKeeperCommand extends Subcommand {
-  /** Lets a rolling restart wait for each server, without blocking the boot of the first host. */
+  /**
+   * How long the command waits for the server to join a majority before reporting that it is ready. The wait lets a rolling restart proceed one server at a time, and the limit keeps the first host's boot from blocking.
+   */
   private static final Duration JOIN_TIMEOUT = Duration.ofSeconds(10);
 
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
@@ -34,7 +36,8 @@ public final class ZooKeeperCommand extends Subcommand {
 
   @Override
   protected ExitCode run(Console console) throws IOException, InterruptedException {
-    System.setProperty("io.netty.noUnsafe", "true"); // Avoids a deprecation warning from the JVM.
+    // This property avoids a deprecation warning from the JVM.
+    System.setProperty("io.netty.noUnsafe", "true");
     EnsembleMember member;
     try {
       member = EnsembleMember.start(file);

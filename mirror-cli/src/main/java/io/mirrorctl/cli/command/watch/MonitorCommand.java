@@ -109,7 +109,7 @@ public final class MonitorCommand extends NodeSubcommand {
             if (told.isNew(event)) {
               deliver(event, console, commands);
             }
-            if (commands == null) { // A hook is useful even if no process reads the output.
+            if (commands == null) { // Check the output only if there is no hook, because a hook is useful even if no process reads the output.
               console.checkOut();
             }
           };

@@ -17,7 +17,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 
 /**
- * Reports that the monitored node has died or hangs, which the node cannot report itself.
+ * A watchdog that reports when the monitored node has died or hangs, because the node cannot report those conditions itself.
  *
  * <p>Threading: any thread.
  */
@@ -47,7 +47,9 @@ final class NodeWatchdog implements AutoCloseable {
     timer = env.repeat("check that the node responds", INTERVAL, this::check);
   }
 
-  /** Reports a node that has been silent for too long, and then queries it, which can block. */
+  /**
+   * Reports the node if it has been silent for too long, and then pings the node. The ping can block.
+   */
   void check() {
     checkSilence();
     if (pinging.compareAndSet(false, true)) {

@@ -39,7 +39,9 @@ public final class WhyCommand extends NodeSubcommand {
     return ExitCode.DONE;
   }
 
-  /** Omits the problems of other arrays if the user has named one. */
+  /**
+   * Omits the problems of other arrays if the user has named an array.
+   */
   private Health relevant(Health health) {
     return new Health(
         health.node(),

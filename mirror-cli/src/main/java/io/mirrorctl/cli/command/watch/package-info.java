@@ -1,5 +1,5 @@
 /**
- * The commands that show what is happening and why.
+ * The commands that show a node's events, cluster locks and blocked requests.
  *
  * <p>Not API: may change in any release.
  */

@@ -16,7 +16,9 @@ import java.util.Optional;
 import java.util.function.Supplier;
 import java.util.regex.Pattern;
 
-/** Resolves the short names {@code NODE:EXPORT} of disk servers by asking the local node. */
+/**
+ * A resolver for the short names {@code NODE:EXPORT} of disk servers, which queries the local node.
+ */
 final class DiskAliases {
   private static final Pattern ALIAS = Pattern.compile("[^/:]+:[^/:]+");
 
@@ -26,7 +28,9 @@ final class DiskAliases {
     this.topology = Suppliers.memoize(() -> query(node.get()));
   }
 
-  /** An existing file of the same name takes precedence. */
+  /**
+   * Returns whether the text is the short name of a disk. An existing file of the same name takes precedence.
+   */
   static boolean isAlias(String typed) {
     return ALIAS.matcher(typed).matches() && !new File(typed).exists();
   }

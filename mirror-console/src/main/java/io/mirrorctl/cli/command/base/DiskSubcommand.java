@@ -8,8 +8,7 @@ import java.util.Optional;
 import picocli.CommandLine.Option;
 
 /**
- * The base class of commands that open disks directly. It provides the options for disks that are
- * accessed over TLS.
+ * The base class of commands that open disks directly. This class provides the options for disks that are accessed over TLS.
  */
 public abstract class DiskSubcommand extends Subcommand {
   @Option(
@@ -36,7 +35,7 @@ public abstract class DiskSubcommand extends Subcommand {
   private Optional<Path> key;
 
   /**
-   * Opens disks with the given certificates, or with the local node's if a disk has a short name.
+   * Returns an opener for disks that uses the certificates from the command line. If none are given and a disk has a short name, the opener uses the local node's certificates.
    */
   protected final Disks disks() throws IOException {
     NbdClientTls given = diskTls();

@@ -13,7 +13,9 @@ import java.time.ZoneId;
 import java.time.format.DateTimeFormatter;
 import java.util.List;
 
-/** Renders the list of problems for {@code status} and {@code why}. */
+/**
+ * The renderer of the problem list that the {@code status} and {@code why} commands print.
+ */
 public final class HealthReport {
   private static final String INDENT = " ".repeat(10);
   private static final DateTimeFormatter TIME =
@@ -21,7 +23,9 @@ public final class HealthReport {
 
   private HealthReport() {}
 
-  /** Returns the report, which has no human-readable lines if nothing is wrong. */
+  /**
+   * Returns a report of the node's problems. The human-readable form is empty if nothing is wrong.
+   */
   public static Report of(Health health, Console console) {
     Report.Builder report = Report.builder();
     if (!console.isHumanReadable()) {

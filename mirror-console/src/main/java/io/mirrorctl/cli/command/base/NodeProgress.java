@@ -8,7 +8,9 @@ import io.mirrorctl.node.daemon.SyncState;
 import io.mirrorctl.node.daemon.control.NodeClient;
 import java.io.IOException;
 
-/** Shows the progress of a node's copy or check. */
+/**
+ * A helper that shows the progress of a resync, rebuild or check that runs on a node.
+ */
 public final class NodeProgress {
   private NodeProgress() {}
 

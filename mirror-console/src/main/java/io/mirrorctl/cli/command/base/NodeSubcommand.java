@@ -33,7 +33,9 @@ public abstract class NodeSubcommand extends Subcommand {
             .orElseGet(ControlSocket::defaultClientPath));
   }
 
-  /** Sends a request to the node and, if the response is slow, shows the user why. */
+  /**
+   * Sends a request to the node. If the response is slow, this method shows the user what the node is waiting for.
+   */
   protected final <A> A ask(Console console, NodeRequest<A> request)
       throws IOException, InterruptedException {
     NodeClient node = node();
@@ -76,7 +78,9 @@ public abstract class NodeSubcommand extends Subcommand {
     return ExitCode.DONE;
   }
 
-  /** Performs a dry run: prints what the changes would do, or fails as they would. */
+  /**
+   * Performs a dry run of the requests. This method prints what the requests would change, or fails with the error that the real requests would cause.
+   */
   protected final ExitCode runDry(Console console, NodeRequest<?>... requests)
       throws IOException, InterruptedException {
     List<String> effects = new ArrayList<>();

@@ -19,8 +19,7 @@ public final class ServerLifecycle {
   private ServerLifecycle() {}
 
   /**
-   * Registers an action that runs when the process is about to exit, after its service manager has
-   * been notified.
+   * Registers an action that runs when the process is about to exit. The service manager is notified before the action runs.
    */
   public static void onEnd(Runnable end) {
     Runtime.getRuntime()
@@ -33,7 +32,9 @@ public final class ServerLifecycle {
                 "mirror-shutdown"));
   }
 
-  /** Keeps the service manager from killing this process while its stop is advancing. */
+  /**
+   * Extends the stop timeout while the shutdown is making progress, so that the service manager does not kill this process.
+   */
   public static Future<?> extendStopTimeout(BooleanSupplier advancing) {
     return SystemdNotifier.ofEnvironment()
         .extendStopTimeout(EXTENSION_INTERVAL, advancing, Env.system());
@@ -64,16 +65,14 @@ public final class ServerLifecycle {
   }
 
   /**
-   * Exits with the given status. Otherwise a process that a signal terminates would have the
-   * signal's status, as if it had been killed.
+   * Exits immediately with the given status. Without this call, a process that a signal terminates would exit with the signal's status, as if it had been killed.
    */
   public static void halt(int status) {
     Runtime.getRuntime().halt(status);
   }
 
   /**
-   * Opens all files of a class loader, which then keeps them open. Java opens each file only when
-   * it first needs a class from it, which may be after an upgrade has removed the file.
+   * Makes a class loader open all its JAR files, which the loader then keeps open. Java normally opens a JAR file only when it first needs a class from that file, and by then an upgrade may have removed the file.
    */
   static void openJars(ClassLoader classes) {
     long _ = classes.resources("in none of them").count(); // The search opens every file.

@@ -4,7 +4,9 @@ import java.util.Collection;
 import java.util.Comparator;
 import java.util.Optional;
 
-/** Suggests the word that a user may have meant by a misspelled word. */
+/**
+ * A helper that suggests a correction for a misspelled word.
+ */
 public final class SpellingSuggester {
 
   private SpellingSuggester() {}

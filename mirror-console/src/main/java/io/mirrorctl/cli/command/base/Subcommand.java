@@ -55,7 +55,9 @@ public abstract class Subcommand implements Callable<Integer> {
     return spec;
   }
 
-  /** Returns the local node. Commands that have the option {@code --socket} override this. */
+  /**
+   * Returns a client for the local node. Commands that have the option {@code --socket} override this method.
+   */
   protected NodeClient node() {
     return new NodeClient(ControlSocket.defaultClientPath());
   }

@@ -8,8 +8,7 @@ import java.io.IOException;
 import picocli.CommandLine.Option;
 
 /**
- * The {@code --test} option of commands that check a state. Without it, they also exit with status
- * 1 if the check could not be performed, as in the first release.
+ * The {@code --test} option of commands that check a state. Without this option, such a command exits with status 1 both for a problem and for a check that could not be performed, as in the first release.
  */
 public final class TestOption {
   @Option(
@@ -30,7 +29,9 @@ public final class TestOption {
     return given;
   }
 
-  /** Runs the check. If the option is given, a failure to check gets its own exit status. */
+  /**
+   * Runs the check. If {@code --test} is given, a check that cannot be performed has a different exit status than a check that finds a problem.
+   */
   public ExitCode run(Check look, Console console) throws IOException, InterruptedException {
     try {
       return look.check(console);

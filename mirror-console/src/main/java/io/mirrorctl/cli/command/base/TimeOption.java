@@ -5,7 +5,9 @@ import java.util.Locale;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Parses durations on the command line: {@code 30s}, {@code 5m}, {@code 2h}, {@code 500ms}. */
+/**
+ * A parser for durations on the command line, such as {@code 30s}, {@code 5m}, {@code 2h} and {@code 500ms}.
+ */
 public final class TimeOption {
   private static final Pattern TIME = Pattern.compile("([0-9]{1,9})(ms|s|m|h)?");
 

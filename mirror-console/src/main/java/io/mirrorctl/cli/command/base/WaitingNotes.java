@@ -14,13 +14,14 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Shows the user what a node is waiting for while it runs a command: first after two seconds, and
- * again whenever the reason changes. Close it when the node has responded.
+ * A monitor that shows the user what a node is waiting for while the node runs a command. The first note appears after two seconds, and another appears whenever the reason changes. The caller must close the monitor when the node has responded.
  */
 public final class WaitingNotes implements AutoCloseable {
   private static final int SECONDS = 2;
 
-  /** The time within which a working node responds to the query. */
+  /**
+   * The number of seconds after which a node that has not responded to the query counts as unresponsive.
+   */
   private static final int SILENT_SECONDS = 5;
 
   private final Console console;
@@ -60,8 +61,7 @@ public final class WaitingNotes implements AutoCloseable {
   }
 
   /**
-   * Returns what blocks the most recent command. An unresponsive node is itself reported as the
-   * reason.
+   * Returns the reason why the most recent command is blocked. If the node does not respond, the node itself is reported as the reason.
    */
   private Optional<Waiter> reason() throws InterruptedException {
     var asked = new Question();

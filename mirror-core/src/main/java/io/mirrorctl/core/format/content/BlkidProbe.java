@@ -8,13 +8,11 @@ import java.io.IOException;
 import java.util.Optional;
 
 /**
- * Describes in human-readable form what the host's libblkid finds on a disk. Finds nothing if the
- * host lacks the library.
+ * A probe that uses the host's libblkid to identify the contents of a disk, and describes them in human-readable form. The probe finds nothing if the library is not installed.
  */
 final class BlkidProbe {
   /**
-   * Types that libblkid detects by looser criteria than mirrorctl, so that it may report an empty
-   * table or a coincidental match.
+   * Types that are ignored because libblkid detects them by looser criteria than mirrorctl. For these types, libblkid may report an empty partition table or a coincidental match.
    */
   private static final ImmutableSet<String> LOOSE =
       ImmutableSet.of("dos partition table", "atari partition table");
@@ -34,8 +32,7 @@ final class BlkidProbe {
           "linux_raid_member");
 
   /**
-   * Types that must be older than a valid superblock, as in {@link Signature#takesSector8}. Some
-   * have a signature of only two bytes, which could match by coincidence.
+   * Signature types that must predate a valid md superblock on the same disk; see {@link Signature#takesSector8}. Some of these signatures have only two bytes, and could match by coincidence.
    */
   private static final ImmutableSet<String> OLDER =
       ImmutableSet.of(
@@ -88,8 +85,7 @@ final class BlkidProbe {
   }
 
   /**
-   * Returns a signature that may have been written to a member's unused ranges after its superblock
-   * was written.
+   * Returns a signature in a member's unused ranges that may be newer than the member's superblock.
    */
   static Optional<String> findBesideSuperblock(UnusedRanges free, AlignedReader reader)
       throws IOException {

@@ -50,7 +50,9 @@ public record ContentExtent(String kind, long sectors) {
         .max(Comparator.comparingLong(ContentExtent::sectors));
   }
 
-  /** Logical partitions need no check, because an extended partition contains them. */
+  /**
+   * Returns the end of the last MBR partition in sectors, or 0 if there is none. Logical partitions need no check, because an extended partition contains them.
+   */
   private static long mbrEnd(AlignedReader reader, int block) throws IOException {
     ByteBuffer table = PartitionTables.mbr(reader);
     if (!PartitionTables.isMbr(table)) {

@@ -13,15 +13,9 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Detects whether another owner may have taken over a disk after it was a member. A version 1.2
- * superblock survives many partition tables and pools that are created on the disk later, and is
- * then obsolete.
+ * Detects whether a former member disk may have been reused for something else, such as a partition table or a storage pool. Creating these often leaves the version 1.2 superblock intact, although the superblock is then obsolete.
  *
- * <p>Only the areas that md does not write are examined: the 4096 bytes before the superblock, the
- * gap before the data, and the space after the data. Anything within the data belongs to the array.
- * An owner that would have overwritten the superblock must have preceded it, and is ignored. So is
- * a pool that was last written before the array was created. An MBR counts unless the contents of
- * its partitions show that the MBR is older; see {@link MbrAgeCheck}.
+ * <p>Only the areas that md does not write are examined: the 4096 bytes before the superblock, the gap before the data, and the space after the data. Anything within the data area belongs to the array. A format that would have overwritten the superblock must be older than the superblock, and is ignored. A pool that was last written before the array was created is also ignored. An MBR counts as reuse unless the contents of its partitions show that the MBR is older than the array; see {@link MbrAgeCheck}.
  */
 public final class DiskReuseDetector {
   private static final SectorRange SUPERBLOCK =
@@ -30,9 +24,7 @@ public final class DiskReuseDetector {
   private DiskReuseDetector() {}
 
   /**
-   * Returns a human-readable description of a later owner, or empty if the disk is not a member or
-   * there is no sign of such an owner.
-   *
+   * Returns a human-readable description of what the disk has been reused for. Returns empty if the disk is not a member or shows no sign of reuse.
    * @param metadata the metadata of this device
    * @throws IOException if the device cannot be read
    */
@@ -75,7 +67,7 @@ public final class DiskReuseDetector {
   }
 
   /**
-   * Finds another array that the disk has joined since, with a superblock at a different location.
+   * Finds the superblock of another array, stored at a different location, that was updated more recently than the member's superblock.
    */
   private static Optional<String> findArray(AlignedReader reader, Superblock member)
       throws IOException {
@@ -89,8 +81,7 @@ public final class DiskReuseDetector {
   }
 
   /**
-   * Erases all areas in which an owner would be detected. The metadata and data areas are not
-   * changed.
+   * Erases all areas that {@link #find} examines for signs of reuse. The metadata and data areas are not changed.
    */
   public static void erase(BlockDevice device, MemberMetadata metadata) throws IOException {
     if (metadata.superblock() instanceof SuperblockReadResult.Valid(Superblock member)) {

@@ -41,9 +41,7 @@ public final class ForeignData {
   }
 
   /**
-   * Like {@link #find}, for a disk that may be a complete or partly initialized member of an array.
-   * It does not report the array, but does report any other owner that may have taken over the disk
-   * since.
+   * Describes the device's contents like {@link #find}, for a disk that may be a complete or partly initialized member of an array. The array itself is not reported, but any sign that the disk has since been reused is.
    */
   public static Optional<String> findBesideArrays(BlockDevice device) throws IOException {
     var reader = new AlignedReader(device);
@@ -79,24 +77,22 @@ public final class ForeignData {
   }
 
   /**
-   * Returns the number of bytes at the start that an MBR without partitions occupies. Overwriting
-   * such an MBR loses nothing.
+   * Returns the size of the MBR at the start of the disk, or 0 if there is none. The caller has already found no partitions, so overwriting this MBR loses nothing.
    */
   private static int bootCode(AlignedReader reader) throws IOException {
     return PartitionTables.isMbr(PartitionTables.mbr(reader)) ? SectorRange.SECTOR_BYTES : 0;
   }
 
   /**
-   * Returns whether the disk is a former member whose superblock was zeroed to give up its
-   * contents, or was about to become a member. The bitmap after the superblock's location shows
-   * this, or for an array without a bitmap, the empty bad-block log.
+   * Returns whether the disk is a former member whose superblock was deliberately zeroed, or was being prepared as a member. Such a disk has a bitmap after the superblock's location or, if the array had no bitmap, an empty bad-block log.
    */
   private static boolean wasMember(AlignedReader reader) throws IOException {
     long start = Superblock.SUPER_OFFSET * SectorRange.SECTOR_BYTES;
     int from = bootCode(reader);
     int length = Math.toIntExact(start + SuperblockCodec.BLOCK_BYTES - from);
     if (!BlankDiskScanner.isZero(reader.read(from, length))) {
-      return false; // Other data has been written there since, or was never erased.
+      // The start of the disk holds other data, which was written later or was never erased.
+      return false;
     }
     ByteBuffer bitmap = reader.read(start + SuperblockCodec.BLOCK_BYTES, SectorRange.SECTOR_BYTES);
     if (bitmap.remaining() >= Integer.BYTES && bitmap.getInt(0) == BitmapHeaderCodec.MAGIC) {

@@ -12,27 +12,19 @@ import java.time.Instant;
 import java.util.List;
 
 /**
- * Decides whether an MBR was on a disk before the disk became a member, from the contents at the
- * start of its partitions. The MBR is obsolete if none of its partitions can have been used since.
- * That is the case if a partition has no recognized contents, or a file system that is older than
- * the array, or a file system that was created inside the array. Contents without a timestamp may
- * be newer, and so may any contents if a clock was wrong. {@link UnrecognizedPartitionData}
- * evaluates unrecognized data.
+ * Decides whether an MBR was on a disk before the disk became a member, from the contents at the start of its partitions. The MBR is obsolete if none of its partitions can have been used since the disk joined the array. A partition counts as unused if it has no recognized contents, a file system that is older than the array, or a file system that was created inside the array. Contents without a timestamp may be newer than the array. If a clock was wrong, any contents may be newer. {@link UnrecognizedPartitionData} evaluates unrecognized data.
  *
- * <p>A partition often has the same start and length as the array's data. A file system there
- * belongs to the array only if the array was updated after the file system was created, which
- * excludes the file system of a later partition, or if the file system does not fit into the
- * partition.
+ * <p>A partition often has the same start and length as the array's data. A file system in such a partition belongs to the array in only two cases. In the first case, the array was updated after the file system was created, which rules out a partition that was created later. In the second case, the file system is too large for the partition.
  *
- * <p>If a partition begins well before the array's data, as on most disks of Linux arrays, and its
- * beginning is blank, the partition has not been used and the data that follows belongs to the
- * array.
+ * <p>On most disks of Linux arrays, a partition begins well before the array's data. If the beginning of such a partition is blank, the partition has not been used, and the data that follows belongs to the array.
  */
 final class MbrAgeCheck {
   /** The earliest plausible time. Clocks that were never set start at 1970, 1980 or 2000. */
   private static final long FIRST_TIME = Instant.parse("2001-01-01T00:00:00Z").getEpochSecond();
 
-  /** Any user of a partition writes something within this many sectors of its start. */
+  /**
+   * The size, in sectors, of the area at the start of a partition in which every format writes something.
+   */
   private static final long MIN_HEAD_SECTORS = ((1 << 20) + (64 << 10)) / SectorRange.SECTOR_BYTES;
 
   private final Superblock member;
@@ -117,9 +109,7 @@ final class MbrAgeCheck {
   }
 
   /**
-   * Returns whether the file system can only have been used through the array. Writes after the
-   * array's last update belong to the array if both were in use until a crash, because a user who
-   * mounted the partition to rescue the data would have unmounted it.
+   * Returns whether the file system can only have been used through the array. The file system may have been written after the array's last update if both were in use until a crash. Such a file system is still marked as mounted, whereas a user who mounted the partition to rescue the data would have unmounted it.
    */
   private boolean belongsToArray(FileSystemAge found) {
     boolean stopped = member.isClean() && !member.has(Feature.CLUSTERED);

@@ -12,16 +12,11 @@ import java.util.Map;
 import java.util.function.Predicate;
 
 /**
- * A byte signature that identifies the contents of a disk. This class lists the most common
- * signatures, with human-readable names. The host's libblkid knows more file systems and volumes,
- * but no disk images.
- *
+ * A byte signature that identifies the contents of a disk. This class lists the most common signatures, with human-readable names. The host's libblkid recognizes more file systems and volumes, but does not recognize disk images.
  * @param what a human-readable description of the contents
  * @param offset the offset from the start of the device, or from its end if negative
  * @param bytes the signature, with one byte per char
- * @param takesSector8 whether a program that writes this signature also overwrites the location of
- *     a version 1.2 superblock, so that the signature must be older than any valid superblock on
- *     the same disk
+ * @param takesSector8 whether a program that writes this signature also overwrites sector 8, where a version 1.2 superblock is stored. If so, a valid superblock on the same disk must be newer than the signature
  */
 record Signature(String what, long offset, String bytes, boolean takesSector8) {
   private static final String LVM = "an LVM physical volume";
@@ -66,8 +61,8 @@ record Signature(String what, long offset, String bytes, boolean takesSector8) {
     for (int sector = 0; sector < 4; sector++) {
       list.add(part(LVM, sector * 512L, "LABELONE"));
     }
-    // The first page that is swapped out is written to sector 8, and until then there is no data to
-    // lose.
+    // Swapping overwrites sector 8 with the first page that is swapped out. Before that, the swap
+    // space contains no data that could be lost.
     for (int page = 4096; page <= 65536; page *= 2) {
       list.add(whole("swap space", page - 10L, "SWAPSPACE2"));
       list.add(whole("swap space", page - 10L, "SWAP-SPACE"));

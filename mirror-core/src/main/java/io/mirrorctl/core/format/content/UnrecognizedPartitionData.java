@@ -11,9 +11,7 @@ import java.util.Collection;
 import java.util.List;
 
 /**
- * Evaluates unrecognized data in the partitions of a member's MBR. Such data is either part of the
- * array's contents, or was written after the disk stopped being a member. A comparison with another
- * member shows which, because that member has the same data only in the first case.
+ * A check of whether unrecognized data in a member's MBR partitions belongs to the array. Such data is either part of the array's contents, or was written after the disk stopped being a member. The data belongs to the array if another member contains the same data.
  */
 public final class UnrecognizedPartitionData {
   private static final long WINDOW_SECTORS = (1 << 20) / SectorRange.SECTOR_BYTES;
@@ -49,8 +47,7 @@ public final class UnrecognizedPartitionData {
   }
 
   /**
-   * Like {@link #isForeign(Copy, List)}, but for partitions with any kind of data, whether or not
-   * it is recognized.
+   * Returns whether any partition of the disk contains data that no other member has. Unlike {@link #isForeign(Copy, List)}, this method also compares partitions whose contents are recognized.
    */
   public static boolean isAnyForeign(Copy disk, List<Copy> others) throws IOException {
     var reader = AlignedReader.ignoringBadSectors(disk.device());
@@ -87,8 +84,7 @@ public final class UnrecognizedPartitionData {
   }
 
   /**
-   * Returns whether at least half of the nonzero blocks are equal. A crash can leave a few blocks
-   * that differ.
+   * Returns whether at least half of the nonzero blocks in {@code own} are identical in {@code other}. An exact match is not required, because a crash can leave a few blocks that differ.
    */
   private static boolean isAlike(ByteBuffer own, ByteBuffer other) {
     int blocks = 0;

@@ -19,9 +19,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The ranges near both ends of a disk in which a member has neither metadata nor data, and in which
- * any other owner of the disk would have left its signature.
- *
+ * The ranges near both ends of a disk in which a member stores neither metadata nor data. Any other software that reused the disk would have left its signature in these ranges.
  * @param ranges the ranges in their order on the disk
  */
 record UnusedRanges(ImmutableList<SectorRange> ranges) {
@@ -29,7 +27,9 @@ record UnusedRanges(ImmutableList<SectorRange> ranges) {
   private static final long TAIL_SECTORS = (2 << 20) / SectorRange.SECTOR_BYTES;
   private static final int STEP_SECTORS = (512 << 10) / SectorRange.SECTOR_BYTES;
 
-  /** Returns the ranges of a disk that is not a member, on which nothing is excluded. */
+  /**
+   * Returns the complete ranges at both ends of a disk that is not a member.
+   */
   static UnusedRanges ofDisk(long deviceSectors) {
     return nearEnds(List.of(new SectorRange(0, Math.max(0, deviceSectors))), deviceSectors);
   }
@@ -52,7 +52,8 @@ record UnusedRanges(ImmutableList<SectorRange> ranges) {
     metadata.bitmapArea().ifPresent(area -> used.add(area.range()));
     metadata.claimArea().ifPresent(area -> used.add(area.range()));
     if (metadata.bitmapKind() != BitmapKind.NONE && metadata.bitmapArea().isEmpty()) {
-      // The bitmap may be anywhere in this range.
+      // The bitmap's location is unknown, so the whole range between the superblock and the data
+      // counts as used.
       used.add(new SectorRange(afterSuperblock(), member.dataOffset()));
     }
     long log = member.superOffset() + member.bblogOffset();

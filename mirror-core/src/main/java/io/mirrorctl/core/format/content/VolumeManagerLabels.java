@@ -8,7 +8,7 @@ import java.nio.ByteOrder;
 import java.util.OptionalLong;
 
 /**
- * Reads the on-disk labels of volume managers (ZFS and LVM), to determine when they were written.
+ * A reader for the on-disk labels of volume managers (ZFS and LVM), which helps to determine when the labels were written.
  */
 final class VolumeManagerLabels {
   static final String ZFS = "a member of a ZFS pool";
@@ -50,8 +50,7 @@ final class VolumeManagerLabels {
   }
 
   /**
-   * Returns whether the LVM label in the given sector places its volume group's metadata text in
-   * the given range, which now has another owner.
+   * Returns whether the LVM label in the given sector points to volume group metadata that overlaps the given range. The range is one that something other than LVM now occupies.
    */
   static boolean lvmTextWasIn(AlignedReader reader, long sector, SectorRange range)
       throws IOException {

@@ -6,7 +6,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 
-/** Reads the size that a device had when a file system or LVM volume was created on it. */
+/**
+ * A reader for the device size that a file system or LVM volume recorded when it was created.
+ */
 final class VolumeSize {
   private static final int XFS = 0x58465342; // "XFSB"
   private static final int EXT = 1024;

@@ -4,8 +4,7 @@ import java.util.OptionalLong;
 
 /**
  * An array that should be running on this node but is not.
- *
- * @param millis how long it has been offline, if it was running before
+ * @param millis how long the array has been offline, if it was running before
  */
 public record AbsentArray(String array, String reason, Cause cause, OptionalLong millis) {
   /** The reason why the array is not running. */

@@ -26,10 +26,7 @@ import java.util.UUID;
 import java.util.function.Supplier;
 
 /**
- * Locates the incoming disks that other nodes have announced to this node. It tries the location
- * that the operator specified, the name that the adding node uses, and the paths that this node
- * scans. A disk is identified by its device UUID. The adding node repeats its request, so a disk
- * that is no longer requested is forgotten.
+ * A locator for the disks that other nodes are adding to an array and have announced to this node. The locator tries the location that the operator specified, the name that the adding node uses, and the paths that this node scans. A disk is identified by its device UUID. The adding node keeps repeating its request, so an announcement expires once the requests stop.
  *
  * <p>Threading: thread-safe.
  */
@@ -158,8 +155,7 @@ public final class AnnouncedDisks {
   }
 
   /**
-   * Searches all block devices of the host for a new disk. Its UUID was generated moments ago, so
-   * no copy can have it. That does not hold for a former member.
+   * Searches all block devices of the host for a new disk. A new disk's UUID was generated moments ago, so no copy of the disk can have that UUID. A former member is not accepted, because copies of it may exist.
    */
   private Optional<String> onHost(DiskFinder.Announcement announcement) {
     if (!announcement.disk().startsWith("/dev/")) {

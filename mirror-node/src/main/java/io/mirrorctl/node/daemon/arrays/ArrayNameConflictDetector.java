@@ -24,10 +24,7 @@ import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
 /**
- * Detects clustered arrays on other nodes that have the same name as a different array on this
- * node. A client that fails over between those nodes would see different data. For this purpose
- * each cluster node records the arrays that it runs (docs/reference/formats.md, Records); nodes of
- * the first release do not.
+ * A detector for clustered arrays on other nodes that have the same name as a different array on this node. A client that fails over between such nodes would see different data. To allow the comparison, each cluster node records the arrays that it runs (docs/reference/formats.md, Records). Nodes of the first release do not record their arrays.
  *
  * <p>Threading: thread-safe, but calls to {@link #changed} must not overlap.
  */
@@ -58,8 +55,7 @@ final class ArrayNameConflictDetector {
   }
 
   /**
-   * Called when an array has started or stopped. Returns when the change has been recorded or the
-   * attempt has failed.
+   * Publishes this node's list of arrays after an array has started or stopped. Returns when the list has been recorded or the attempt has failed.
    */
   void changed() {
     try {
@@ -108,7 +104,7 @@ final class ArrayNameConflictDetector {
     List<NodeArray> own = shared();
     Map<Incarnation, Map<String, UUID>> others = new HashMap<>();
     for (Incarnation other :
-        Await.answer(node.membership().clusterInfo(), "the cluster membership").active()) {
+        Await.answer(node.membership().clusterInfo(), "querying the cluster membership").active()) {
       if (!own.isEmpty() && !other.equals(self)) {
         others.put(other, read(records, other));
       }
@@ -124,13 +120,13 @@ final class ArrayNameConflictDetector {
             .map(array -> "%s %s\n".formatted(array.uuid(), array.name()))
             .sorted()
             .collect(Collectors.joining("", self.number() + "\n", ""));
-    Optional<SharedRecord> before = Await.answer(records.read(name), "the record of arrays");
+    Optional<SharedRecord> before = Await.answer(records.read(name), "reading the record of arrays");
     if (own.isEmpty() && before.isPresent()) {
-      var _ = Await.answer(records.remove(name, before.get().version()), "the record of arrays");
+      var _ = Await.answer(records.remove(name, before.get().version()), "removing the record of arrays");
     } else if (!own.isEmpty() && before.filter(now -> now.text().equals(text)).isEmpty()) {
       OptionalInt version =
           before.isPresent() ? OptionalInt.of(before.get().version()) : OptionalInt.empty();
-      var _ = Await.answer(records.put(name, text, version), "the record of arrays");
+      var _ = Await.answer(records.put(name, text, version), "writing the record of arrays");
     }
   }
 
@@ -138,7 +134,7 @@ final class ArrayNameConflictDetector {
   private static Map<String, UUID> read(SharedRecords records, Incarnation of) throws IOException {
     Map<String, UUID> arrays = new HashMap<>();
     String text =
-        Await.answer(records.read(Integer.toString(of.node())), "the record of arrays")
+        Await.answer(records.read(Integer.toString(of.node())), "reading the record of arrays")
             .map(SharedRecord::text)
             .orElse("");
     List<String> lines = text.lines().toList();

@@ -17,10 +17,12 @@ import java.util.Locale;
 import java.util.Optional;
 import java.util.stream.Stream;
 
-/** Describes a running array for {@code detail}, {@code status} and the status page. */
+/**
+ * Builds the reports about a running array for {@code detail}, {@code status} and the status page.
+ */
 public final class ArrayReports {
   /**
-   * The action that computes checksums. Nothing waits for it, and it does not indicate a problem.
+   * The name of the sync action that computes checksums. Nothing waits for this action, and it does not indicate a problem.
    */
   private static final String CHECKSUMS = "checksums";
 
@@ -28,8 +30,7 @@ public final class ArrayReports {
 
   /**
    * Returns the current details of an array.
-   *
-   * @param gap what the node's configuration lacks in order to find the array again in this state
+   * @param gap a notice that the node's configuration is not sufficient to find the array again in its current state, if that is the case
    */
   public static ArrayDetail detail(NodeArray array, SlotNames slots, Optional<String> gap) {
     return detail(array, slots, slots.sync(array), gap);
@@ -149,8 +150,7 @@ public final class ArrayReports {
   }
 
   /**
-   * Returns the sync state of this node. Paused checksum computation does not hide other work that
-   * is waiting for the pause to end.
+   * Returns the sync state of this node. If checksum computation is paused and other sync work is waiting, the result describes the waiting work.
    */
   public static Optional<SyncState> sync(ArrayStatus status, SyncThread sync) {
     boolean settled = sync.isSettled();

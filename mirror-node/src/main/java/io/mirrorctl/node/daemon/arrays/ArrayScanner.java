@@ -36,12 +36,9 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The scanner that assembles the configured arrays. It runs when the node starts and on request. An
- * array whose disks were missing at startup is assembled as soon as they appear: the first retry
- * follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
+ * The scanner that assembles the configured arrays. The scanner runs when the node starts and on request. If the disks of an array are missing at startup, the scanner retries until they appear. The first retry follows after 1 s, and the delay then grows to 4 s, and later to 10 s.
  *
- * <p>Disks can come up later than the node. An array that may start without some of its disks
- * therefore does so only after the node has waited 30 s for them. See also {@link DegradedStarts}.
+ * <p>Disks can come up later than the node. The node therefore waits 30 s for missing disks, even if an array is allowed to start without them. See also {@link DegradedStarts}.
  *
  * <p>Threading: safe to call from any thread; only one scan runs at a time.
  */
@@ -80,7 +77,9 @@ public final class ArrayScanner {
   private static final class Missing {
     private volatile String reason;
 
-    /** Set by the thread that stops the array, even while the array is being assembled. */
+    /**
+     * Whether the array is no longer wanted. The thread that stops the array sets this flag, even while the array is being assembled.
+     */
     private volatile boolean unwanted;
 
     private Missing(String reason) {
@@ -105,10 +104,8 @@ public final class ArrayScanner {
   }
 
   /**
-   * Assembles the configured arrays. An array that cannot be assembled is retried later, and the
-   * node serves without it.
-   *
-   * @param unwanted checked before each array
+   * Assembles the configured arrays. An array that cannot be assembled is retried later, and the node serves its other arrays in the meantime.
+   * @param unwanted returns true to cancel the scan; checked before each array
    */
   public void begin(BooleanSupplier unwanted) throws InterruptedException {
     begin(config.arrays(), unwanted);
@@ -149,8 +146,7 @@ public final class ArrayScanner {
   }
 
   /**
-   * Returns the configured arrays in the form in which they may be started automatically now. While
-   * disks are still expected, a writable array requires all its disks.
+   * Returns the configured arrays with the options that apply to an automatic start now. During the startup grace period, a writable array requires all its disks.
    */
   private List<WantedArray> applyGracePeriod(List<WantedArray> wanted) {
     return expectsDisks()
@@ -161,8 +157,7 @@ public final class ArrayScanner {
   }
 
   /**
-   * Returns whether the array may start without members that would receive writes if they were
-   * present.
+   * Returns whether the array is writable and is allowed to start with missing members.
    */
   private static boolean mayStartDegraded(WantedArray array) {
     return array.run() && !array.readOnly();
@@ -246,7 +241,7 @@ public final class ArrayScanner {
   public ScanResult scan() throws IOException, InterruptedException {
     if (!catalog.search().hasPatterns() && config.arrays().isEmpty()) {
       throw ArrayException.failed(
-          "node %s is not told where to look for disks; start it with --config FILE, where the file has a disks: or arrays: entry"
+          "node %s has no disk locations configured; start it with --config FILE, where the file has a disks: or arrays: entry"
               .formatted(node));
     }
     ScanResult result = scan(config.arrays(), () -> false);
@@ -318,7 +313,7 @@ public final class ArrayScanner {
   }
 
   /**
-   * Tries a degraded start of an awaited array that has just failed to start for the given reason.
+   * Tries a degraded start of an array that the node is waiting for, after the normal start has failed for the given reason.
    */
   private ScanResult.Entry startDegraded(
       ScanDecision choice, NodeRequest.Assemble request, String reason) {
@@ -387,8 +382,7 @@ public final class ArrayScanner {
   }
 
   /**
-   * Stops retrying an array. Returns false if the node was not waiting for it, or if it is in use
-   * anyway.
+   * Stops retrying an array. Returns false if the node was not waiting for the array, or if the array is already running.
    */
   public boolean forget(String array) {
     Missing waited = missing.remove(array);

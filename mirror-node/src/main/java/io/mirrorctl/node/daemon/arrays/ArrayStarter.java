@@ -40,8 +40,7 @@ import java.util.concurrent.ConcurrentMap;
 import java.util.function.Supplier;
 
 /**
- * Assembles arrays. On a cluster node, arrays with a clustered bitmap are shared with other nodes;
- * all other arrays are used by this node alone.
+ * The component that assembles arrays. On a cluster node, arrays with a clustered bitmap are shared with other nodes; all other arrays are used by this node alone.
  *
  * <p>Threading: thread-safe.
  */
@@ -55,8 +54,7 @@ public final class ArrayStarter {
   private final Env env;
 
   /**
-   * The disks that an operator forced into a clustered array. They are accepted again when the
-   * array restarts automatically.
+   * The disks that an operator forced into a clustered array. These disks are accepted again when the array restarts automatically.
    */
   private final Set<String> forced = ConcurrentHashMap.newKeySet();
 
@@ -203,7 +201,7 @@ public final class ArrayStarter {
         request.coherent() ? Coherence.RANGE_LOCKS : Coherence.CLIENTS,
         announced ->
             announcements.find(
-                announced, // The adding node has already checked the server that it names.
+                announced, // The node that is adding the disk has already checked the disk server named in its announcement.
                 disk -> (disk.equals(announced.disk()) ? any : opener).open(disk)),
         new ClusterNode.Start(degraded.witness(), mode == StartMode.PROVEN_DEGRADED));
   }
@@ -229,8 +227,7 @@ public final class ArrayStarter {
 
   /**
    * Refuses to share the array with other nodes if they might not see the same data.
-   *
-   * @param force whether the operator confirms that they do
+   * @param force whether the operator confirms that all nodes see the same data
    */
   void checkShareable(NodeArray array, boolean force) throws IOException {
     for (ArrayStatus.MemberStatus member : array.status().members()) {

@@ -14,16 +14,16 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * This node's policy for starting a shared array whose members have not all returned after an
- * outage. The node waits for them first, and then starts the array only with a {@link
- * DegradedStartProof}.
+ * This node's policy for starting a shared array whose members have not all returned after an outage. The node first waits for the missing members, and then starts the array only if a {@link DegradedStartProof} shows that this is safe.
  *
  * <p>Threading: any thread. Methods block while ZooKeeper is unreachable.
  */
 public final class DegradedStarts {
   private static final System.Logger LOG = System.getLogger(DegradedStarts.class.getName());
 
-  /** How long missing disks are awaited. mdadm waits equally long. */
+  /**
+   * How long the node waits for missing disks. mdadm uses the same grace period.
+   */
   static final Duration GRACE_PERIOD = Duration.ofSeconds(30);
 
   private final ScanConfig config;
@@ -43,11 +43,9 @@ public final class DegradedStarts {
   }
 
   /**
-   * Casts this node's vote for an array that has failed to start, and returns whether a degraded
-   * start is due. That start checks the proof again while it holds the array's token.
-   *
+   * Casts this node's vote on which members are current, after an array has failed to start, and returns whether a degraded start is due. The degraded start checks the proof again while holding the array's token.
    * @param sinceMillis when the node began to wait for the array
-   * @throws IOException if the start is due but cannot be proven safe, with the reason
+   * @throws IOException if the start is due but cannot be proven safe; the message gives the reason
    */
   boolean isDue(String name, UUID array, long sinceMillis) throws IOException {
     if (membership.isEmpty() || witness.load(array).isEmpty()) {
@@ -63,16 +61,17 @@ public final class DegradedStarts {
     return !proof.currentDisks().isEmpty();
   }
 
-  /** Extends the reason why an array has not started by the reason why it stays stopped. */
+  /**
+   * Returns the reason why an array failed to start, followed by the reason why a degraded start was refused.
+   */
   static String explain(String reason, IOException refusal) {
     return "%s. It does not start degraded automatically: %s"
         .formatted(reason, refusal.getMessage());
   }
 
   /**
-   * Records that an operator has stopped a shared array here, perhaps to use its disks elsewhere.
-   *
-   * @param last whether no other node was running it
+   * Records that an operator has stopped a shared array on this node, perhaps to use its disks elsewhere.
+   * @param last whether no other node was running the array
    */
   void stoppedByOperator(UUID array, boolean last) {
     if (witness.load(array).isEmpty() || membership.isEmpty()) {

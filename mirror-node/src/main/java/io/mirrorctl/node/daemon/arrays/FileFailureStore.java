@@ -13,10 +13,9 @@ import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Stores the {@link FailureRecord} of an array that is not shared in the node's state directory.
+ * A store that keeps the {@link FailureRecord} of an unshared array in the node's state directory.
  *
- * <p>If the file cannot be written, for example on a full file system, the record is kept in memory
- * and the outdated file is deleted. It could otherwise permit a re-add that has been cancelled.
+ * <p>If the file cannot be written, for example on a full file system, the record is kept in memory and the outdated file is deleted. An outdated file could permit a re-add that has been cancelled.
  */
 final class FileFailureStore implements FailureStore {
   private static final System.Logger LOG = System.getLogger(FileFailureStore.class.getName());
@@ -26,7 +25,8 @@ final class FileFailureStore implements FailureStore {
   private boolean unsaved;
 
   /**
-   * @param file empty if the node keeps no state
+   * Creates the store.
+   * @param file the file for the record, or empty if the node keeps no state
    */
   FileFailureStore(Optional<Path> file) {
     this.file = file;

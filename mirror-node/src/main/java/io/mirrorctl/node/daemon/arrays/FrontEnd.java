@@ -10,10 +10,7 @@ import java.util.function.BooleanSupplier;
 /**
  * A protocol through which clients use the arrays of a node: NBD or iSCSI.
  *
- * <p>A starting node calls {@link #load}, assembles its arrays, and then calls {@link #configure}
- * and {@link #serve}. A stopping node calls {@link #disconnectClients}, stops its arrays, and then
- * calls {@link #close}. It does so even if the start has failed halfway. Each step is completed for
- * all front ends before the next one begins.
+ * <p>A starting node calls {@link #load}, assembles its arrays, and then calls {@link #configure} and {@link #serve}. A stopping node calls {@link #disconnectClients}, stops its arrays, and then calls {@link #close}. The node performs these shutdown steps even if its start failed halfway. Each step is completed for all front ends before the next one begins.
  *
  * <p>Threading: any thread.
  */
@@ -38,14 +35,12 @@ public interface FrontEnd extends Closeable {
   String readyWords();
 
   /**
-   * Makes an array available to clients, before commands can find it. No other array starts or
-   * stops during this call. If it throws, the array is withdrawn and stopped.
+   * Makes an array available to clients, before commands can find the array. No other array starts or stops during this call. If this method throws, the array is withdrawn and stopped.
    */
   default void offer(NodeArray array) {}
 
   /**
-   * Takes an array away from clients before it stops, and waits for their requests. The array may
-   * never have been offered. No other array starts or stops during this call.
+   * Withdraws an array from clients before the array stops, and waits for their requests to complete. This method may also be called for an array that was never offered. No other array starts or stops during this call.
    */
   default void withdraw(String array) throws InterruptedException {}
 
@@ -54,12 +49,13 @@ public interface FrontEnd extends Closeable {
 
   /**
    * Checks that a command may stop an array.
-   *
-   * @throws IOException if clients are using it; the message says how to disconnect them
+   * @throws IOException if clients are using the array; the message says how to disconnect them
    */
   void checkUnused(NodeArray array) throws IOException;
 
-  /** Returns the host that has an array attached, even if it is currently disconnected. */
+  /**
+   * Returns the host that has an array attached, even if that host is currently disconnected.
+   */
   default Optional<String> attachedBy(String array) throws IOException {
     return Optional.empty();
   }
@@ -70,7 +66,9 @@ public interface FrontEnd extends Closeable {
   /** Completes the requests in flight, disconnects all clients, and accepts no new ones. */
   void disconnectClients() throws IOException;
 
-  /** Releases what remains after the arrays have stopped. */
+  /**
+   * Releases the remaining resources after the arrays have stopped.
+   */
   @Override
   default void close() throws IOException {}
 }

@@ -16,12 +16,9 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * A block device for an array of this node that remains valid while the array is offline. It serves
- * users that keep running when the array stops.
+ * A block device that represents an array of this node and remains valid while the array is offline. The device serves clients that keep running when the array stops.
  *
- * <p>Failure: requests fail while the array is offline. If earlier writes were flushed neither
- * before nor when the array stopped, the next {@link #flush} after the restart fails with {@link
- * IoFailure#VOLATILE_LOSS}, because those writes are not known to be on stable storage.
+ * <p>Failure: requests fail while the array is offline. If the array stopped with unflushed writes, those writes are not known to be on stable storage. The first {@link #flush} after the restart then fails with {@link IoFailure#VOLATILE_LOSS}.
  */
 public abstract class LongLivedArrayDevice implements BlockDevice {
   private final UnflushedWriteTracker<NodeArray> unflushed =

@@ -23,8 +23,7 @@ import java.util.function.Function;
 import java.util.stream.Stream;
 
 /**
- * The members of one array that still work but would not survive a restart, such as deleted files.
- * They are reported and never failed, because they may hold the only copy of the data.
+ * The members of one array that still work but would not survive a restart, such as deleted files. Such members are reported but never failed, because they may hold the only copy of the data.
  *
  * <p>Threading: any thread. No method waits for a disk.
  */
@@ -68,7 +67,9 @@ public final class MemberRisks {
     }
   }
 
-  /** A member at risk. The fault is text that follows the disk's name. */
+  /**
+   * A member that would not survive a restart. The {@code fault} text is worded to follow the disk's name in a message.
+   */
   public record Risk(String disk, String fault, String advice) {}
 
   /** Returns the members at risk, sorted by name. */
@@ -108,8 +109,7 @@ public final class MemberRisks {
   }
 
   /**
-   * Returns a notice for each local member in memory. That is often intended, so it raises no
-   * alert.
+   * Returns a notice for each local member that is stored in memory. Such members are often intentional, so the notices raise no alert.
    */
   Stream<String> memoryNotices() {
     return monitors.keySet().stream()

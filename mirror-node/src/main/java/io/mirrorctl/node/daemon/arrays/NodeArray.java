@@ -49,7 +49,7 @@ public final class NodeArray {
   private final MemberRisks risks;
 
   /**
-   * Held while {@link #stopped} changes, and while disks are opened for the array and added to it.
+   * The lock that is held while {@link #stopped} changes, and while disks are opened and added to the array.
    */
   private final ReentrantLock changes = new ReentrantLock();
 
@@ -102,8 +102,7 @@ public final class NodeArray {
   }
 
   /**
-   * Returns how often unflushed writes of the array's clients may have been lost. The result is 0
-   * for an array that this node has abandoned, because other nodes continue with its disks.
+   * Returns how many times unflushed writes of the array's clients may have been lost. The result is 0 for an array that this node has abandoned, because other nodes continue to use its disks.
    */
   long losses() {
     return lost ? 0 : clients.losses();
@@ -117,7 +116,9 @@ public final class NodeArray {
     return uuid;
   }
 
-  /** Returns whether the start of the array was meant to include a member on this disk. */
+  /**
+   * Returns whether this disk was among those requested or searched when the array was assembled.
+   */
   boolean wasMeantToInclude(String disk, DiskSearch search) {
     return DiskPatterns.isAmong(disk, request.disks()) || (foundByUuid && search.covers(disk));
   }
@@ -200,8 +201,7 @@ public final class NodeArray {
   }
 
   /**
-   * Returns the device through which this node's NBD clients use the array. Closing it has no
-   * effect.
+   * Returns the device through which this node's NBD clients use the array. Closing the device has no effect.
    */
   public MeteredDevice clients() {
     return clients;
@@ -239,7 +239,8 @@ public final class NodeArray {
   /** Returns the parameters for reassembling the array with its current disks. */
   Reassembly reassembly() {
     ArrayStatus status = status();
-    Set<String> disks = new LinkedHashSet<>(); // If a disk has several names, use its current one.
+    // If a disk has several names, use the name under which the array currently knows it.
+    Set<String> disks = new LinkedHashSet<>();
     status.members().forEach(member -> disks.add(member.disk()));
     request.disks().stream().filter(disk -> !firstDisks.contains(disk)).forEach(disks::add);
     return new Reassembly(
@@ -257,8 +258,7 @@ public final class NodeArray {
   }
 
   /**
-   * Announces that the array is about to stop. Call this before waiting for client requests, which
-   * a disk may stall.
+   * Announces that the array is about to stop. Call this method before waiting for client requests, because an unresponsive disk may stall them.
    */
   void aboutToStop() {
     mirror.array().aboutToClose();

@@ -101,8 +101,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Returns the array with the given UUID under each name by which it is usable, with writable
-   * instances first.
+   * Returns all usable instances of the array with the given UUID, which may be running under several names. Writable instances come first.
    */
   public Stream<NodeArray> find(UUID uuid) {
     return running.values().stream()
@@ -110,7 +109,9 @@ public final class NodeArrays implements ClusterMembership.Tenant {
         .sorted(Comparator.comparing(array -> array.request().readOnly()));
   }
 
-  /** Adds a front end. This must happen before the first array is assembled. */
+  /**
+   * Adds a front end. Must be called before the first array is assembled.
+   */
   public void offerThrough(FrontEnd frontEnd) {
     frontEnds.add(frontEnd);
   }
@@ -155,8 +156,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Returns what is missing from the node's configuration for it to find the array in its current
-   * form.
+   * Returns a notice if the node's configuration is not sufficient to find the array again in its current form.
    */
   public Optional<String> configurationGap(NodeArray array) {
     return next.gap(array);
@@ -215,12 +215,9 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Starts a clustered array without its missing members, if {@link DegradedStarts} allows that
-   * now.
-   *
-   * @param wanted the UUID by which further members are searched for; empty if the request is an
-   *     operator's list of disks
-   * @param unwanted checked when no other start or stop can intervene
+   * Starts a clustered array without its missing members, if {@link DegradedStarts} allows that now.
+   * @param wanted the UUID by which further members are searched for; empty if the request is an operator's list of disks
+   * @param unwanted returns true to cancel the start; checked while no other start or stop can intervene
    * @return whether the array has started
    */
   boolean startDegraded(
@@ -254,7 +251,9 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     starter.degradedStarts().stoppedByOperator(uuid, false);
   }
 
-  /** Refuses a name that an array of this node already has. */
+  /**
+   * Throws an exception if an array of this node already has the given name.
+   */
   public void checkFree(String name) throws ArrayException {
     if (running.containsKey(name) || away.containsKey(name)) {
       throw ArrayException.failed("%s is assembled already; stop it first".formatted(name));
@@ -332,8 +331,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Loads the damage record of an array without checksums, so that writes clear its findings. They
-   * would otherwise reappear when checksums are turned on again.
+   * Loads the damage record of an array without checksums, so that writes clear the recorded findings. Without this step, outdated findings would reappear when checksums are turned on again.
    */
   private static void loadDamage(NodeArray array) {
     if (array.mirror().checksums().status().isEmpty()) {
@@ -361,8 +359,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Handles an array that this node has abandoned. Its export is removed until its disks respond
-   * again.
+   * Handles an array that this node has abandoned. The array's export is removed until its disks respond again.
    */
   private void lost(NodeArray array, PathLost why) {
     Optional<String> node =
@@ -404,10 +401,8 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Reassembles an array and returns whether it did so. It does nothing if the given absence has
-   * already ended.
-   *
-   * @param unwanted checked when no other start or stop can intervene
+   * Reassembles an offline array and returns whether it was started. Does nothing if the array has been started or stopped since {@code gone} was recorded.
+   * @param unwanted returns true to cancel the start; checked while no other start or stop can intervene
    */
   private boolean reassemble(OfflineArray gone, BooleanSupplier unwanted) throws IOException {
     Reassembly back = gone.reassembly(env.millis());
@@ -549,7 +544,9 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
   }
 
-  /** An action that schedules a change for an array to apply when it stops. */
+  /**
+   * An action that schedules a change to be applied when an array stops.
+   */
   @FunctionalInterface
   public interface StopChange {
     void plan(MirrorArray array) throws IOException;
@@ -589,8 +586,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
   }
 
   /**
-   * Withdraws the clustered arrays, which are no longer usable. Their exports are removed, and are
-   * restored by {@link #rejoined}. When this method returns, all their I/O has ended.
+   * Withdraws the clustered arrays, which are no longer usable after the node has halted. The exports of these arrays are removed until {@link #rejoined} restores them. When this method returns, all I/O of these arrays has ended.
    */
   @Override
   public void halted(String reason) {
@@ -620,7 +616,7 @@ public final class NodeArrays implements ClusterMembership.Tenant {
     }
     away.put(gone.name(), gone);
     running.remove(array.name());
-    if (pathLost) { // Otherwise the node is out of its cluster.
+    if (pathLost) { // If no path was lost, the node is out of its cluster and cannot publish its list of arrays.
       namesakes.ifPresent(ArrayNameConflictDetector::changed);
     }
     return gone.reassembly();

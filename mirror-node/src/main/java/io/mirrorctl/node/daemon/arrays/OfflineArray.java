@@ -7,14 +7,11 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * An array that went offline and restarts when the node rejoins its cluster or its disks respond
- * again.
- *
- * @param last its last summary
- * @param shared whether it is shared with other nodes
- * @param pathLost whether it went offline because its disks were unreachable, rather than because
- *     the node's incarnation ended
- * @param sinceMillis the time at which it went offline, on the environment's clock
+ * An array that went offline and restarts when the node rejoins its cluster or the array's disks respond again.
+ * @param last the array's last summary
+ * @param shared whether the array is shared with other nodes
+ * @param pathLost whether the array went offline because its disks were unreachable, rather than because the node's incarnation ended
+ * @param sinceMillis the time at which the array went offline, on the environment's clock
  */
 public record OfflineArray(
     Reassembly reassembly,

@@ -21,9 +21,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * Ensures that the next start of the node finds the disks that its arrays have now. It records
- * their names, and reports when the configuration does not cover them. It also records which hosts
- * have the arrays attached.
+ * A recorder of the state that the node needs at its next start to find the current disks of its arrays. The recorder stores the disks' names, and reports disks that the configuration does not cover. It also stores which hosts have the arrays attached.
  *
  * <p>Threading: thread-safe. Files are read and written on threads of the environment.
  */
@@ -41,7 +39,9 @@ public final class RestartStateRecorder {
   /** The configuration gap that was last reported for each array. */
   private final Map<String, String> reportedGaps = new ConcurrentHashMap<>();
 
-  /** Counts one party for this object and one for each pending write. */
+  /**
+   * The phaser that tracks pending writes. It has one party for this object and one for each pending write.
+   */
   private final Phaser pendingWrites = new Phaser(1);
 
   public RestartStateRecorder(
@@ -96,9 +96,7 @@ public final class RestartStateRecorder {
   }
 
   /**
-   * Returns the attach lock of an array, which knows the host that last attached it before this
-   * start. Nodes that share an array record the host jointly, which invalidates this node's own
-   * record.
+   * Returns the attach lock of an array. The lock remembers which host last attached the array, even across a restart of the node. For a shared array, the cluster records that host, and this node's own record is invalidated.
    */
   public AttachLock attachLock(NodeArray array) {
     if (array.shared().isPresent()) {
@@ -117,8 +115,9 @@ public final class RestartStateRecorder {
             later(last::save);
             return true;
           }
-          recordDisks(array); // Otherwise the file has no entry for the claim yet.
-          // The claim is recorded before anything is written.
+          // Record the disks first, because the file needs an entry for the array to hold the
+          // claim. The claim is recorded before the client writes any data.
+          recordDisks(array);
           return last.claimed(array.uuid(), claim);
         });
   }
@@ -128,16 +127,15 @@ public final class RestartStateRecorder {
       last.keep(
           array.name(), new LastKnownDisks.Last(array.uuid(), names(array), array.inSyncDevices()));
     } else if (startup.of(array.name()).isPresent() && last.of(array.name()).isEmpty()) {
-      // Inspecting some of the disks does not imply that the others were removed.
+      // An assembly for inspection may use only some of the disks, which does not imply that the
+      // others were removed.
       last.keep(
           array.name(), new LastKnownDisks.Last(array.uuid(), names(array), ImmutableList.of()));
     }
   }
 
   /**
-   * Returns the current names of the array's disks, their persistent names, and the names in the
-   * assemble request. If other disks have these names after a reboot, they were not chosen by the
-   * operator.
+   * Returns the current names of the array's disks, their persistent names, and the kernel-assigned names in the assemble request. If one of these names refers to a different disk after a reboot, the operator did not choose that disk.
    */
   private static ImmutableList<String> names(NodeArray array) {
     Set<String> names = new LinkedHashSet<>(array.usedDisks());
@@ -160,7 +158,9 @@ public final class RestartStateRecorder {
     }
   }
 
-  /** Returns what the configuration lacks in order to find the array in its current state. */
+  /**
+   * Returns a description of what the configuration lacks in order to find the array's current disks, or empty if nothing is missing.
+   */
   Optional<String> gap(NodeArray array) {
     return startup.gap(array.name(), array.uuid(), array.usedDisks());
   }

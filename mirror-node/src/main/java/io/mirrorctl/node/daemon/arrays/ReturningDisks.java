@@ -21,9 +21,13 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.stream.Stream;
 
-/** Starts the automatic re-add for each array of a node, with the node's disks and state. */
+/**
+ * The component that starts the automatic re-add for each array of a node, and gives it access to the node's disks and failure records.
+ */
 public final class ReturningDisks {
-  /** A search reads every configured disk, so it runs less often than the probe of one address. */
+  /**
+   * The minimum interval between searches for a disk. A search reads every configured disk, so it runs less often than the probe of one address.
+   */
   private static final long SEARCH_MILLIS = 30_000;
 
   private final NodeConfig config;
@@ -42,7 +46,9 @@ public final class ReturningDisks {
     this.env = env;
   }
 
-  /** Starts the loop for an array that has just been assembled. */
+  /**
+   * Starts the automatic re-add for an array that has just been assembled.
+   */
   public void watch(NodeArray array) {
     if (!array.mirror().isReadOnly()) {
       FailureStore store =
@@ -80,13 +86,17 @@ public final class ReturningDisks {
           Stream.concat(array.request().disks().stream(), config.scan().disks().stream()), disk);
     }
 
-    /** A disk that the start looked for has merely returned a moment too late. */
+    /**
+     * Finds a member that the operator excluded when the array started. A disk that the assembly looked for does not count as excluded, because it merely became available too late.
+     */
     @Override
     public Optional<DiskId> findExcluded(DiskId disk) {
       return probe(disk).filter(found -> !array.wasMeantToInclude(found.name(), search));
     }
 
-    /** Devices can be renamed, but a file under a name that nobody configured is a copy. */
+    /**
+     * Searches for a disk under other names, unless the last search was too recent. A device may have been renamed, but a regular file whose name is not configured is treated as a copy and ignored.
+     */
     private Optional<DiskId> searchIfDue(DiskId disk) {
       Long last = searchedAt.get(disk.uuid());
       if (last != null && env.millis() - last < SEARCH_MILLIS) {

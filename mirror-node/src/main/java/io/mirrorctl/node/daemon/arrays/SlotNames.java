@@ -25,16 +25,14 @@ import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A lookup of which node occupies each slot of an array, and of the copying that other nodes are
- * doing.
- *
+ * A lookup of the node that occupies each slot of an array, and of the resyncs, rebuilds and checks that other nodes are running.
  * @param self the name of this node
  */
 public record SlotNames(String self, Optional<ClusterMembership> membership) {
   private static final System.Logger LOG = System.getLogger(SlotNames.class.getName());
 
   /**
-   * The timeout for a query. A status without the activity of other nodes is better than no status.
+   * The timeout for querying the activity of other nodes. After the timeout, the status is reported without that activity.
    */
   private static final Duration QUERY_TIMEOUT = Duration.ofSeconds(1);
 
@@ -49,7 +47,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
   }
 
   /**
-   * Returns {@link #sync} of each array. The queries run concurrently and share one short timeout.
+   * Returns the result of {@link #sync} for each array. The queries run concurrently and share one short timeout.
    */
   public Map<NodeArray, Optional<SyncState>> syncs(Collection<NodeArray> arrays) {
     Map<NodeArray, Future<Optional<Copier>>> queries = new LinkedHashMap<>();
@@ -105,8 +103,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
   }
 
   /**
-   * Returns whether no other node is copying or checking, and no dead node has left anything to
-   * copy. Returns false if ZooKeeper does not respond. The computation of checksums does not count.
+   * Returns whether no other node is copying or checking, and no slot of a dead node is waiting for a takeover. Returns false if ZooKeeper does not respond. The computation of checksums does not count as activity.
    */
   public boolean areOthersIdle(NodeArray array) {
     try {
@@ -149,8 +146,7 @@ public record SlotNames(String self, Optional<ClusterMembership> membership) {
   }
 
   /**
-   * Returns the nodes that are offline, or none without a cluster; see {@link
-   * ClusterMembership#away}.
+   * Returns the nodes that are offline, or an empty list on a standalone node; see {@link ClusterMembership#away}.
    */
   public List<AwayNode> awayNodes() throws IOException {
     return membership.isPresent() ? membership.get().away() : List.of();

@@ -1,10 +1,16 @@
 package io.mirrorctl.node.daemon.arrays;
 
-/** The authority on which an array may start while members are missing. */
+/**
+ * The rule that determines whether an array may start while members are missing.
+ */
 enum StartMode {
-  /** The request decides, because an operator has typed or configured it. */
+  /**
+   * The options of the assemble request decide, because an operator has typed or configured the request.
+   */
   AS_REQUESTED,
 
-  /** The cluster has to prove that the available disks are current. */
+  /**
+   * The array may start degraded only if the cluster proves that the available disks are current.
+   */
   PROVEN_DEGRADED
 }

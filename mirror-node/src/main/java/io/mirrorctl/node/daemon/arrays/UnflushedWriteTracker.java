@@ -4,9 +4,7 @@ import java.util.function.Predicate;
 import java.util.function.ToLongFunction;
 
 /**
- * A tracker for the device that has received writes since the last flush, and for the possible loss
- * of those writes. They may be lost if a different device is in its place at the next write or
- * flush. Every flush that began before a loss was first reported must report that loss.
+ * A tracker that detects when unflushed writes may have been lost because their device was replaced. The tracker remembers which device has received writes since the last flush. If the next write or flush goes to a different device, the earlier writes may be lost. Every flush that began before the lost writes were first reported must also report them.
  */
 final class UnflushedWriteTracker<T> {
   private final Predicate<T> flushedAtItsEnd;
@@ -19,22 +17,21 @@ final class UnflushedWriteTracker<T> {
   private long reported;
 
   /**
-   * The device whose own losses were counted last, or null if there is none. The next field holds
-   * its count.
+   * The device whose own count of write losses was read last, or null if there is none. {@code ofCounted} holds that count.
    */
   private T counted;
 
   private long ofCounted;
 
-  /** The total of the own losses of all successive devices. */
+  /**
+   * The total number of write losses that all successive devices have counted themselves.
+   */
   private long sum;
 
   /**
    * Creates a tracker.
-   *
-   * @param flushedAtItsEnd whether a device that has been replaced lost no writes
-   * @param ownLosses how often a device lost writes while it was in use; the device reports these
-   *     losses itself
+   * @param flushedAtItsEnd whether a replaced device was flushed when it stopped, so that it lost no writes
+   * @param ownLosses how often a device lost writes while it was in use; the device reports these losses itself
    */
   UnflushedWriteTracker(Predicate<T> flushedAtItsEnd, ToLongFunction<T> ownLosses) {
     this.flushedAtItsEnd = flushedAtItsEnd;
@@ -61,8 +58,7 @@ final class UnflushedWriteTracker<T> {
   }
 
   /**
-   * Returns whether the given device has writes to flush, and clears that state. If the flush
-   * fails, the caller must record the writes again.
+   * Returns whether the given device has unflushed writes, and marks them as flushed. If the flush fails, the caller must record the writes again.
    */
   synchronized boolean take(T now) {
     detectLoss(now);
@@ -80,13 +76,15 @@ final class UnflushedWriteTracker<T> {
     return losses > begun;
   }
 
-  /** Returns the total number of losses of all kinds. */
+  /**
+   * Returns how often writes may have been lost, either within a device or because a device was replaced.
+   */
   synchronized long losses(T now) {
     detectLoss(now);
     if (!now.equals(counted)) {
       if (counted != null && flushedAtItsEnd.test(counted)) {
-        // Otherwise the count could include failures at the device's shutdown, and only unflushed
-        // writes matter.
+        // Read the final count only from a device that stopped cleanly. Otherwise the count could
+        // include failures during shutdown, which matter only if there were unflushed writes.
         count();
       }
       counted = now;
@@ -102,7 +100,9 @@ final class UnflushedWriteTracker<T> {
     ofCounted = Math.max(ofCounted, own);
   }
 
-  /** Returns the total number of losses as last counted. */
+  /**
+   * Returns the total number of write losses that were known at the last count.
+   */
   synchronized long losses() {
     return losses + sum;
   }

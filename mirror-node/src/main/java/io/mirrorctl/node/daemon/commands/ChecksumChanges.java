@@ -25,7 +25,9 @@ final class ChecksumChanges {
     }
   }
 
-  /** Describes what {@link #change} would do, and fails if that would fail. */
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be refused.
+   */
   String wouldChange(NodeArray array, NodeRequest.ChangeChecksums request) throws IOException {
     Optional<Checksums.Verify> next = checked(array, request);
     if (next.equals(now(array))) {

@@ -40,7 +40,7 @@ record DamageCommands(NodeConfig config, NodeArrays arrays, WaitCommands waits) 
         request.mend() ? new Scrubbing.Correction.Mend() : new Scrubbing.Correction.Off();
     ScrubResult found =
         waits.follow(array, array.sync().scrubFrom(from, correction), correction, listener);
-    if (found.complete()) { // Otherwise the array may be stopping, which saves the log too.
+    if (found.complete()) { // Save the damage log only after a complete check. An incomplete check may mean that the array is stopping, and stopping saves the log too.
       array.mirror().damage().save();
     }
     return new CheckResult(found, from * SectorRange.SECTOR_BYTES, report(array));

@@ -64,8 +64,7 @@ final class DiskCommands {
   }
 
   /**
-   * Re-adds a disk. This also succeeds if the disk is already back, because the automatic re-add
-   * may have been first.
+   * Re-adds a disk. The command also succeeds if the automatic re-add has already returned the disk to the array.
    */
   NodeArray reAdd(NodeRequest.ReAdd request, ControlServer.Listener listener)
       throws IOException, InterruptedException {
@@ -111,8 +110,7 @@ final class DiskCommands {
   }
 
   /**
-   * Fails a disk. This runs concurrently with other changes, because one of them may be waiting for
-   * this very disk.
+   * Fails a disk. This command runs concurrently with other changes, because another change may be blocked on the same disk.
    */
   NodeArray fail(NodeRequest.Fail request) throws IOException, InterruptedException {
     NodeArray array = changeable(request.array());
@@ -270,8 +268,7 @@ final class DiskCommands {
   }
 
   /**
-   * Checks a disk at the address of a faulty member, before that member is removed to make room for
-   * it.
+   * Checks a new disk that has the same address as a faulty member. The check runs before the faulty member is removed to make room for the new disk.
    */
   private DryRun.Entry checkInPlace(NodeArray array, NodeRequest.Add request) throws IOException {
     if (array.usedDisks().contains(request.disk())) {
@@ -318,8 +315,7 @@ final class DiskCommands {
   }
 
   /**
-   * Opens a disk and hands it to the array. For a clustered array this may take a long time, so
-   * other commands continue in the meantime, and the array itself refuses conflicting changes.
+   * Opens a disk and hands it to the array. Adding a disk to a clustered array may take a long time. Other commands therefore continue in the meantime, and the array itself refuses conflicting changes.
    */
   private NodeArray addDisk(
       NodeArray array, String disk, boolean force, DiskConsumer alone, SharedDiskConsumer together)

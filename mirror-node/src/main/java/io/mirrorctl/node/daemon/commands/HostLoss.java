@@ -11,24 +11,26 @@ import java.util.Map;
 import java.util.function.Predicate;
 
 /**
- * Determines which disks and servers would remain if this host stopped.
+ * A calculation of which disks and servers would remain if this host stopped.
  *
- * <p>A server is on this host if it has one of the host's addresses. If no server of a group has
- * one, a container or address translation may hide it, so any one host of the group is assumed to
- * stop.
- *
+ * <p>A server is on this host if it has one of the host's addresses. If no server in a group has a local address, a container or address translation may be hiding a local server. In that case, the calculation assumes that any one host of the group may stop.
  * @param isLocal whether a host name or address belongs to this host
  */
 record HostLoss(Predicate<String> isLocal) {
   static final HostLoss OF_THIS_HOST = new HostLoss(HostLoss::hasAddress);
 
-  /** Returns whether a current copy remains. Disks without a server are on shared storage. */
+  /**
+   * Returns whether an up-to-date copy of the data would remain if this host stopped. Disks without a disk server are assumed to be on shared storage.
+   */
   boolean leavesCopy(List<String> disks, List<String> current) {
     return current.stream().anyMatch(disk -> !NbdUri.hasNbdScheme(disk))
         || remaining(diskHosts(disks), diskHosts(current)) > 0;
   }
 
-  /** Returns whether a majority remains, given whether each {@code host:port} is serving. */
+  /**
+   * Returns whether a majority of the servers would remain if this host stopped.
+   * @param servers whether each server, given as {@code host:port}, is currently serving
+   */
   boolean leavesMajority(Map<String, Boolean> servers) {
     List<String> all = servers.keySet().stream().map(HostLoss::serverHost).toList();
     List<String> serving =

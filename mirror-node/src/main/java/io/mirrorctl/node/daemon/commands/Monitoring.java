@@ -41,7 +41,7 @@ final class Monitoring {
   private final EventFeed events;
 
   /**
-   * Each monitor's future completes when it has been sent the shutdown notice or has disconnected.
+   * The connected monitors. Each monitor's future completes when the monitor has been sent the shutdown notice or has disconnected.
    */
   private final Map<ControlServer.Listener, CompletableFuture<Void>> monitors =
       new ConcurrentHashMap<>();
@@ -54,15 +54,15 @@ final class Monitoring {
 
   /**
    * Sends events until the listener disconnects.
-   *
-   * @param states whether to include existing problems, and those of each array that is assembled
+   * @param states whether to also report the problems that already exist, both now and whenever an array is assembled
    */
   NodeRequest.Nothing report(boolean states, ControlServer.Listener listener)
       throws IOException, InterruptedException {
     var notified = new CompletableFuture<Void>();
     monitors.put(listener, notified);
     try (EventFeed.Subscription subscription = events.subscribe()) {
-      listener.heartbeat(); // The listener misses nothing from here on.
+      // This heartbeat tells the listener that it will receive all later events.
+      listener.heartbeat();
       if (states) {
         reportStates(_ -> true, listener);
       }
@@ -89,7 +89,9 @@ final class Monitoring {
     }
   }
 
-  /** Notifies monitors of a planned stop, so that they do not mistake it for the node's death. */
+  /**
+   * Notifies monitors of a planned stop, so that they do not mistake the stop for the node's death.
+   */
   void announceStop(String node) {
     var all = CompletableFuture.allOf(monitors.values().toArray(CompletableFuture<?>[]::new));
     events.publish(Events.nodeStopping(events.now(), node));
@@ -147,7 +149,7 @@ final class Monitoring {
     List<Problem> blocked =
         health.current().problems().stream().filter(ProblemCode.TAKEOVER_BLOCKED::matches).toList();
     reported.retainAll(blocked.stream().map(Problem::subject).toList());
-    // A fence command that works has finished within two leases.
+    // A working fence command finishes within two lease periods.
     long limit =
         2
             * health

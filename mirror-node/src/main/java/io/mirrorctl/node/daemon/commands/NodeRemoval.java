@@ -10,7 +10,9 @@ import java.util.Optional;
 /** Removes a node from the cluster and from the iSCSI heads with one command. */
 record NodeRemoval(ClusterMembership membership, NodeTargets targets) {
 
-  /** Ejects a node. One that is already down is also forgotten as a head. */
+  /**
+   * Ejects a node. A node that is already down is also removed from the list of iSCSI heads.
+   */
   String eject(NodeRequest.Eject request) throws IOException {
     Optional<String> down = downNode(request.node());
     String ejected = membership.operations().eject(request.node(), request.fenced());
@@ -26,7 +28,7 @@ record NodeRemoval(ClusterMembership membership, NodeTargets targets) {
   }
 
   /**
-   * Forgets a head. This also succeeds after {@link #eject} has done so, because scripts run both.
+   * Forgets a head. The command also succeeds if {@link #eject} has already forgotten the head, because scripts run both commands.
    */
   String forget(String head) throws IOException {
     return downNode(head).filter(name -> !targets.known().hasHead(name)).isPresent()

@@ -18,14 +18,15 @@ import java.util.Locale;
 import java.util.Optional;
 
 /**
- * The changes that can be applied to an array only while it is stopped. They concern its kind of
- * bitmap, which determines which nodes may use the array, and its logical block size, on which
- * clients rely. No other node has the array in use during the change, and the array is reassembled
- * afterwards. Threading: safe to call from any thread.
+ * The changes that can be applied to an array only while it is stopped. These changes set the kind of bitmap, which determines which nodes may use the array, or the logical block size, on which clients rely. No other node has the array in use during the change, and the array is reassembled afterwards.
+ *
+ * <p>Threading: safe to call from any thread.
  */
 record OfflineChanges(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
 
-  /** Changes the bitmap, and returns the array as it is in use afterwards. */
+  /**
+   * Changes the bitmap, and returns the running array after the change.
+   */
   NodeArray change(NodeArray array, NodeRequest.ChangeBitmap request)
       throws IOException, InterruptedException {
     NextBitmap next = checked(array, request);
@@ -45,7 +46,9 @@ record OfflineChanges(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
     return next.kind() == BitmapKind.NONE ? now : changeBitmap(array, next);
   }
 
-  /** Changes the logical block size, and returns the array as it is in use afterwards. */
+  /**
+   * Changes the logical block size, and returns the running array after the change.
+   */
   NodeArray change(NodeArray array, NodeRequest.ChangeLogicalBlocks request)
       throws IOException, InterruptedException {
     int bytes = checked(array, request);
@@ -58,8 +61,7 @@ record OfflineChanges(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
   }
 
   /**
-   * Records the sector size even if it is unchanged, which confirms it. Returns the restarted
-   * array.
+   * Records the sector size, and returns the restarted array. An unchanged size is recorded too, which confirms that size.
    */
   NodeArray change(NodeArray array, NodeRequest.ChangeSectorSize request)
       throws IOException, InterruptedException {
@@ -70,13 +72,17 @@ record OfflineChanges(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
         mirror -> mirror.changeSectorSizeAtStop(bytes));
   }
 
-  /** Describes what {@link #change} would do, and fails if that would fail. */
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be refused.
+   */
   String wouldChange(NodeArray array, NodeRequest.ChangeSectorSize request) throws IOException {
     return "%s would have %d-byte sectors (currently %d), and its clients would be disconnected"
         .formatted(array.name(), checked(array, request), array.mirror().sectorBytes());
   }
 
-  /** Describes what {@link #change} would do, and fails if that would fail. */
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be refused.
+   */
   String wouldChange(NodeArray array, NodeRequest.ChangeLogicalBlocks request) throws IOException {
     int bytes = checked(array, request);
     int now = array.status().logicalBlockBytes();
@@ -119,7 +125,9 @@ record OfflineChanges(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
     }
   }
 
-  /** Describes what {@link #change} would do, and fails if that would fail. */
+  /**
+   * Describes what {@link #change} would do, and throws an exception if the change would be refused.
+   */
   String wouldChange(NodeArray array, NodeRequest.ChangeBitmap request) throws IOException {
     NextBitmap next = checked(array, request);
     return hasBitmap(array, next)
@@ -138,7 +146,9 @@ record OfflineChanges(SlotNames slots, NodeArrays arrays, NodeIscsi iscsi) {
       }
       array.mirror().checkBitmap(next);
       if (next.kind() == BitmapKind.CLUSTERED || kind(array) == BitmapKind.CLUSTERED) {
-        checkNotAttached(array); // The array's last host is recorded elsewhere after the change.
+        // Clustered and other arrays store the last attached host in different places, so the
+        // record would not survive the change.
+        checkNotAttached(array);
       }
     }
     return next;

@@ -99,8 +99,7 @@ record RunningConfig(
   }
 
   /**
-   * Returns the entry for an array. The run setting comes from the configuration, because starting
-   * an array without a disk once is no reason to do so again.
+   * Returns the configuration entry for an array. The {@code run} setting comes from the existing configuration, because one start without a disk does not imply that later starts may also omit disks.
    */
   private WantedArray wanted(NodeRequest.Assemble array, List<String> disks, Optional<UUID> uuid) {
     boolean run = configured(array.array()).filter(WantedArray::run).isPresent();

@@ -22,8 +22,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Implements {@code ok-to-stop}: checks that each clustered array of this node would keep a current
- * copy, a node and a ZooKeeper majority without this host.
+ * The implementation of {@code ok-to-stop}. The check verifies that, without this host, each clustered array of this node would still have a current copy, a serving node and a ZooKeeper majority.
  *
  * <p>Threading: any thread. A check can block for several seconds.
  */
@@ -32,7 +31,9 @@ final class StopCheck {
   private final SlotNames slots;
   private final Env env;
 
-  /** The disks with a probe in flight. A hung disk must not occupy a thread for each check. */
+  /**
+   * The probes in flight, by disk. Checks share a probe, so that a hung disk occupies only one thread.
+   */
   private final Map<String, CompletableFuture<Boolean>> probes = new ConcurrentHashMap<>();
 
   StopCheck(NodeArrays arrays, SlotNames slots, Env env) {
@@ -91,7 +92,7 @@ final class StopCheck {
     List<String> down = servers.keySet().stream().filter(server -> !servers.get(server)).toList();
     String advice =
         down.isEmpty()
-            ? "run it on three hosts, and list all of them in the zookeeper setting"
+            ? "run ZooKeeper on three hosts, and list all of them in the zookeeper setting"
             : "start ZooKeeper at " + String.join(", ", down);
     return Optional.of(
         new Reason("zookeeper", Optional.empty(), "ZooKeeper could lose its majority; " + advice));

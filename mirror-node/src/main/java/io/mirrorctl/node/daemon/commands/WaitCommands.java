@@ -25,8 +25,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 
 /**
- * The handler for requests that last until a resync, rebuild or check has finished, and that report
- * its progress.
+ * The handler for requests that wait for a resync, rebuild or check to finish and report its progress.
  *
  * <p>Threading: any thread.
  */
@@ -121,8 +120,7 @@ record WaitCommands(NodeArrays arrays, SlotNames slots, EventFeed events, Env en
   }
 
   /**
-   * Returns whether the array has reached the state and remains in it. A node that takes over from
-   * a dead node starts copying only a moment later.
+   * Returns whether the array has reached the requested state and stays in that state. A shared array is checked twice, because a node that takes over from a dead node starts copying only after a short delay.
    */
   private boolean hasReachedStably(NodeArray array, NodeRequest.Wait.Until until)
       throws IOException, InterruptedException {

@@ -37,8 +37,7 @@ public final class ControlServer implements Closeable {
   }
 
   /**
-   * The receiver of a request's progress reports. Its methods throw an exception if the client has
-   * disconnected, which ends the request.
+   * The receiver of a request's progress reports. If the client has disconnected, the methods throw an exception, which ends the request.
    */
   public interface Listener {
     Listener NO_OP =
@@ -78,7 +77,7 @@ public final class ControlServer implements Closeable {
     if (full) {
       LOG.log(
           Level.WARNING,
-          "control socket: refused a client because {0} are already connected",
+          "control socket: refused a client because {0} clients are already connected",
           MAX_CLIENTS);
       if (connections.size() >= MAX_CLIENTS + MAX_REJECTED_CLIENTS) {
         client.close();

@@ -29,9 +29,7 @@ import java.util.Optional;
 import jdk.net.ExtendedSocketOptions;
 
 /**
- * The Unix domain socket through which commands reach their node. Only root and the user that runs
- * the node may connect. A node holds a {@link LockFile} on the socket while it runs, so that a
- * second node cannot use the same path.
+ * The Unix domain socket through which commands reach their node. Only root and the user that runs the node may connect. A running node holds a {@link LockFile} on the socket, so that a second node cannot use the same path.
  */
 public final class ControlSocket implements Closeable {
   private static final int BACKLOG = 64;
@@ -93,8 +91,7 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * Returns the default socket path for a command. Root falls back to the path of the systemd
-   * service, because root's login session has its own runtime directory and the service does not.
+   * Returns the default socket path for a command. For root, the path of the systemd service is the fallback, because root's login session has a runtime directory that the service does not use.
    */
   static Path defaultClientPath(Path own, Map<String, String> environment, boolean root) {
     boolean named = !isNullOrEmpty(environment.get("MIRRORCTL_SOCKET"));
@@ -201,8 +198,7 @@ public final class ControlSocket implements Closeable {
   }
 
   /**
-   * Returns whether the client runs as the owner of the socket or as root. The file mode enforces
-   * the same rule, except for a moment after the socket is created.
+   * Returns whether the client runs as the owner of the socket or as root. The socket's file mode enforces the same rule, but the mode is set only after the socket has been created.
    */
   boolean isAuthorized(SocketChannel client) throws IOException {
     UserPrincipal user = client.getOption(ExtendedSocketOptions.SO_PEERCRED).user();

@@ -74,7 +74,7 @@ public final class NodeClient {
   public <P, A> A ask(NodeRequest<A> asked, Class<P> progressType, Progress<P> progress)
       throws IOException, InterruptedException {
     checkExists();
-    // Encode the request before connecting, because the node does not wait long for it.
+    // Encode the request before connecting, because the node waits only briefly for a request.
     byte[] request = line(asked);
     try (SocketChannel channel = connect()) {
       send(channel, request);
@@ -122,8 +122,7 @@ public final class NodeClient {
   }
 
   /**
-   * Fails early if the socket does not exist. This avoids encoding the request, which takes a third
-   * of a command's run time.
+   * Fails early if the socket does not exist. Failing early avoids encoding the request, which takes a third of a command's run time.
    */
   private void checkExists() throws CommandException {
     ControlSocket.checkLength(socket);
@@ -183,7 +182,7 @@ public final class NodeClient {
     return new CommandException(
         code,
         failed.message().startsWith(ControlConnection.UNKNOWN)
-            ? "the node at %s is of an older release, which cannot do this; restart it with this one"
+            ? "the node at %s is of an older release, which does not support this request; restart the node with the current release"
                 .formatted(socket)
             : failed.message());
   }

@@ -32,7 +32,7 @@ public record DeviceNames(Path dev, Path sys) {
   private static final Pattern UNSUITABLE = Pattern.compile("(sr|fd|zram)\\d+");
 
   /**
-   * Matches names that udev derives from the contents of a disk, which a copy of the disk has too.
+   * Matches names that udev derives from the contents of a disk. A copy of the disk gets the same names.
    */
   private static final Pattern CONTENT_DERIVED =
       Pattern.compile("(lvm-pv-uuid|md-uuid|md-name)-.*");
@@ -62,16 +62,14 @@ public record DeviceNames(Path dev, Path sys) {
   }
 
   /**
-   * Returns a name that survives a reboot. For a kernel-assigned name, that is a link in {@code
-   * by-id}, if one exists.
+   * Returns a disk name that survives a reboot. A kernel-assigned name is replaced with a link in {@code by-id}, and the result is empty if no such link exists.
    */
   Optional<String> persistent(String disk) {
     return isKernelAssigned(disk) ? link(Path.of(disk)) : Optional.of(disk);
   }
 
   /**
-   * Returns the names that the kernel did not assign, or all names if the kernel assigned all of
-   * them.
+   * Returns the given names without the kernel-assigned ones. If all names are kernel-assigned, returns the list unchanged.
    */
   List<String> persistent(List<String> disks) {
     List<String> lasting = disks.stream().filter(disk -> !isKernelAssigned(disk)).toList();
@@ -84,8 +82,7 @@ public record DeviceNames(Path dev, Path sys) {
   }
 
   /**
-   * Returns whether another block device is stacked on this one, as a multipath device is on its
-   * paths.
+   * Returns whether another block device is stacked on the given disk, as a multipath device is stacked on its paths.
    */
   boolean hasHolders(String disk) {
     if (NbdUri.hasNbdScheme(disk) || !Path.of(disk).startsWith(dev)) {

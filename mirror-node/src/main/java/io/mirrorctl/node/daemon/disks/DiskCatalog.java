@@ -17,11 +17,9 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * The locations in which a node searches for the disks of its arrays, together with its records of
- * those disks. The catalog never writes.
+ * A catalog of the locations in which a node searches for the disks of its arrays, together with the node's records of those disks. The catalog never writes.
  *
  * <p>Threading: any thread. Blocks as {@link DiskSearch} does.
- *
  * @param devices lists the block devices of the host
  */
 public record DiskCatalog(
@@ -50,8 +48,7 @@ public record DiskCatalog(
   }
 
   /**
-   * Scans the configured disks, and also the host's block devices for wanted arrays that are not on
-   * the configured disks.
+   * Scans the configured disks. If a wanted array is not on the configured disks, also scans the host's block devices.
    */
   public DiskSearch.Result scan(List<UUID> wanted) {
     DiskSearch.Result configured = search.probe();
@@ -69,9 +66,7 @@ public record DiskCatalog(
   }
 
   /**
-   * The probe results on which one disk selection is based. The named disks are read immediately.
-   * Each wider set of disks is read only once, when the selection first needs it, because an
-   * unresponsive disk of another array must not delay an array that is complete.
+   * The probe results on which one disk selection is based. The disks named in the request are read immediately. Each wider set of disks is read at most once, when the selection first needs that set. Reading lazily ensures that an unresponsive disk of another array does not delay an array that is complete.
    */
   final class Survey {
     private final List<String> names;
@@ -113,9 +108,7 @@ public record DiskCatalog(
     }
 
     /**
-     * Returns the reasons why possible disks of the array cannot be used. These are the disks that
-     * the array had when it last ran on this node, or else the disks that the node is configured to
-     * scan.
+     * Returns the reasons why candidate disks of the array cannot be used. The candidates are the disks that the array had when it last ran on this node. If none of those is unusable, the candidates are the disks that the node is configured to scan.
      */
     List<String> unusable(UUID array) {
       List<String> had = unusable(DeviceNames.HOST.persistent(noted(array)));
@@ -131,7 +124,9 @@ public record DiskCatalog(
           .toList();
     }
 
-    /** Returns the array that had this name when it last ran on this node. */
+    /**
+     * Returns the record of the array that last ran on this node under the given name.
+     */
     Optional<LastKnownDisks.Last> last(String name) {
       return last.of(name);
     }

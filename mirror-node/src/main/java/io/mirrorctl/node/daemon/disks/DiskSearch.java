@@ -32,12 +32,9 @@ import java.util.stream.IntStream;
 import java.util.stream.Stream;
 
 /**
- * A scanner that finds array members among the node's configured disks by reading their
- * superblocks. It only reads, does not disturb other users of a disk, and opens only regular files
- * and block devices.
+ * A scanner that finds array members among the node's configured disks by reading their superblocks. The scanner never writes, does not disturb other users of a disk, and opens only regular files and block devices.
  *
- * <p>Threading: any thread. Blocks until the slowest disk responds, which takes about 10 s for an
- * unresponsive NBD server and at most 30 s.
+ * <p>Threading: any thread. A scan blocks until the slowest disk responds, which takes about 10 s for an unresponsive NBD server and at most 30 s.
  */
 public final class DiskSearch {
   private static final System.Logger LOG = System.getLogger(DiskSearch.class.getName());
@@ -53,7 +50,9 @@ public final class DiskSearch {
   private final Env env;
   private volatile List<String> remembered = List.of();
 
-  /** The disks whose probe has timed out. Each occupies a thread until it responds. */
+  /**
+   * The disks whose probe has timed out. Each of these disks occupies a thread until the disk responds.
+   */
   private final Set<String> unresponsive = ConcurrentHashMap.newKeySet();
 
   /**
@@ -166,8 +165,7 @@ public final class DiskSearch {
     }
 
     /**
-     * Returns a message, including the disk's name, that explains why the disk is not a member of
-     * the array for which it was named.
+     * Returns a message that names the disk and explains why the disk is not a member of the requested array.
      */
     String whyNot();
 
@@ -194,8 +192,7 @@ public final class DiskSearch {
     record NonMember(String whyNot) implements ProbeResult {}
 
     /**
-     * A disk that cannot be opened or read, or that may have been reused for something else since
-     * it was a member.
+     * A disk that cannot be opened or read, or a former member that may have been reused for other data.
      */
     record Excluded(String whyNot) implements ProbeResult {}
   }
@@ -210,9 +207,7 @@ public final class DiskSearch {
   }
 
   /**
-   * Returns the path or URL of the disk with this device UUID. Returns empty if there is no such
-   * disk, or if there are several. In the latter case the node logs their names instead of guessing
-   * which copy is intended.
+   * Returns the path or URL of the disk with the given device UUID. Returns empty if no disk or more than one disk has that UUID. If several disks match, the node logs their names instead of guessing which copy is intended.
    */
   public Optional<String> find(UUID device) {
     List<String> found =
@@ -275,8 +270,7 @@ public final class DiskSearch {
   }
 
   /**
-   * Probes disks that were explicitly named as members, and leaves the decision whether to use them
-   * to the caller.
+   * Probes disks that were explicitly named as members. The caller decides whether to use a disk that has other content.
    */
   ImmutableList<ProbeResult> probeNamed(List<String> names) {
     return probe(names, false);

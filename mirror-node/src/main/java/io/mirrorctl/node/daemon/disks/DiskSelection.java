@@ -19,14 +19,9 @@ import java.util.UUID;
 import java.util.function.Predicate;
 
 /**
- * The selection of the disks from which an array is started, including all reasons to refuse a
- * start from those disks. Disk names only indicate where to search, because they can change from
- * boot to boot, and the configuration may not list replacement disks. The superblocks and the
- * node's own records determine the result. The selection opens and changes nothing, and gets all
- * its information from one {@link DiskCatalog.Survey}.
+ * The selection of the disks from which an array is started. This class also makes all checks that can refuse a start from those disks. Disk names only indicate where to search, because names can change from boot to boot, and the configuration may not list replacement disks. The superblocks and the node's own records determine the result. The selection opens and changes nothing, and gets all its information from one {@link DiskCatalog.Survey}.
  *
- * <p>The assembly determines the role and state of each selected disk, and reads them when no other
- * node can change them.
+ * <p>The later assembly determines the role and state of each selected disk. The assembly reads the disks again when no other node can change them.
  */
 public final class DiskSelection {
   /** The prefix of a notice about a disk that is excluded when the array starts. */
@@ -93,8 +88,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Returns whether the request only inspects the array: read-only and from the named disks alone,
-   * however old their data is.
+   * Returns whether the request only inspects the array. An inspection starts the array read-only and from the named disks alone, however old their data is.
    */
   public static boolean isInspection(NodeRequest.Assemble request) {
     return request.run() && request.readOnly();
@@ -103,10 +97,7 @@ public final class DiskSelection {
   // Step 1: identify the array.
 
   /**
-   * Returns the array whose superblocks have the requested name, or that had the name when it last
-   * ran on this node. Because an array may be assembled under any name, the fallback is the array
-   * on the named disks, unless there is evidence that disk names have been swapped. Returns empty
-   * if the disks contain no array, or several arrays that all have other names.
+   * Identifies the requested array. The first choice is the array whose superblocks have the requested name, or that had the name when it last ran on this node. An array may be assembled under any name, so the fallback is the array on the named disks. The fallback is not used if there is evidence that disk names have been swapped. Returns empty if the disks contain no array, or several arrays that all have other names.
    */
   private Optional<UUID> findArray() throws ArrayException {
     List<UUID> called = named.arraysNamed(name);
@@ -146,8 +137,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Returns the array that had the requested name on this node and used these disk names, if the
-   * names now refer to another array and the original array is on other disks.
+   * Detects that the requested array has moved to other disk names. Returns the array that last ran on this node under the requested name and with the requested disk names, if that array is now on other disks.
    */
   private Optional<UUID> moved() throws ArrayException {
     Optional<LastKnownDisks.Last> last =
@@ -174,7 +164,7 @@ public final class DiskSelection {
     }
     FoundDisks strays = look.beside().filter(hasMoved);
     if (!strays.isEmpty() && !named.isEmpty()) {
-      throw otherArray("the array that was %s here is on %s".formatted(name, strays.text()));
+      throw otherArray("the array that was named %s on this node is now on %s".formatted(name, strays.text()));
     }
     return Optional.empty();
   }
@@ -202,8 +192,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Returns the reason why the array on this disk must have another name on this node, or empty if
-   * there is none.
+   * Returns the reason why the array on the given disk must not run under the requested name on this node, or empty if the name is acceptable.
    */
   private Optional<String> nameConflict(FoundMember only) {
     boolean isNewName = look.startup().of(name).isEmpty() && look.last(name).isEmpty();
@@ -232,7 +221,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Returns whether the entry refers to a different array that only has the same name as this one.
+   * Returns whether the startup entry refers to a different array that has the same name as the given array.
    */
   private boolean hasAnother(StartupArrays.Entry entry, UUID array) {
     List<UUID> own =
@@ -241,10 +230,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses an array with a different name while an array with the requested name is visible,
-   * because disk names may have been swapped. The exception is a node that knows the requested name
-   * and has never run the other array under its own name: the operator has then substituted that
-   * array deliberately.
+   * Refuses to start an array under a different name while an array with the requested name is visible, because disk names may have been swapped. The start is allowed if the node knows the requested name and has never run the found array under that array's own name. In that case, the operator has substituted the array deliberately.
    */
   private void refuseIfRequestedNameExists(FoundMember only) throws ArrayException {
     if (look.last(name).isPresent() && last(only.arrayName(), only.array()).isEmpty()) {
@@ -310,7 +296,8 @@ public final class DiskSelection {
         !others.isEmpty()
             || members.stream()
                 .anyMatch(member -> !members.wants(member) || members.isStale(member));
-    // Otherwise, a request that names one of two disks means only that disk.
+    // If the named disks are up to date, a request that names one of two disks means only that
+    // disk.
     boolean joins = isWanted || members.isEmpty() || (isOutdated && !isInspection(request));
     FoundDisks joined =
         joins && !members.isComplete() ? unnamedMembers(array, isWanted) : FoundDisks.NONE;
@@ -341,9 +328,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Excludes disks that are copies of members. Duplicates remain if nothing shows which one is the
-   * member, and the assembly then refuses them. Older states of a member would be overwritten, so
-   * they are used only if the operator names them explicitly.
+   * Excludes disks that are copies of members. If nothing shows which duplicate is the real member, all duplicates stay selected, and the assembly then refuses them. A disk with an older state of a member would be overwritten, so such a disk is used only if the operator names it explicitly.
    */
   private void excludeCopies(List<String> noted) {
     FoundDisks all = members;
@@ -351,7 +336,7 @@ public final class DiskSelection {
       FoundDisks originals = all.twinsOf(found).originals(noted);
       if (!originals.list().contains(found)) {
         members = members.filter(one -> !one.equals(found));
-        notices.add("%s is a copy of %s, and not used".formatted(found.disk(), originals.text()));
+        notices.add("%s is a copy of %s, and is not used".formatted(found.disk(), originals.text()));
       }
     }
     FoundDisks older = members.olderStates(noted);
@@ -395,7 +380,7 @@ public final class DiskSelection {
       if (place >= 0) { // The disk has come online since it was probed.
         others.remove(look.named().get(place));
       } else if (!members
-          .isEmpty()) { // Otherwise an earlier notice has already listed all disks of the array.
+          .isEmpty()) { // If no members were named, an earlier notice has already listed all disks of the array.
         notices.add("%s is also a member, according to its superblock".formatted(disk));
       }
     }
@@ -405,10 +390,7 @@ public final class DiskSelection {
   // Step 3: check whether the array may start from these disks.
 
   /**
-   * Refuses to start only from disks that had been marked as failed on this node. Their superblocks
-   * do not show the failure, because nothing is written to a failed disk. If other nodes have
-   * continued with such a disk alone, its superblock records that and lists no other disk as
-   * missing.
+   * Refuses to start the array if all selected disks had been marked as failed on this node. The superblocks of those disks do not show the failure, because nothing is written to a failed disk. If other nodes have continued with such a disk alone, the disk's superblock records that change and lists no other disk as missing.
    */
   private void refuseFailedMembers(UUID array) throws ArrayException {
     Optional<LastKnownDisks.Last> last = last(name, array).filter(of -> !of.holders().isEmpty());
@@ -426,8 +408,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses to start only from stale disks if another visible disk shows that the array continued
-   * without them.
+   * Refuses to start the array if all selected disks are stale. A disk is stale if another visible disk shows that the array continued without it.
    */
   private void refuseStaleMembers(UUID array) throws ArrayException {
     FoundDisks all = FoundDisks.merged(array, look.known(), look.host(), look.beside());
@@ -440,9 +421,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses named disks that cannot be members, with advice that never points to a disk that was
-   * replaced. The assembly handles members that are only missing.
-   *
+   * Refuses the start if a named disk cannot be a member. The advice in the error never points to a disk that was replaced. Members that are merely missing are left to the assembly.
    * @param isOutdated whether the request names disks that no longer belong to the array
    */
   private void refuseMissing(List<ProbeResult> unfit, FoundDisks atHand, boolean isOutdated)
@@ -472,7 +451,7 @@ public final class DiskSelection {
             .filter(entry -> entry.typed() && entry.disks().equals(request.disks()))
             .isPresent()
         ? "the node with " + StartupArrays.option(name, from.names())
-        : "the array with it: mirrorctl assemble %s %s".formatted(name, from.asCommandArguments());
+        : "the array with all its disks: mirrorctl assemble %s %s".formatted(name, from.asCommandArguments());
   }
 
   private String advice(FoundDisks atHand) {
@@ -480,7 +459,7 @@ public final class DiskSelection {
       return "check that these are the intended disks, and that the node may read them";
     }
     if (atHand.isComplete()) {
-      return "omit it: the array starts without it";
+      return "omit that disk: the array starts without it";
     }
     Optional<LastKnownDisks.Last> last = last(name, atHand.first().array());
     String unnamed =
@@ -502,9 +481,7 @@ public final class DiskSelection {
   }
 
   /**
-   * Refuses to exclude a selected disk that cannot be opened if it is newer than the other disks,
-   * because the process that holds it may have started the array from it.
-   *
+   * Refuses the start if a selected disk cannot be opened and is newer than the other disks. The process that holds the disk may have started the array from that disk.
    * @param own the disk's superblock, read after the other disks were opened
    */
   public static void refuseNewer(IOException why, Optional<Superblock> own, List<Superblock> opened)

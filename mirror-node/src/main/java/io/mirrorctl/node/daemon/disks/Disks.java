@@ -25,7 +25,7 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * Opens disks by the names that users give them: the path of a file or block device, or an NBD URL.
+ * A factory that opens disks by the names that users give them. A name is the path of a file or block device, or an NBD URL.
  */
 public final class Disks {
   private static final String HOST = HostName.local();
@@ -53,10 +53,8 @@ public final class Disks {
 
   /**
    * Creates an instance.
-   *
    * @param tls the TLS settings for disks at {@code nbds://} URLs
-   * @param user a description of the program that opens the disks, which is shown to clients that a
-   *     disk server refuses in the meantime
+   * @param user a description of the program that opens the disks. A disk server shows this description to the clients that it refuses while the disk is in use
    */
   public Disks(NbdClientTls tls, String user) {
     this.tls = tls;
@@ -64,10 +62,7 @@ public final class Disks {
   }
 
   /**
-   * Returns the canonical name under which every command and every node knows the disk, regardless
-   * of the directory in which it was typed. A path is made absolute, and a URL is converted to the
-   * form in which the device reports its name.
-   *
+   * Returns the canonical name of a disk, which does not depend on the working directory. All commands and nodes use this name. A path is made absolute, and a URL is converted to the form in which the device reports its name.
    * @throws IllegalArgumentException if the text is not a valid disk name
    */
   public static String name(String typed) {
@@ -85,9 +80,7 @@ public final class Disks {
   }
 
   /**
-   * Opens a disk. The restrictions that the access mode places on other users are enforced for
-   * files, block devices and the exports of disk servers. Other NBD servers let any client write.
-   *
+   * Opens a disk. The access mode restricts other users of files, block devices and the exports of disk servers. Other NBD servers let any client write.
    * @param disk the name as {@link #name} returns it
    */
   public BlockDevice open(String disk, DeviceAccess access) throws IOException {
@@ -111,8 +104,7 @@ public final class Disks {
   }
 
   /**
-   * Opens a member of a clustered array that fences dead nodes itself, either through a persistent
-   * reservation or as a disk server does.
+   * Opens a member of a clustered array whose disks fence dead nodes. The disk must support persistent reservations or be exported by a disk server.
    */
   public BlockDevice openReserved(String disk, NodeIdentity self) throws IOException {
     if (NbdUri.hasNbdScheme(disk)) {

@@ -34,7 +34,9 @@ record FoundDisks(ImmutableList<FoundMember> list) {
     return new FoundDisks(disks.collect(toImmutableList()));
   }
 
-  /** Returns the members of any array among the scanned disks. */
+  /**
+   * Returns the scanned disks that are members of some array.
+   */
   static FoundDisks among(Collection<ProbeResult> sights) {
     return of(sights.stream().flatMap(sight -> sight.member().stream()));
   }
@@ -112,7 +114,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
         .collect(joining(" "));
   }
 
-  // What the disks record about the members of their array
+  // Queries about the members, as recorded in the superblocks
 
   /** Returns the authoritative superblock, or an empty result if none of the disks has a role. */
   private Optional<Superblock> freshest() {
@@ -153,13 +155,15 @@ record FoundDisks(ImmutableList<FoundMember> list) {
             .isPresent();
   }
 
-  /** Returns whether the array expects absent disks that were added after it was created. */
+  /**
+   * Returns whether a disk that was added after the array's creation is expected but absent.
+   */
   boolean missesAddedDisks() {
     return absent().stream().anyMatch(number -> number >= freshest().orElseThrow().raidDisks());
   }
 
   /**
-   * Returns whether the array still needs a disk. It does not need a disk that has been replaced.
+   * Returns whether the array still needs the given disk. A disk that has been replaced is no longer needed.
    */
   boolean wants(FoundMember found) {
     Superblock own = found.superblock();
@@ -169,8 +173,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether the array has continued without a disk, whose number may now belong to another
-   * disk.
+   * Returns whether the array has continued without the given disk. The device number of such a disk may now belong to another disk.
    */
   boolean isStale(FoundMember found) {
     Superblock own = found.superblock();
@@ -186,8 +189,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the absent members among other disks of the array. A disk that exists in several copies
-   * is not returned.
+   * Returns the disks in {@code others} that are members missing from this set. A disk that exists in several copies is not returned.
    */
   FoundDisks missedAmong(FoundDisks others) {
     Optional<Superblock> freshest = freshest();
@@ -215,10 +217,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the original among disks with the same device UUID, or several disks if nothing
-   * identifies it. Superblocks do not identify it, because a copy that has been tested may look
-   * newer than the member.
-   *
+   * Returns the original among disks with the same device UUID, or several disks if the original cannot be identified. Superblocks do not identify the original, because a copy that has been used for a test may look newer.
    * @param noted the names of the array's disks when it was last in use on this node
    */
   FoundDisks originals(List<String> noted) {
@@ -228,11 +227,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns the disks that lack writes that the other members have, although their superblocks
-   * agree. Such a disk is a member that was restored from a snapshot, or a copy of a member that is
-   * gone. If a disk lags further, the assembly itself detects that the array has continued without
-   * it.
-   *
+   * Returns the disks that lack writes that the other members have, although their superblocks agree. Such a disk is a member that was restored from a snapshot, or a copy of a member that is gone. Disks with an outdated superblock are not returned, because the assembly itself detects them.
    * @param noted see {@link #originals}
    */
   FoundDisks olderStates(List<String> noted) {
@@ -253,11 +248,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns further members on block devices that were not named, as happens after a reboot that
-   * renamed the devices. No operator has vouched for these disks, so each must prove that it is the
-   * original: a copy would be overwritten, or served as if it were up to date. Copies of all
-   * members are not recognized as copies while every original is gone.
-   *
+   * Returns additional members on block devices that were not specified by name, for example because a reboot renamed the devices. No operator has confirmed these disks, so each must be shown to be the original. A copy that was mistaken for the original would be overwritten, or served as if it were up to date. If all originals are gone, a full set of copies is not recognized as copies.
    * @param host the array's disks among the block devices of the host
    * @param noted see {@link #originals}
    */
@@ -265,7 +256,8 @@ record FoundDisks(ImmutableList<FoundMember> list) {
     FoundDisks others =
         host.filter(found -> !DeviceNames.HOST.hasHolders(found.disk()) && !found.isAt(names()));
     FoundDisks all = plus(others);
-    // If one disk of the array had a link in /dev/disk, the others were found through their links.
+    // If any disk of the array had a link in /dev/disk, accept only disks that are found through
+    // the recorded links.
     List<String> links = noted.stream().filter(DeviceNames.HOST::isLink).toList();
     FoundDisks proven =
         others
@@ -276,9 +268,7 @@ record FoundDisks(ImmutableList<FoundMember> list) {
   }
 
   /**
-   * Returns whether this set includes more local disks than the array had. The extra disk belongs
-   * to a disk server on this host that has not started yet, and opening it would lock that server
-   * out.
+   * Returns whether this set includes more local disks than the array had. An extra local disk belongs to a disk server on this host that has not started yet, and opening the disk would lock that server out.
    */
   private boolean includesServedDisk(List<String> noted) {
     long served = noted.stream().filter(NbdUri::hasNbdScheme).count();

@@ -21,19 +21,16 @@ import org.jspecify.annotations.Nullable;
 import tools.jackson.core.JacksonException;
 
 /**
- * A file-backed record of the disks that the node's arrays had when they were last in use. With it,
- * the node finds disks that have replaced others since the configuration was written, and detects
- * device names that have been swapped. The superblocks decide whether the record is still accurate,
- * so the file may be outdated, belong to another node, or be missing. The file also records which
- * host last attached each array.
+ * A file-backed record of the disks that the node's arrays had when they were last in use. The node uses the record to find disks that have replaced others since the configuration was written, and to detect swapped device names. The record is always verified against the superblocks, so the file may be outdated, belong to another node, or be missing. The file also records which host last attached each array.
  *
- * <p>Threading: safe to call from any thread. A failure to save is logged, and loses only the help
- * that the record would have given.
+ * <p>Threading: safe to call from any thread. A failure to save is logged and is otherwise harmless, because the record is only a hint.
  */
 public final class LastKnownDisks {
   private static final System.Logger LOG = System.getLogger(LastKnownDisks.class.getName());
 
-  /** The maximum number of arrays. Beyond this, only the most recently used arrays are kept. */
+  /**
+   * The maximum number of arrays in the record. When the limit is exceeded, only the most recently used arrays are kept.
+   */
   private static final int MAX_ARRAYS = 256;
 
   private static final long MAX_FILE_BYTES = 1 << 20;
@@ -73,8 +70,7 @@ public final class LastKnownDisks {
 
   /**
    * Loads the record from the file.
-   *
-   * @param file the file; if empty, nothing outlives the process
+   * @param file the file; if empty, the record is kept only in memory
    */
   public LastKnownDisks(Optional<Path> file) {
     this.file = file;
@@ -84,7 +80,7 @@ public final class LastKnownDisks {
   private void load(Path from) {
     try {
       if (Files.size(from) > MAX_FILE_BYTES) {
-        throw new IOException("it is too long");
+        throw new IOException("the file is too long");
       }
       for (Entry entry :
           ControlJson.MAPPER.readValue(Files.readAllBytes(from), Content.class).arrays()) {
@@ -132,8 +128,7 @@ public final class LastKnownDisks {
   }
 
   /**
-   * Records the current disks of an array. If they have changed, this method blocks while it writes
-   * the file.
+   * Records the current disks of an array. If the disks have changed, this method blocks while it writes the file.
    */
   public synchronized void keep(String name, Last now) {
     if (now.equals(arrays.get(name))) {
@@ -152,7 +147,9 @@ public final class LastKnownDisks {
     return claims.getOrDefault(array, AttachLock.Claim.NONE);
   }
 
-  /** Replaces a claim that must not persist. The caller must {@linkplain #save save} the change. */
+  /**
+   * Replaces an array's attachment claim in memory, when the old claim is no longer valid. The caller must {@linkplain #save save} the change.
+   */
   public void replace(UUID array, AttachLock.Claim now) {
     claims.put(array, now);
   }

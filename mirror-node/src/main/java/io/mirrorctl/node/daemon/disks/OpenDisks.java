@@ -13,8 +13,7 @@ import java.io.IOException;
 import java.util.List;
 
 /**
- * A set of disks that are opened together: either all of them are open or none is.
- *
+ * A set of disks that are opened together: either all of the disks are open or none is.
  * @param devices the devices, in the order of their names
  */
 public record OpenDisks(ImmutableList<BlockDevice> devices) implements Closeable {

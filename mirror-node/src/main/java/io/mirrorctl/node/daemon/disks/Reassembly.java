@@ -13,33 +13,22 @@ import java.util.Map;
 import java.util.UUID;
 
 /**
- * The parameters with which an array that was in use is reassembled automatically. They include all
- * disks that were requested for the array or that it has had since, because any of them may have
- * been re-added in the meantime. They exclude {@code --run} and {@code --force}: those options were
- * an operator's decision for that time, and other nodes may since have written to a disk that is
- * not available now.
- *
+ * The parameters for automatically reassembling an array that was in use. The parameters include all disks that were requested for the array or have belonged to it since, because any of those disks may have been re-added in the meantime. The options {@code --run} and {@code --force} are not repeated, because they were an operator's one-time decision. Other nodes may since have written to a disk that is not available now.
  * @param array the array's UUID
- * @param spares the disks that no superblock requires, which are listed so that the reassembly
- *     waits for them
+ * @param spares the disks that no superblock requires, which are listed so that the reassembly waits for them
  */
 public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<String> spares) {
 
   /**
-   * Returns a copy that does not wait for spares, which may be gone permanently and can be added
-   * again.
+   * Returns a copy that does not wait for spares. A spare may be gone permanently, and can be added again later.
    */
   public Reassembly withoutSpares() {
     return new Reassembly(request, array, ImmutableSet.of());
   }
 
   /**
-   * Returns the request that reassembles the array now, with those of its disks that are readable
-   * and still belong to it. An unreadable disk is omitted if the superblocks of the other disks do
-   * not expect it. This method blocks.
-   *
-   * @throws IOException if an unreadable disk is expected or was a spare; the message says why it
-   *     cannot be read
+   * Returns the request that reassembles the array now, from the disks that are readable and still belong to the array. An unreadable disk is omitted if the superblocks of the other disks do not expect it. This method blocks.
+   * @throws IOException if an unreadable disk is expected or was a spare; the message says why the disk cannot be read
    */
   public NodeRequest.Assemble now(DiskSearch search) throws IOException {
     Map<UUID, String> there = new LinkedHashMap<>();
@@ -58,7 +47,7 @@ public record Reassembly(NodeRequest.Assemble request, UUID array, ImmutableSet<
     }
     List<String> disks = List.copyOf(there.values());
     try (OpenDisks open = search.open(disks)) {
-      // Check this before a join disturbs the other nodes.
+      // Check for missing disks now, before this node joins the array and disturbs the other nodes.
       ArrayIdentity.checkComplete(open.devices());
     } catch (ArrayException e) {
       throw missed.isEmpty() ? e.about(request.array()) : new IOException(missed.getFirst(), e);

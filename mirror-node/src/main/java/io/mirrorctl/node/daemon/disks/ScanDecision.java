@@ -21,9 +21,7 @@ import java.util.UUID;
 import java.util.stream.Stream;
 
 /**
- * The action that a scan should take for an array, based on the disks that it found. The decision
- * is pure: it reads and starts nothing.
- *
+ * The action that a scan should take for an array, based on the disks that the scan found. Making the decision has no side effects: no disk is read and no array is started.
  * @param name the name of the array on this node
  * @param uuid the array's UUID, if it was found or is configured
  */
@@ -31,7 +29,9 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   /** The action to take. */
   public sealed interface Verdict {
-    /** The array should be assembled, which may still be refused. */
+    /**
+     * The array should be assembled, although the assembly may still be refused.
+     */
     record Start(NodeRequest.Assemble request) implements Verdict {}
 
     /** The node already has the array in use. */
@@ -46,10 +46,8 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
 
   /**
    * The node that scans for arrays.
-   *
    * @param cluster the cluster to which the node belongs
-   * @param host the host name, with which the names in the superblocks of this host's own arrays
-   *     begin
+   * @param host the host name; arrays that were created on this host have it as the prefix of the name in their superblocks
    */
   public record ScanningNode(Optional<String> cluster, String host) {}
 
@@ -97,7 +95,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
   }
 
   /**
-   * Returns the decisions for all arrays of which a disk was found, in the order of their disks.
+   * Returns a decision for each array that has at least one disk in the scan result, in the order of the disks.
    */
   public static List<ScanDecision> found(
       DiskSearch.Result look, Map<String, UUID> running, ScanningNode looker) {
@@ -131,8 +129,7 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
   }
 
   /**
-   * Rejects this array if another array has the same name. None of them is assembled, because their
-   * order is meaningless.
+   * Rejects this array if another array has the same name. None of the arrays with that name is assembled, because the order in which they were found is arbitrary.
    */
   private ScanDecision rejectIfNameIsAmbiguous(List<ScanDecision> all, Map<String, UUID> running) {
     if (!(verdict instanceof Verdict.Start(NodeRequest.Assemble request))) {
@@ -190,18 +187,17 @@ public record ScanDecision(String name, Optional<UUID> uuid, Verdict verdict) {
       DiskSearch.FoundMember member, ScanningNode looker) {
     String cluster = member.cluster().isEmpty() ? "a cluster" : "cluster " + member.cluster();
     if (looker.cluster().isEmpty()) {
-      return foreign("it is for the nodes of %s, and this node belongs to none".formatted(cluster));
+      return foreign("the array is for the nodes of %s, and this node belongs to none".formatted(cluster));
     }
     return member.cluster().isEmpty() || member.cluster().equals(looker.cluster().get())
         ? Optional.empty()
         : foreign(
-            "it is for the nodes of %s, and this node belongs to cluster %s"
+            "the array is for the nodes of %s, and this node belongs to cluster %s"
                 .formatted(cluster, looker.cluster().get()));
   }
 
   /**
-   * Rejects an array that was created on another host. A host that sees the same disks may be using
-   * the array, and the disks would not show it.
+   * Rejects an array that was created on another host. Another host that sees the same disks may be using the array, and nothing on the disks would reveal that use.
    */
   private static Optional<Verdict> otherHost(
       DiskSearch.FoundMember member, List<String> disks, ScanningNode looker) {

@@ -56,8 +56,7 @@ public final class StartupArrays {
   }
 
   /**
-   * Returns the configuration change that is needed for the next start to find the given disks of
-   * an array as well.
+   * Returns the configuration change that the node needs in order to find all the given disks of an array at its next start. The result is empty if no change is needed.
    */
   public Optional<String> gap(String name, UUID array, Collection<String> disks) {
     Optional<Entry> entry = of(name);

@@ -21,8 +21,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Stores this node's copies of the in-sync records, in one file per array beside its other state. A
- * full or hung file system does not stop the array.
+ * Stores this node's copies of the in-sync records, in one file per array next to the node's other state. A full or hung file system does not stop the array.
  */
 public final class WitnessFiles implements InSyncWitness {
   private static final System.Logger LOG = System.getLogger(WitnessFiles.class.getName());
@@ -32,7 +31,7 @@ public final class WitnessFiles implements InSyncWitness {
   private final Executor writer;
 
   /**
-   * Takes precedence over the files, which may lag behind. An empty value marks a discarded copy.
+   * The latest copy for each array. These copies take precedence over the files, which may lag behind. An empty value marks a discarded copy.
    */
   private final Map<UUID, Optional<String>> latest = new ConcurrentHashMap<>();
 
@@ -52,7 +51,9 @@ public final class WitnessFiles implements InSyncWitness {
     replace(array, Optional.of(copy));
   }
 
-  /** Discards the copy, so that this node no longer confirms the array's record. */
+  /**
+   * Discards this node's copy of an array's in-sync record, so that this node no longer confirms that record.
+   */
   public void discard(UUID array) {
     replace(array, Optional.empty());
   }
@@ -70,7 +71,8 @@ public final class WitnessFiles implements InSyncWitness {
   private static void write(Path file, Optional<String> copy) {
     try {
       Files.createDirectories(file.getParent());
-      // Deleting succeeds on a full file system, where an outdated copy must not survive.
+      // Delete first, because an outdated copy must not survive and deleting succeeds even on a
+      // full file system.
       SmallFile.delete(file);
       if (copy.isPresent()) {
         SmallFile.replace(file, copy.get().getBytes(UTF_8));

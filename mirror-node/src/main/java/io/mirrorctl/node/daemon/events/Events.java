@@ -202,7 +202,9 @@ public final class Events {
             problem.text());
   }
 
-  /** Returns a problem as the dedicated event of its condition. */
+  /**
+   * Returns an event of the given kind for a problem whose condition has its own event kind.
+   */
   public static NodeEvent problem(Instant time, Problem problem, EventKind kind) {
     boolean aboutNode = problem.array().isEmpty();
     boolean aboutDisk = !aboutNode && !problem.subject().equals(problem.array());

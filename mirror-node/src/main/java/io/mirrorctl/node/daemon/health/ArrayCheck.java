@@ -48,6 +48,7 @@ final class ArrayCheck {
   }
 
   /**
+   * Reports the array's current problems to {@code out}.
    * @param clusterDelay why the cluster may be delaying I/O to shared arrays
    */
   void find(Optional<String> clusterDelay, Consumer<Finding> out) {

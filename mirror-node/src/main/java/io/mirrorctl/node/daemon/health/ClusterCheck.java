@@ -21,8 +21,7 @@ import java.util.stream.Stream;
 record ClusterCheck(
     String self, ClusterSnapshot cluster, List<AwayNode> away, boolean hasSharedArrays) {
   /**
-   * Returns the new snapshot with the dead nodes of the previous one, while I/O is still paused. A
-   * node leaves the view when the regroup starts, but is recorded as lost only when it ends.
+   * Returns the new snapshot, extended with the dead nodes of the previous snapshot while I/O is still paused for a regroup. A dead node leaves the view when the regroup starts, but is recorded as lost only when the regroup ends.
    */
   static ClusterSnapshot withDepartingPeers(ClusterSnapshot now, Optional<ClusterSnapshot> before) {
     if (now.hold().filter(hold -> hold.cause() == HoldCause.REGROUP).isEmpty()) {
@@ -126,7 +125,9 @@ record ClusterCheck(
         .toList();
   }
 
-  /** A node that misses its own renewals also misses those of its peers, and cannot judge them. */
+  /**
+   * Returns the peers that are being taken over or have been silent for too long. Silent peers are ignored while this node misses its own lease renewals, because it then also misses the renewals of its peers.
+   */
   private Stream<ClusterSnapshot.Peer> unresponsivePeers() {
     boolean informed =
         isConnected()
@@ -187,7 +188,7 @@ record ClusterCheck(
                     "The takeover from node %s is waiting for fencing: %s"
                         .formatted(name, peer.waiting().orElse("")))
                 .advice(
-                    "Fix the fencing, or power %s off. It corrupts data if it can still write. Only when it is off, run:"
+                    "Fix the fencing, or power %s off. The node corrupts data if it can still write. Only when it is off, run:"
                         .formatted(name))
                 .command("mirrorctl eject %s --fenced", name)
             : new Finding(

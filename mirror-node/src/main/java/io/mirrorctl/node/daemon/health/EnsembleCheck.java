@@ -8,13 +8,14 @@ import java.util.List;
 import java.util.Map;
 
 /**
- * Finds ZooKeeper servers that do not serve. The client uses one server at a time, so it would not
- * notice that the ensemble has lost its redundancy.
+ * Finds ZooKeeper servers that do not serve clients. The ZooKeeper client uses one server at a time, so it would not notice that the ensemble has lost its redundancy.
  *
  * <p>Threading: one thread at a time. {@link #find} blocks.
  */
 final class EnsembleCheck {
-  /** Servers log each connection, so a complete ensemble is probed only this often. */
+  /**
+   * The interval between probes while all ZooKeeper servers are up. The interval is long because the servers log each connection.
+   */
   private static final long HEALTHY_INTERVAL_MILLIS = 60_000;
 
   private final Await.Task<Map<String, Boolean>> serving;
@@ -22,6 +23,7 @@ final class EnsembleCheck {
   private long completeMillis;
 
   /**
+   * Creates the check.
    * @param serving queries whether each server is serving
    */
   EnsembleCheck(Await.Task<Map<String, Boolean>> serving, Env env) {
@@ -45,7 +47,9 @@ final class EnsembleCheck {
     return found;
   }
 
-  /** A reboot cannot be distinguished from a failure, so both get the grace period. */
+  /**
+   * Returns the finding for a ZooKeeper server that is down. The finding always gets the grace period for planned work, because a reboot cannot be distinguished from a failure.
+   */
   private static Finding down(String server) {
     return new Finding(
             ProblemCode.ZOOKEEPER_SERVER_DOWN,

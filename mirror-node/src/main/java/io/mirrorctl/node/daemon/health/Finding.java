@@ -11,8 +11,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * A condition that a check observes right now. {@link ProblemTracker} adds its history, which makes
- * it a problem. Only the check that creates a finding modifies it.
+ * A condition that a health check currently observes. {@link ProblemTracker} turns a finding into a problem by adding its history. Only the check that creates a finding modifies it.
  */
 final class Finding {
   /** The identity of a problem over time. */
@@ -33,7 +32,9 @@ final class Finding {
     this.advice = code.remedy().replace("`", "");
   }
 
-  /** Replaces the general remedy of the code. */
+  /**
+   * Sets specific advice, which replaces the general remedy of the problem code.
+   */
   @CanIgnoreReturnValue
   Finding advice(String text) {
     advice = text;

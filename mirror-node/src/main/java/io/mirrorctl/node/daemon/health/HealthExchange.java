@@ -28,11 +28,9 @@ import tools.jackson.core.JacksonException;
 import tools.jackson.databind.json.JsonMapper;
 
 /**
- * Shares problems between the nodes of a cluster. Each node keeps its own in an ephemeral entry
- * (docs/reference/formats.md). Entries are written and read only after a change, so a quiet cluster
- * sends no requests. They are informational: no decision depends on them.
+ * Shares problems between the nodes of a cluster. Each node keeps its own problems in an ephemeral ZooKeeper entry (docs/reference/formats.md). Entries are written and read only after a change, so a quiet cluster sends no requests. The entries are informational: no decision depends on them.
  *
- * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does.
+ * <p>Threading: one thread at a time. {@link #exchange} blocks while ZooKeeper does not respond.
  */
 final class HealthExchange {
   private static final String HOME = "/health";
@@ -50,7 +48,9 @@ final class HealthExchange {
       problems = List.copyOf(problems);
     }
 
-    /** Drops problems from the end, where the least severe are, until the report fits. */
+    /**
+     * Encodes the report. If the report is too large, problems are dropped from the end of the list, where the least severe problems are.
+     */
     Bytes encode() {
       Bytes data = Bytes.utf8(JsonMapper.shared().writeValueAsString(this));
       return data.size() <= MAX_BYTES || problems.isEmpty()
@@ -58,7 +58,9 @@ final class HealthExchange {
           : new NodeReport(shared, problems.subList(0, problems.size() / 2)).encode();
     }
 
-    /** An entry that this release cannot read is treated like a missing one. */
+    /**
+     * Decodes a report. An entry that this release cannot read is treated as missing.
+     */
     static Optional<NodeReport> decode(Bytes data) {
       try {
         return Optional.ofNullable(JsonMapper.shared().readValue(data.text(), NodeReport.class));
@@ -69,14 +71,15 @@ final class HealthExchange {
   }
 
   /**
-   * What is known about the other nodes.
-   *
+   * The information that this node has about the other nodes.
    * @param reports their reports, by incarnation
    */
   record Others(Map<Long, NodeReport> reports, List<AwayNode> away) {
     static final Others NONE = new Others(Map.of(), List.of());
 
-    /** Adds their problems to this node's. A problem that several nodes report is listed once. */
+    /**
+     * Merges the problems of the other nodes with this node's problems. A problem that several nodes report is listed once.
+     */
     List<Problem> mergeWith(NodeReport own) {
       Map<List<String>, Problem> all = new LinkedHashMap<>();
       own.problems().forEach(problem -> all.put(identity(problem, own), problem));
@@ -100,7 +103,9 @@ final class HealthExchange {
       return List.copyOf(all.values());
     }
 
-    /** Local arrays of different nodes are different arrays, even if they have the same name. */
+    /**
+     * Returns the key by which equal problems are merged. Local arrays of different nodes get different keys, even if they have the same name.
+     */
     private static List<String> identity(Problem problem, NodeReport report) {
       boolean common = problem.array().isEmpty() || report.shared().contains(problem.array());
       return List.of(
@@ -136,7 +141,9 @@ final class HealthExchange {
     this.membership = membership;
   }
 
-  /** Publishes this node's report, and returns those of the other nodes. */
+  /**
+   * Publishes this node's report, and returns the reports of the other nodes.
+   */
   Others exchange(NodeReport own) throws IOException {
     ClusterNode node = membership.node();
     Store store = node.membership().store();

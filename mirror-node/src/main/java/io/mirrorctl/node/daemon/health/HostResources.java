@@ -41,7 +41,9 @@ record HostResources(
 
   record Expiry(String file, long notAfterMillis) {}
 
-  /** Returns what a member's device knows about its host. This can block on a local file system. */
+  /**
+   * Returns the resources of the host that stores a member, as the member's device reports them. This method can block on a local file system.
+   */
   static HostResources of(BlockDevice disk) throws IOException {
     return disk instanceof HostReport server
         ? decode(server.hostReport())
@@ -78,7 +80,9 @@ record HostResources(
             .toList());
   }
 
-  /** Measures the resources of this host. This can block on a file system. */
+  /**
+   * Measures the resources of this host. This method can block on a file system.
+   */
   static HostResources measure(
       Optional<BlockDevice> disk, List<Path> directories, List<Path> certificates)
       throws IOException {

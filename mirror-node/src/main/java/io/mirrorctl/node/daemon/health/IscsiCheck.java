@@ -14,8 +14,7 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A snapshot of the iSCSI targets and their paths, which finds their problems.
- *
+ * A snapshot of the iSCSI targets and their paths, from which {@link #find} derives their problems.
  * @param link this node's interlink, if it has one
  */
 record IscsiCheck(

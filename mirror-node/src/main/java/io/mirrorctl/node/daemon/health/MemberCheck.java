@@ -33,7 +33,9 @@ final class MemberCheck {
   private final Map<MeteredDisk, Probe<Inspection>> probes = new LinkedHashMap<>();
   private final Map<UUID, ErrorCount> errors = new HashMap<>();
 
-  /** The facts about a disk that need system calls, which can block. */
+  /**
+   * The facts about a disk that are obtained through system calls, which can block.
+   */
   private record Inspection(Optional<String> fault, HostResources host) {}
 
   private record ErrorCount(long count, long changedMillis) {}
@@ -89,7 +91,9 @@ final class MemberCheck {
                 probe.getValue().latest().host()));
   }
 
-  /** Faulty disks are included, because a full file system may be the reason for their failure. */
+  /**
+   * Updates the probes of all open disks of the array. Faulty disks are included, because a full file system may be the reason for their failure.
+   */
   private void refreshProbes(ArrayStatus status) {
     List<MeteredDisk> disks =
         status.members().stream()

@@ -31,20 +31,23 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * Computes the list of problems that every view of a node displays.
+ * The health model of a node, which computes the list of problems that all status displays show.
  *
- * <p>The state of arrays is read from memory for each query, so the effect of a command is visible
- * immediately. Everything that needs a disk, a file system or ZooKeeper comes from a {@link Probe}.
+ * <p>The state of arrays is read from memory for each query, so the effect of a command is visible immediately. Checks that need a disk, a file system or ZooKeeper run in the background in a {@link Probe}.
  *
  * <p>Threading: any thread.
  */
 public final class NodeHealth implements AutoCloseable {
-  /** Planned work, such as a reboot, raises an alarm only if it lasts longer than this. */
+  /**
+   * How long planned work, such as a reboot, may last before it raises an alarm.
+   */
   public static final Duration PLANNED_WORK_LIMIT = Duration.ofMinutes(15);
 
   private static final Duration INTERVAL = Duration.ofSeconds(1);
 
-  /** A query waits this long for state that is in memory but belongs to another thread. */
+  /**
+   * How long a health query waits for a snapshot of in-memory state that another thread owns.
+   */
   private static final Duration SNAPSHOT_TIMEOUT = Duration.ofMillis(100);
 
   private final String name;
@@ -62,7 +65,9 @@ public final class NodeHealth implements AutoCloseable {
   private volatile Await.Task<List<Problem>> attachmentQuery = List::of;
   private volatile Future<?> timer = CompletableFuture.completedFuture(null);
 
-  /** Creates the health model. This must happen before the node assembles an array. */
+  /**
+   * Creates the health model. The model must be created before the node assembles any array.
+   */
   public NodeHealth(
       NodeConfig config,
       Optional<ClusterMembership> membership,
@@ -194,8 +199,7 @@ public final class NodeHealth implements AutoCloseable {
   }
 
   /**
-   * Returns the state of an array that is still listed as running although it serves no clients.
-   * Such an array is normally withdrawn within moments, but a disk that hangs delays that.
+   * Returns the outage state of an array that is still listed as running although it serves no clients. The node normally withdraws such an array within moments, but a hung disk delays the withdrawal.
    */
   public Optional<String> outage(NodeArray array, Health health) {
     Instant settled = env.wallClock().instant().minusMillis(ArrayCheck.STALL_MILLIS);

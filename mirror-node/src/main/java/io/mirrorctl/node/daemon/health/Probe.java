@@ -47,7 +47,7 @@ final class Probe<T> {
   }
 
   /**
-   * Starts the query if it is due and not running, and returns the completion of the latest run.
+   * Starts the query if it is due and not running. Returns a future that completes when the latest run has finished.
    */
   @CanIgnoreReturnValue
   synchronized Future<?> refresh() {

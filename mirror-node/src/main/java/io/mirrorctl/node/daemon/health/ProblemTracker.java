@@ -21,14 +21,14 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Follows problems from start to end. It keeps their start times, escalates planned work that takes
- * too long, and reports each start and end to the log and as an event.
+ * A tracker that follows each problem from its start to its end. The tracker records start times, escalates planned work that takes too long, and reports each start and end in the log and as an event.
  *
- * <p>Threading: any thread. Writing to the log can block, so {@link #announce} does it without the
- * lock.
+ * <p>Threading: any thread. Writing to the log can block, so {@link #announce} logs without holding the lock.
  */
 final class ProblemTracker {
-  /** A condition that lasts less long than this is listed, but not announced. */
+  /**
+   * How long a problem must last before it is logged and published as an event. A newer problem appears only in the list of problems.
+   */
   static final Duration SETTLE_TIME = Duration.ofSeconds(2);
 
   static final Duration REMINDER_INTERVAL = Duration.ofMinutes(10);
@@ -61,9 +61,7 @@ final class ProblemTracker {
 
   /**
    * Returns the current problems.
-   *
-   * @param checks runs under the lock, so that an older result cannot replace a newer one; must not
-   *     block
+   * @param checks supplies the current findings and must not block. The supplier runs under the lock, so that an older result cannot replace a newer one
    */
   synchronized List<Problem> update(Supplier<List<Finding>> checks) {
     Map<Finding.Key, Incident> ended = new LinkedHashMap<>(open);
@@ -108,7 +106,8 @@ final class ProblemTracker {
       incident.announced = problem;
       incident.loggedMillis = now;
       log(before == null ? "started" : "escalated", problem);
-      // A second event for a condition that has a dedicated one would cause a second mail.
+      // Skip the generic event if the problem has a dedicated event, because two events would send
+      // two notification mails.
       if (alarming && (before != null || code.event().isEmpty())) {
         announcements.add(() -> events.accept(Events.problem(env.wallClock().instant(), problem)));
       }

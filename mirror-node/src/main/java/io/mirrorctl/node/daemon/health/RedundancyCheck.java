@@ -14,7 +14,9 @@ import java.util.List;
 import java.util.Optional;
 import java.util.function.Consumer;
 
-/** Compares the copies that an array has with those it should have, and explains the difference. */
+/**
+ * A health check that compares an array's in-sync copies with the configured number, and explains why any are missing.
+ */
 final class RedundancyCheck {
   private RedundancyCheck() {}
 
@@ -141,7 +143,9 @@ final class RedundancyCheck {
         : finding.advice(reason + ".");
   }
 
-  /** A disk that an operator has excluded may be long gone, so it does not explain a vacancy. */
+  /**
+   * Returns whether the cause is a fault, which can explain a missing copy. A disk that an operator has excluded does not count, because it may have been removed long ago.
+   */
   private static boolean isFault(FailureCause cause) {
     return cause.isTransient()
         || cause == FailureCause.FLAPPING

@@ -9,7 +9,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
 
-/** Warns before a file system fills up or a certificate expires. */
+/**
+ * A health check that warns before a file system fills up or a certificate expires.
+ */
 final class ResourceCheck {
   private static final long MIN_STATE_BYTES = 64 << 20;
   private static final Duration RENEWAL_PERIOD = Duration.ofDays(30);

@@ -1,7 +1,5 @@
 /**
- * The health model. Checks produce findings, {@code ProblemTracker} turns them into problems with a
- * history, and {@link NodeHealth} combines those with the problems of other nodes. Views display
- * the result and add no judgement of their own.
+ * The health model of a node. Checks produce findings, and {@code ProblemTracker} turns the findings into problems with a history. {@link NodeHealth} combines this node's problems with the problems of other nodes. Status displays show the result without evaluating anything themselves.
  *
  * <p>Not API: may change in any release.
  */

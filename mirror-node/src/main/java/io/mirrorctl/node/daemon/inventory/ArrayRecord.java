@@ -17,10 +17,8 @@ import java.util.stream.Stream;
 
 /**
  * The stored description of an array that starts automatically.
- *
- * @param disks the paths, patterns and URLs at which nodes search for its members
- * @param forgotten whether the operator has withdrawn the array. The record is kept, so that nodes
- *     never mistake the loss of ZooKeeper's data for an instruction to stop.
+ * @param disks the paths, patterns and URLs at which nodes search for the array's members
+ * @param forgotten whether the operator has run {@code stop --forget} for the array. The record is flagged rather than deleted, so that nodes never mistake the loss of ZooKeeper's data for an instruction to stop.
  */
 record ArrayRecord(
     String name,
@@ -47,9 +45,7 @@ record ArrayRecord(
   }
 
   /**
-   * Adds the current members. A former disk server is dropped once the array is complete without
-   * it, because an unreachable server delays every scan. Paths stay, since they differ between
-   * hosts.
+   * Returns a copy that includes the array's current members. The URL of a former disk server is dropped once the array is no longer degraded, because an unreachable server delays every scan. Local paths are kept, because they differ between hosts.
    */
   ArrayRecord withDisksOf(NodeArray array) {
     if (!array.uuid().equals(uuid)) {

@@ -15,7 +15,9 @@ import java.util.TreeMap;
 import java.util.concurrent.Future;
 import org.jspecify.annotations.Nullable;
 
-/** Records that all nodes of a cluster share in ZooKeeper. */
+/**
+ * A record store in ZooKeeper, whose records all nodes of a cluster share.
+ */
 final class ClusterRecords implements RecordStore {
   private static final Duration TIMEOUT = Duration.ofSeconds(15);
 

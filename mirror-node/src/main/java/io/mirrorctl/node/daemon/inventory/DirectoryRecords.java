@@ -12,7 +12,9 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 
-/** Records that are private to a node, stored as one file each. */
+/**
+ * A record store that is private to one node and keeps each record in its own file.
+ */
 record DirectoryRecords(Path directory) implements RecordStore {
   private static final String SUFFIX = ".json";
 

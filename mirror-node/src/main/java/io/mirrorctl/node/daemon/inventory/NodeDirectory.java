@@ -26,17 +26,15 @@ import java.util.Set;
 import java.util.TreeMap;
 
 /**
- * The NBD addresses and disk servers of a cluster's nodes. Each node publishes its own when it
- * starts. A record outlives its node, so that an attachment also learns of nodes that are down.
+ * A directory of the NBD addresses and disk servers of a cluster's nodes. Each node publishes its own record when it starts. A record remains while its node is down, so that an attaching host learns the addresses of all nodes.
  */
 public final class NodeDirectory {
   private static final System.Logger LOG = System.getLogger(NodeDirectory.class.getName());
 
   /**
-   * What a node publishes.
-   *
-   * @param nbd the URLs at which other hosts can reach it
-   * @param disks the URLs in its {@code disks} setting that name an export
+   * The record that a node publishes.
+   * @param nbd the URLs at which other hosts can reach the node
+   * @param disks the URLs in the node's {@code disks} setting that name an export
    */
   record NodeRecord(String name, List<String> nbd, List<String> disks) {
     NodeRecord {
@@ -54,7 +52,9 @@ public final class NodeDirectory {
     this.membership = membership;
   }
 
-  /** Publishes this node's record. The node can serve without it, so a failure is only logged. */
+  /**
+   * Publishes this node's record. A failure is only logged, because the node can serve clients without the record.
+   */
   public void publish(List<Endpoint> addresses) {
     if (membership.isEmpty()) {
       return;
@@ -81,7 +81,9 @@ public final class NodeDirectory {
     }
   }
 
-  /** Omits addresses that would lead to a different server when another host uses them. */
+  /**
+   * Returns the address at which other hosts reach the given listening address. Returns empty for a local address, such as loopback, which would lead another host to a different server.
+   */
   static Optional<Endpoint> fromOtherHosts(Endpoint address) {
     if (!(address instanceof Endpoint.Tcp(String host, int port)) || host.equals("localhost")) {
       return Optional.empty();
@@ -109,7 +111,7 @@ public final class NodeDirectory {
         if (others.contains(node.name())) {
           peers.addAll(node.nbd());
         }
-        // A short name that would fit several disks is not offered.
+        // Omit a short name (node:export) that would match several disks.
         Multimaps.index(node.disks(), url -> NbdUri.parse(url).export())
             .asMap()
             .forEach((export, urls) -> {

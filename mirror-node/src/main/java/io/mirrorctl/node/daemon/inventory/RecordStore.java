@@ -6,7 +6,9 @@ import java.util.Optional;
 
 /** A durable set of named text records. */
 interface RecordStore {
-  /** Computes the new text of a record from its current text. It may be called several times. */
+  /**
+   * A function that computes the new text of a record from its current text. The function may be called several times.
+   */
   @FunctionalInterface
   interface Update {
     String apply(Optional<String> current) throws IOException;

@@ -37,12 +37,9 @@ import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The arrays that a node starts although its configuration does not list them. Shared arrays are
- * recorded in the cluster, and all nodes start them. Other arrays are recorded in the node's state
- * directory. A configured array takes precedence over a record of the same name.
+ * The arrays that a node starts although its configuration does not list them. Shared arrays are recorded in the cluster, and all nodes start them. Other arrays are recorded in the node's state directory. A configured array takes precedence over a record of the same name.
  *
- * <p>A record only says what to search for. Assembly applies the same checks as for a configured
- * array, so an outdated record cannot start an array from stale disks.
+ * <p>A record only tells the node which array and disks to search for. Assembly applies the same checks as for a configured array, so an outdated record cannot start an array from stale disks.
  *
  * <p>Threading: any thread. ZooKeeper is read only after a record has changed.
  */
@@ -112,7 +109,9 @@ public final class RememberedArrays implements Closeable {
     poll = env.repeat("follow the remembered arrays", POLL_INTERVAL, () -> reconcile(() -> closed));
   }
 
-  /** Returns the names of the arrays that the next start of this node assembles. */
+  /**
+   * Returns the names of the arrays that this node will assemble at its next start.
+   */
   public NodeRequest.Autostart.Names autostart() {
     return new NodeRequest.Autostart.Names(configured, Set.copyOf(known.keySet()));
   }
@@ -159,7 +158,8 @@ public final class RememberedArrays implements Closeable {
             return VersionedJson.encode(record);
           });
       if (previous != null && !previous.store().equals(store)) {
-        change(previous, ArrayRecord::asForgotten); // The array has become shared, or local.
+        // The array has changed from local to shared, or from shared to local.
+        change(previous, ArrayRecord::asForgotten);
       }
       known.put(name, new Stored(record, store));
       outdated.set(true);
@@ -176,7 +176,9 @@ public final class RememberedArrays implements Closeable {
     }
   }
 
-  /** Stops an array here and withdraws its record, which stops it on the other nodes too. */
+  /**
+   * Stops an array on this node and marks its record as forgotten, which stops the array on the other nodes too.
+   */
   public void forget(String name) throws IOException, InterruptedException {
     lock.lockInterruptibly();
     try {

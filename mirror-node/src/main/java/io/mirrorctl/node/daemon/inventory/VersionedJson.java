@@ -6,7 +6,9 @@ import java.io.IOException;
 import tools.jackson.core.JacksonException;
 import tools.jackson.databind.node.ObjectNode;
 
-/** Encodes a record as a JSON object with an additional {@code version} key. */
+/**
+ * A codec that stores a record as a JSON object with an additional {@code version} key.
+ */
 public final class VersionedJson {
   private static final String VERSION = "version";
 

@@ -1,6 +1,5 @@
 /**
- * What a node or its cluster remembers outside the configuration file: the arrays that start
- * automatically, the addresses of the nodes, and the disk servers.
+ * The records that a node or its cluster keeps outside the configuration file. The records list the arrays that start automatically, the addresses of the nodes, and the disk servers.
  *
  * <p>Not API: may change in any release.
  */

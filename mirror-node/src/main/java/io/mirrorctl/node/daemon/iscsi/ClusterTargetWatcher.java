@@ -62,7 +62,7 @@ final class ClusterTargetWatcher implements ClusterMembership.Tenant {
 
   @Override
   public void halted(String reason) {
-    // The last known state is kept.
+    // A halted node keeps the last known state of the targets.
   }
 
   @Override

@@ -20,7 +20,7 @@ final class HeadEventReporter {
   private static final System.Logger LOG = System.getLogger(HeadEventReporter.class.getName());
 
   /**
-   * The duration of an interlink outage that is not reported, because initiators do not notice it.
+   * How long an interlink outage must last before it is reported. Initiators do not notice shorter outages.
    */
   private static final Duration GRACE_PERIOD = Duration.ofSeconds(2);
 
@@ -32,7 +32,9 @@ final class HeadEventReporter {
   /** The head to which the interlink has been reported as down, if any. */
   private Optional<String> reportedDown = Optional.empty();
 
-  /** The head to which the interlink should connect this head. */
+  /**
+   * The peer head that the interlink is expected to reach.
+   */
   private Optional<String> peer = Optional.empty();
 
   private Instant peerSince = Instant.MIN;
@@ -65,8 +67,7 @@ final class HeadEventReporter {
   }
 
   /**
-   * Reports the heads that newly lack an address of their own. Must be called periodically with all
-   * heads that currently lack one.
+   * Reports each head that has no address of its own, unless the previous call already listed that head. The caller must periodically pass all heads that currently have no address of their own.
    */
   void pollPaths(List<String> nodes) {
     for (String node : nodes) {

@@ -38,11 +38,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * This node's role in serving the iSCSI targets of its cluster. The node serves targets that have a
- * mode jointly with the other nodes. It serves targets without a mode only while it holds the lock
- * {@code head}, and stands by otherwise. Another node acquires that lock when this node has
- * released it or can no longer do harm, which means that this node is out of the cluster, its lease
- * has expired, and it has been fenced if fencing is required.
+ * The component that serves the cluster's iSCSI targets on this node. Targets that have a mode are served jointly with the other nodes. The node serves targets without a mode only while it holds the lock {@code head}, and stands by otherwise. Another node acquires that lock when this node has released it or can no longer write. This node can no longer write once it is out of the cluster, its lease has expired, and it has been fenced if fencing is required.
  *
  * <p>Threading: each incarnation of the node has one thread for each kind of target.
  */
@@ -50,8 +46,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
   private static final System.Logger LOG = System.getLogger(IscsiHead.class.getName());
 
   /**
-   * How long to wait for missing arrays. After this time, their LUNs are reported as not ready or
-   * are left to other heads.
+   * How long to wait for missing arrays. After this time, the LUNs of missing arrays are reported as not ready or are left to other heads.
    */
   private static final Duration ARRAY_WAIT_TIMEOUT = Duration.ofSeconds(30);
 
@@ -168,7 +163,9 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
     /** Completes when this term must end. */
     private final CompletableFuture<Void> over = new CompletableFuture<>();
 
-    /** Completes when it is known which node serves. */
+    /**
+     * Completes when it is known which node serves the targets without a mode.
+     */
     private final CompletableFuture<Void> decided = new CompletableFuture<>();
 
     private final CompletableFuture<Void> ended = new CompletableFuture<>();
@@ -183,7 +180,9 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
       this.node = node;
     }
 
-    /** Returns whether it is known which node serves, waiting briefly for that decision. */
+    /**
+     * Returns whether it is known which node serves the targets without a mode. Waits briefly for that decision.
+     */
     boolean isDecided() throws ExecutionException, InterruptedException {
       try {
         decided.get(POLL_INTERVAL.toMillis(), TimeUnit.MILLISECONDS);
@@ -206,7 +205,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
         } finally {
           joint.join();
           if (busy.isEmpty()) {
-            // Otherwise the other nodes continue once this node is out of the cluster.
+            // If requests may still be in flight, the locks stay held, and the other nodes continue
+            // only after this node has left the cluster.
             gates.close();
           }
         }
@@ -235,8 +235,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
     }
 
     /**
-     * Waits for missing arrays before the portals are opened. Initiators treat a disk that is not
-     * ready as broken, but draw no such conclusion from a closed portal.
+     * Waits for missing arrays before the portals are opened. Initiators treat a disk that is not ready as broken, but do not treat it as broken while the portal is closed.
      */
     private void awaitArrays(BooleanSupplier done) {
       long until = env.millis() + ARRAY_WAIT_TIMEOUT.toMillis();
@@ -253,7 +252,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
         while (!isOver) {
           tryJointly(gates);
           jointBegun.complete(null);
-          // Serving cannot restart while the previous attempt has not ended on this node.
+          // Do not retry if the previous attempt may still have requests in flight on this node.
           isOver = busy.contains(Portals.Side.JOINT) || awaitStop(RETRY_DELAY);
         }
       } finally {
@@ -328,7 +327,8 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
         if (over.isDone()) {
           return;
         }
-        // The conversion may take as long as ZooKeeper is unreachable.
+        // The lock conversion blocks while ZooKeeper is unreachable, so stop waiting when the term
+        // ends.
         if (node.ended().isEmpty()) {
           CompletableFuture.anyOf(lock.convert(LockMode.NL), over).join();
         }
@@ -406,7 +406,7 @@ final class IscsiHead implements ClusterMembership.Tenant, Closeable {
         LOG.log(
             decided.complete(null)
                 ? Level.INFO
-                : Level.WARNING, // The warning indicates a takeover.
+                : Level.WARNING, // Log a warning if this node is taking over from another head.
             "node {0} serves iSCSI at {1}",
             name,
             portals.addresses());

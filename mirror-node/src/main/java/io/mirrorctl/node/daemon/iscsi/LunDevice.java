@@ -43,12 +43,9 @@ final class LunDevice extends LongLivedArrayDevice {
   private volatile boolean closed;
 
   /**
-   * Creates the device. Both predicates are evaluated before an array is used, and not again while
-   * it remains in use.
-   *
+   * Creates the device. Both predicates are evaluated before an array is used, and not again while the array remains in use.
    * @param isFit whether the LUN may use an array
-   * @param isWhole whether no I/O started by a dead node can still reach the array; a false result
-   *     is temporary
+   * @param isWhole whether the array is safe from late I/O by dead nodes; a false result is temporary
    * @param end called when this device is closed
    */
   LunDevice(

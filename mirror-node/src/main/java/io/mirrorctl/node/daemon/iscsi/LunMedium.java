@@ -8,7 +8,9 @@ import java.io.IOException;
 import java.io.InterruptedIOException;
 import java.time.Duration;
 
-/** A LUN's revocable access to its array. Closing it waits for the requests in flight. */
+/**
+ * A LUN's revocable access to its array. {@link #close} revokes the access and waits for the requests in flight.
+ */
 final class LunMedium extends MeteredDevice {
   private static final Duration DRAIN_TIMEOUT = Duration.ofSeconds(30);
   private static final Duration POLL_INTERVAL = Duration.ofMillis(5);
@@ -31,7 +33,7 @@ final class LunMedium extends MeteredDevice {
   public void close() throws IOException {
     array.close();
     long until = env.ticker().read() + DRAIN_TIMEOUT.toNanos();
-    // Each request was counted before it accessed the array.
+    // Every request is counted before it accesses the array, so this loop cannot miss one.
     while (inFlight().oldest().isPresent()) {
       if (env.ticker().read() - until >= 0) {
         throw ArrayException.failed(

@@ -36,10 +36,9 @@ import java.util.function.BooleanSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI front end of a node. It manages the node's targets, their portals and, in a cluster,
- * the node's role as a head.
+ * The iSCSI front end of a node. The front end manages the node's targets, their portals and, in a cluster, the node's role as a head.
  *
- * <p>Threading: safe to call from any thread once it is serving.
+ * <p>Threading: safe to call from any thread once the front end is serving.
  */
 public final class NodeIscsi implements FrontEnd {
   private static final System.Logger LOG = System.getLogger(NodeIscsi.class.getName());
@@ -116,7 +115,7 @@ public final class NodeIscsi implements FrontEnd {
         && (config.cluster().isEmpty() || targets.portals().isEmpty())) {
       throw new CommandException(
           ExitCode.USAGE,
-          "node %s has no use for --interlink: only nodes of a cluster that serve iSCSI do; add --cluster and --iscsi, or leave it out"
+          ("node %s has no use for --interlink: only nodes of a cluster that serve iSCSI" + " use an interlink; add --cluster and --iscsi, or omit --interlink")
               .formatted(config.name()));
     }
     if (targets.interlink().isPresent()) {
@@ -126,8 +125,7 @@ public final class NodeIscsi implements FrontEnd {
       if (isWanted && targets.portals().isEmpty()) {
         throw new CommandException(
             ExitCode.USAGE,
-            ("node %s cannot create the targets of its configuration: in a cluster, only"
-                    + " a node that serves iSCSI does that; add --iscsi, or leave targets out")
+            ("node %s cannot create the targets of its configuration: in a cluster, only" + " a node that serves iSCSI can create targets; add --iscsi, or remove the" + " targets from the configuration")
                 .formatted(config.name()));
       }
     } else if (isWanted && targets.directory().isEmpty()) {
@@ -153,12 +151,14 @@ public final class NodeIscsi implements FrontEnd {
         if (portals.isPresent()) {
           throw e;
         }
-        LOG.log(Level.WARNING, "no iSCSI targets: {0}", e.getMessage());
+        LOG.log(Level.WARNING, "cannot load the iSCSI targets: {0}", e.getMessage());
       }
     }
   }
 
-  /** Creates the configured targets. In a cluster, the head creates them instead. */
+  /**
+   * Creates the configured targets on a standalone node. In a cluster, the head creates the targets instead.
+   */
   @Override
   public void configure() throws IOException {
     if (wanted.isPresent() && membership.isEmpty()) {
@@ -211,8 +211,7 @@ public final class NodeIscsi implements FrontEnd {
   }
 
   /**
-   * Changes a target. Returns a description of the change, which includes a warning if the next
-   * start may undo it.
+   * Changes a target, and returns a description of the change. The description includes a warning if the node's next start may undo the change.
    */
   public String change(TargetChange change) throws IOException, InterruptedException {
     String done = targets().operations().change(change);
@@ -224,8 +223,7 @@ public final class NodeIscsi implements FrontEnd {
   }
 
   /**
-   * Returns the entries for {@code targets} in a configuration file that reproduces the current
-   * state. A cluster node without portals has none, because it cannot start with such entries.
+   * Returns the {@code targets} entries of a configuration file that reproduces the current state. The list is empty for a cluster node without portals, because such a node cannot start with configured targets.
    */
   public List<Map<String, Object>> configEntries() {
     if (wanted.isEmpty() || (membership.isPresent() && portals.isEmpty())) {

@@ -55,8 +55,7 @@ final class NodeLunArrays implements LunArrays {
   }
 
   /**
-   * Maintains the LUN label of an array. An array that is not a LUN of this node may still have a
-   * label that a later map command needs.
+   * Maintains the LUN label of an array. Even an array that is not a LUN of this node may have a label, which a later {@code target map} command needs.
    */
   private static void maintainLabel(NodeArray array) {
     try {
@@ -129,8 +128,7 @@ final class NodeLunArrays implements LunArrays {
   }
 
   /**
-   * The check whether a LUN may use an array. It runs before the array comes into use, because it
-   * may block on the disks.
+   * A check of whether a LUN may use an array. The check runs before the array comes into use, because the check may block on the disks.
    */
   private static final class AdmissionCheck {
     private final UUID uuid;
@@ -257,8 +255,7 @@ final class NodeLunArrays implements LunArrays {
         if (number == 0 && card.isPresent()) {
           LOG.log(
               Level.WARNING,
-              "{0}: the disks have no room to store the reservations of initiators, so"
-                  + " only this node knows them",
+              "{0}: the disks have no room to store the reservations of initiators, so" + " the reservations are kept only on this node",
               array.name());
         }
         return number;

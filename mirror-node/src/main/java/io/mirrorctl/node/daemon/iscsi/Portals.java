@@ -18,8 +18,9 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The iSCSI portals of a node, at which initiators log in to its targets while the portals are
- * open. Threading: safe to call from any thread.
+ * The iSCSI portals of a node. While the portals are open, initiators can log in to the node's targets.
+ *
+ * <p>Threading: safe to call from any thread.
  */
 final class Portals implements Closeable {
   private final TargetConfig config;
@@ -46,10 +47,7 @@ final class Portals implements Closeable {
 
   /**
    * Starts accepting initiators.
-   *
-   * @param shows a callback that advertises the targets at the given addresses. It is called before
-   *     the first initiator connects, because an initiator that finds no target may stop retrying
-   *     permanently.
+   * @param shows a callback that advertises the targets at the given addresses. The callback runs before the first initiator connects, because an initiator that finds no target may stop retrying permanently.
    */
   synchronized void open(Side side, Consumer<List<Endpoint>> shows) throws IOException {
     IscsiServer now = server;
@@ -69,9 +67,7 @@ final class Portals implements Closeable {
   }
 
   /**
-   * Stops accepting initiators for one kind of target. If the portals are no longer needed,
-   * commands in flight are completed and all initiators are disconnected. Otherwise the sessions
-   * continue, and the caller must end them.
+   * Stops accepting initiators for one kind of target. If the portals are no longer needed, commands in flight are completed and all initiators are disconnected. If the other kind of target still needs the portals, the sessions continue, and the caller must end them.
    */
   synchronized void close(Side side) throws IOException {
     if (open.remove(side) && open.isEmpty()) {

@@ -16,8 +16,7 @@ import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * A block device wrapper that counts and times requests. It forwards them unchanged, without taking
- * a lock.
+ * A block device wrapper that counts and times requests. The wrapper forwards requests unchanged, without taking a lock.
  */
 public class MeteredDevice implements BlockDevice {
   private final BlockDevice device;
@@ -172,7 +171,9 @@ public class MeteredDevice implements BlockDevice {
     count(writes, writtenBytes, from.remaining(), () -> device.writeAtomically(offset, from));
   }
 
-  /** Performs the update, which is counted as a write if it wrote and as a read otherwise. */
+  /**
+   * Performs the update. The update is counted as a write if it changed the data, and as a read otherwise.
+   */
   @Override
   public final boolean update(long offset, int length, Update update, Set<WriteOption> options)
       throws IOException {

@@ -13,15 +13,16 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 
 /**
- * Remembers why requests to a device failed, until there is evidence that it works again. Time
- * alone is no evidence, because a client that has received an error often stops sending requests.
+ * The causes of a device's failed requests, which are kept until there is evidence that the device works again. A period without errors is not sufficient evidence, because a client that has received an error often stops sending requests.
  *
  * <p>Threading: any thread. Successful requests do not touch this class.
  */
 public final class RequestFailures {
   private static final Duration QUIET_PERIOD = Duration.ofSeconds(10);
 
-  /** The latest failure of each kind of request, which is identified by its success counter. */
+  /**
+   * The latest failure of each kind of request (read, write or flush). The key is the latency histogram of that kind, which also counts its successes.
+   */
   private final Map<Latencies, LastFailure> latest = new ConcurrentHashMap<>();
 
   private final BlockDevice device;
@@ -61,7 +62,9 @@ public final class RequestFailures {
     latest.remove(reads);
   }
 
-  /** Returns the cause of the latest failure that is recent or that no success has followed. */
+  /**
+   * Returns the cause of the latest unresolved failure. A failure is unresolved if it is recent, or if no request of the same kind has succeeded since.
+   */
   public Optional<String> unresolved() {
     return latest.entrySet().stream()
         .filter(kind ->

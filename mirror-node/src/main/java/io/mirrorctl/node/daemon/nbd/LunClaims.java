@@ -20,10 +20,9 @@ import java.util.UUID;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The set of arrays that a node's NBD clients can only read, because those arrays are LUNs.
+ * The set of arrays that a node's NBD clients can only read, because those arrays are iSCSI LUNs.
  *
- * <p>Threading: safe to call from any thread. No caller waits here for a disk, or for an array to
- * be assembled or stopped.
+ * <p>Threading: safe to call from any thread. No method waits for a disk, or for an array to be assembled or stopped.
  */
 public final class LunClaims {
   private final NbdExports exports;
@@ -40,8 +39,7 @@ public final class LunClaims {
   private final Map<String, Exported> exported = new HashMap<>();
 
   /**
-   * An array under one of its names.
-   *
+   * One NBD export of an array.
    * @param users the cluster lock, if other nodes may use the array too
    */
   private record Exported(UUID array, Optional<SharedUsersLock> users) {}
@@ -77,7 +75,8 @@ public final class LunClaims {
       Optional<SharedUsersLock> users) {
     lock.lock();
     try {
-      exported.keySet().retainAll(exports.names()); // The other exports have been removed.
+      // Forget the exports that have been removed in the meantime.
+      exported.keySet().retainAll(exports.names());
       exported.put(name, new Exported(array, users));
       exports.add(
           name,
@@ -140,8 +139,7 @@ public final class LunClaims {
   }
 
   /**
-   * Waits until the claim holds on all nodes; see {@link
-   * io.mirrorctl.node.targets.LunArrays#claimEverywhere}.
+   * Waits until NBD clients on all nodes are prevented from writing to the array; see {@link io.mirrorctl.node.targets.LunArrays#claimEverywhere}.
    */
   public void claimEverywhere(UUID array) throws IOException {
     for (Map.Entry<String, Exported> export : exported(array).entrySet()) {
@@ -190,8 +188,7 @@ public final class LunClaims {
   }
 
   /**
-   * Returns whether no NBD client of any node can write to an array, and none will until {@link
-   * #release}.
+   * Returns whether the NBD clients of all nodes are prevented from writing to an array until {@link #release} is called.
    */
   public boolean isExclusive(UUID array) {
     lock.lock();

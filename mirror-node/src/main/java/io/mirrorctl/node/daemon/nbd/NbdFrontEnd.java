@@ -133,14 +133,13 @@ public final class NbdFrontEnd implements FrontEnd {
     if (host.isPresent() && !isInUseElsewhere(array)) {
       throw new CommandException(
           ExitCode.PROTECTED,
-          "%1$s is not stopped: %2$s has it attached, and a file system there would wait for it; first, on %2$s: mirrorctl detach %1$s. If %2$s is dead, try again in 10 s"
+          ("%1$s is not stopped: %2$s has it attached, and a file system on that host" + " would hang; first run on %2$s: mirrorctl detach %1$s. If %2$s is dead, try" + " again in 10 s")
               .formatted(name, host.get()));
     }
   }
 
   /**
-   * Returns whether another node has the array in use. The view is refreshed first, because that
-   * node may just have stopped the array too.
+   * Returns whether another node has the array in use. This method refreshes the cluster view first, because the other node may just have stopped the array too.
    */
   private static boolean isInUseElsewhere(NodeArray array) throws IOException {
     Optional<ClusterArray> shared = array.shared();

@@ -18,8 +18,7 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * An NBD socket beside the control socket, through which {@code attach} reaches a node that has no
- * NBD address. Like the control socket, it is accessible only to the node's user and root.
+ * An NBD socket beside the control socket, through which {@code attach} reaches a node that has no NBD address. Like the control socket, this socket is accessible only to the node's user and root.
  */
 final class PrivateExport implements Closeable {
   private static final System.Logger LOG = System.getLogger(PrivateExport.class.getName());

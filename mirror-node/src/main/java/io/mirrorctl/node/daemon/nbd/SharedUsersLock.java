@@ -20,14 +20,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.IntFunction;
 
 /**
- * The lock {@code users} of an array's lockspace, which keeps NBD writers and iSCSI initiators
- * apart. A node with NBD clients that may write holds it in CW mode, a node that knows the array to
- * be a LUN holds it in PR mode, and these modes exclude each other. A node whose clients have
- * disconnected keeps CW until another node requests PR, so that the clients can reconnect without a
- * lock request.
+ * The cluster lock that prevents NBD clients and iSCSI initiators from writing to the same array. The lock is named {@code users} in the array's lockspace. A node with NBD clients that may write holds the lock in CW mode. A node that knows the array to be a LUN holds the lock in PR mode, which is incompatible with CW. A node whose clients have disconnected keeps CW until another node requests PR, so that the clients can reconnect without a lock request.
  *
- * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitReserved} and
- * {@link #release} block.
+ * <p>Threading: safe to call from any thread. Only {@link #enter}, {@link #awaitReserved} and {@link #release} block.
  */
 final class SharedUsersLock implements WriterLock {
   private static final String RESOURCE = "users";
@@ -112,9 +107,7 @@ final class SharedUsersLock implements WriterLock {
   }
 
   /**
-   * Waits for the answer to a client's request for write access. A node that holds the lock for
-   * initiators may have died, or may not get the LUN after all. The answer is therefore NO only if
-   * this node knows the array to be a LUN.
+   * Waits for the answer to a client's request for write access. The answer is NO only if this node knows the array to be a LUN. Another node's PR lock is not enough, because that node may have died or may fail to create the LUN.
    */
   private Answer answer(Duration patience) throws InterruptedException {
     long left = patience.toNanos();
@@ -146,8 +139,7 @@ final class SharedUsersLock implements WriterLock {
   // Initiators
 
   /**
-   * Reserves the array for initiators. If NBD clients can write, this takes effect once the last of
-   * them has disconnected.
+   * Reserves the array for iSCSI initiators. If NBD clients have write access, the reservation takes effect when the last of those clients has disconnected.
    */
   void reserveForLun() {
     state.lock();
@@ -160,7 +152,9 @@ final class SharedUsersLock implements WriterLock {
     }
   }
 
-  /** Returns whether no NBD client of any node can write, and none will until {@link #release}. */
+  /**
+   * Returns whether the NBD clients of all nodes are prevented from writing until {@link #release} is called.
+   */
   boolean isReserved() {
     return lock.granted().equals(Optional.of(LockMode.PR));
   }
@@ -201,7 +195,9 @@ final class SharedUsersLock implements WriterLock {
     }
   }
 
-  /** Allows NBD clients to write again. This applies on all nodes when the method returns. */
+  /**
+   * Allows NBD clients to write again. The change is in effect on all nodes when the method returns.
+   */
   void release() {
     state.lock();
     try {

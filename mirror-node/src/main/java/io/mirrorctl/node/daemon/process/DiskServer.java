@@ -64,9 +64,8 @@ public final class DiskServer implements Closeable {
 
   /**
    * The configuration of a disk server.
-   *
    * @param disk the absolute path of the disk
-   * @param export the name of the export, which the empty name also selects
+   * @param export the name of the export; a client that requests the empty name gets this export too
    * @param state the file in which the list of fenced nodes is stored
    * @param anonymousWriters see {@link NodeFences#load}
    * @param force whether to serve a disk that holds data and is not a member of an array
@@ -163,9 +162,7 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Returns an identity for the storage, which stays the same as long as the disk is the same and
-   * the kernel keeps running. Under those conditions, every write that a killed server acknowledged
-   * is on the disk or in the kernel.
+   * Returns an ID for the storage that changes only if the disk is replaced or the host reboots. While the ID is unchanged, no acknowledged write has been lost: even after the server is killed, each such write is on the disk or in the kernel's cache.
    */
   private static UUID storage(Path disk, Env env) throws IOException {
     String boot;
@@ -221,8 +218,7 @@ public final class DiskServer implements Closeable {
   }
 
   /**
-   * Lets the nodes stop using the disk before {@link #close}, so that their clients do not stall.
-   *
+   * Announces the shutdown to the nodes, so that they stop using the disk before {@link #close} and their clients do not stall.
    * @param rebuildTimeout how long to wait if the disk is the only source of a rebuild
    */
   public void announceShutdown(Duration rebuildTimeout) {

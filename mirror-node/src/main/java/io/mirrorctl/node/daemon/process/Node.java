@@ -63,11 +63,9 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 
 /**
- * A running node. It runs arrays, alone or together with the other nodes of its cluster, exports
- * them over NBD, and executes the commands that arrive over the control socket.
+ * A running mirrorctl node. A node runs arrays, alone or together with the other nodes of its cluster. It exports the arrays over NBD, and executes the commands that arrive over the control socket.
  *
- * <p>Threading: thread-safe. Failure: if {@link #start} fails, it releases everything that it has
- * acquired.
+ * <p>Threading: thread-safe. Failure: if {@link #start} fails, it releases everything that it has acquired.
  */
 public final class Node implements Closeable {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
@@ -93,7 +91,9 @@ public final class Node implements Closeable {
   private final Optional<ControlServer> control;
   private boolean closed;
 
-  /** Creates the components, each after those that it uses. */
+  /**
+   * Creates the node's components in dependency order.
+   */
   Node(
       NodeConfig config,
       Optional<ControlSocket> socket,
@@ -175,13 +175,8 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Works like {@link #start(NodeConfig, Env)}, but can be cancelled, in which case it assembles no
-   * further arrays and fails. A node that loses its session or is ejected during startup starts
-   * again, unless the previous attempt could not be cleaned up completely. It fails if it is not in
-   * its cluster after two minutes.
-   *
-   * @param unwanted returns whether the start is cancelled; polled before each array and while the
-   *     node waits to join its cluster
+   * Starts a node like {@link #start(NodeConfig, Env)}, but allows the start to be cancelled. A cancelled start assembles no further arrays and fails. If the node loses its session or is ejected during startup, the start is retried, unless the previous attempt could not be cleaned up completely. The start fails if the node is not in its cluster after two minutes.
+   * @param unwanted returns whether the start is cancelled; polled before each array and while the node waits to join its cluster
    */
   public static Node start(NodeConfig config, Env env, BooleanSupplier unwanted)
       throws IOException, InterruptedException {
@@ -297,9 +292,7 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Returns the block device of an array for programs in this process. Closing it has no effect.
-   * Requests fail while the array is offline. After the array restarts, the next flush fails if
-   * earlier writes were not flushed.
+   * Returns the block device of an array for programs in this process. Closing the device has no effect. Requests fail while the array is offline. After the array restarts, the next flush fails if earlier writes were not flushed.
    */
   public BlockDevice device(String array) throws IOException {
     return LongLivedArrayDevice.named(array, arrays);
@@ -307,8 +300,7 @@ public final class Node implements Closeable {
 
   /**
    * Calls a listener for each future event, in order and on a dedicated thread.
-   *
-   * @return a handle whose closing unregisters the listener; stopping the node also does that
+   * @return a handle that unregisters the listener when it is closed; stopping the node also unregisters the listener
    */
   public Closeable listen(Consumer<NodeEvent> listener) {
     return events.listen(listener, env.io());
@@ -361,10 +353,7 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Stops the node. Requests of clients and initiators are completed, the arrays are stopped and
-   * record that in their superblocks, the node leaves its cluster, and everything is closed. If the
-   * node cannot leave because ZooKeeper is unreachable, that delays this method by at most about a
-   * minute.
+   * Stops the node. The node completes the requests of clients and initiators, stops the arrays and records the stop in their superblocks, leaves its cluster, and closes all components. If ZooKeeper is unreachable, the attempt to leave delays this method by at most about a minute.
    */
   @Override
   public synchronized void close() throws IOException {
@@ -381,9 +370,7 @@ public final class Node implements Closeable {
   }
 
   /**
-   * Terminates the node without leaving its cluster. To the other nodes, and on the disks of
-   * clustered arrays, it looks as if the process had been killed. The node's I/O has ended when
-   * this method returns. Arrays that it uses exclusively are stopped.
+   * Terminates the node without leaving its cluster. The other nodes and the disks of clustered arrays see the same effect as if the process had been killed. The node's I/O has ended when this method returns. Arrays that only this node uses are stopped.
    */
   public synchronized void kill() {
     if (closed) {

@@ -23,16 +23,14 @@ import java.util.Optional;
 import java.util.function.BooleanSupplier;
 
 /**
- * Starts a node: joins its cluster and begins serving, and retries if the node loses its membership
- * meanwhile.
+ * The startup procedure of a node, which joins the cluster and begins serving. The procedure is retried if the node loses its membership during startup.
  */
 final class NodeStarter {
   private static final System.Logger LOG = System.getLogger(Node.class.getName());
   private static final Backoff BACKOFF = new Backoff(Duration.ofMillis(500), Duration.ofSeconds(5));
 
   /**
-   * The latest time at which a retry begins. That attempt joins the cluster or fails within another
-   * minute.
+   * The latest time after the start at which a retry may begin, in milliseconds. The last attempt joins the cluster or fails within another minute.
    */
   private static final long LAST_TRY_MILLIS = 60_000;
 
@@ -128,7 +126,8 @@ final class NodeStarter {
       if (over.isEmpty() || !(e instanceof IOException)) {
         throw e;
       }
-      // The exception may report any consequence of the lost membership.
+      // Report the lost membership as the cause, because the exception may describe only one of its
+      // consequences.
       throw mayTryAgain
           ? new MembershipLostException(over.get(), e)
           : ended(new IOException(over.get(), e));
@@ -136,8 +135,7 @@ final class NodeStarter {
   }
 
   /**
-   * Closes the node after a failure. Returns whether it lost its membership and has been cleaned up
-   * completely.
+   * Closes the node after a startup failure. Returns true if the node had lost its membership and has been cleaned up completely.
    */
   private static boolean closeAfter(Node node, Throwable failure, Optional<String> putOut) {
     try (node) {

@@ -22,10 +22,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.BooleanSupplier;
 
 /**
- * Reports this process's state to the service manager that started it, using the protocol of {@code
- * sd_notify(3)}: datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names. The JDK has no
- * Unix datagram sockets, so this class calls the C library. A failure to notify the manager has no
- * other effect.
+ * A notifier that reports this process's state to the service manager that started the process. The notifier uses the protocol of {@code sd_notify(3)}, which sends datagrams to the Unix socket that {@code $NOTIFY_SOCKET} names. The JDK has no Unix datagram sockets, so this class calls the C library. A failure to notify the service manager is logged and otherwise ignored.
  *
  * <p>Threading: thread-safe.
  */
@@ -35,7 +32,9 @@ public final class SystemdNotifier {
   /** The maximum name length that fits in {@code sockaddr_un} together with the terminating NUL. */
   private static final int MAX_NAME_BYTES = 107;
 
-  /** Moves the stop deadline to 150 seconds after the message. Extensions do not add up. */
+  /**
+   * The message that moves the stop deadline to 150 seconds after the message is received. Repeated extensions do not add up.
+   */
   private static final String EXTEND_TIMEOUT =
       "EXTEND_TIMEOUT_USEC=" + TimeUnit.SECONDS.toMicros(150);
 
@@ -102,10 +101,8 @@ public final class SystemdNotifier {
   }
 
   /**
-   * Extends the stop timeout periodically, until the result is cancelled. The manager kills a
-   * process that does not repeat the extension; see {@code systemd.service(5)}.
-   *
-   * @param advancing checked before each extension, so that a hung process is still killed
+   * Extends the stop timeout periodically, until the returned future is cancelled. The service manager kills a process that does not repeat the extension; see {@code systemd.service(5)}.
+   * @param advancing returns whether the shutdown is making progress; checked before each extension, so that a hung process is still killed
    */
   public Future<?> extendStopTimeout(Duration interval, BooleanSupplier advancing, Env env) {
     return env.repeat(
@@ -180,7 +177,9 @@ public final class SystemdNotifier {
       }
     }
 
-    /** The address's length marks the end of an abstract name, so nothing follows the name. */
+    /**
+     * Builds the {@code sockaddr_un} for a socket name. No terminator follows the name, because the length of the address marks the end of an abstract name.
+     */
     private static MemorySegment address(Arena arena, byte[] path) {
       MemorySegment address = arena.allocate(Short.BYTES + path.length);
       address.set(ValueLayout.JAVA_SHORT, 0, (short) AF_UNIX);

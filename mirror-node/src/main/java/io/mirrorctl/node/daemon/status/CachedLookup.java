@@ -63,8 +63,7 @@ final class CachedLookup<T> {
   }
 
   /**
-   * Waits up to the given time for a lookup, if one is due. Returns empty if it has not completed
-   * by then.
+   * Returns an up-to-date result, starting a lookup if one is due. Returns empty if the lookup does not complete within the given time.
    */
   Optional<T> fresh(long patienceMillis) {
     try {

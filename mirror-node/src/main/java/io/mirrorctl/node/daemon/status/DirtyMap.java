@@ -51,7 +51,7 @@ record DirtyMap(int slot, long dirtyChunks, String cells) {
                 bits.dirtyChunks(),
                 cells(bits.geometry().chunks(), bits.dirtyRanges())));
       } catch (IllegalArgumentException e) {
-        throw new IOException(e.getMessage(), e); // The slot was being written.
+        throw new IOException(e.getMessage(), e); // The slot was being written while it was read.
       }
     }
     return maps;

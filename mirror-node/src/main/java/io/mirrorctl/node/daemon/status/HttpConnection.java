@@ -14,8 +14,7 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * One client connection of an {@link HttpEndpoint}. It carries one request and one response, which
- * may stream for as long as the client stays connected.
+ * One client connection of an {@link HttpEndpoint}. A connection carries one request and one response. The response may be a stream that lasts for as long as the client stays connected.
  */
 final class HttpConnection {
   private static final System.Logger LOG = System.getLogger(HttpConnection.class.getName());
@@ -106,10 +105,7 @@ final class HttpConnection {
   }
 
   /**
-   * Returns whether the server is waiting for the client. That is the case if the client has not
-   * sent its whole request, is not reading the response, or stays connected after receiving it, as
-   * streaming clients do. Returns false if the client's data has arrived but is still unread
-   * because this host is busy.
+   * Returns whether the server is waiting for the client. The server waits if the client has not sent its whole request, is not reading the response, or stays connected after receiving the response, as streaming clients do. Returns false if the client's data has arrived but is still unread because this host is busy.
    */
   boolean waitsForItsClient() {
     if (streaming) {

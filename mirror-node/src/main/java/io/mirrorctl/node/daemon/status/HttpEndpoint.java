@@ -32,15 +32,9 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * An HTTP server that reports the status of a process: {@code /metrics} for Prometheus, {@code
- * /health} (the process responds), {@code /ready} (it is doing everything that it is configured to
- * do), and {@code /} for browsers. The server is read-only.
+ * A read-only HTTP server that reports the status of a process. {@code /metrics} serves Prometheus metrics, {@code /health} shows that the process responds, {@code /ready} shows whether the process is doing everything that it is configured to do, and {@code /} serves a status page for browsers.
  *
- * <p>At most {@value #MAX_CONNECTIONS} connections are open. When another arrives, the oldest
- * connection that is waiting for its client is closed, so a client that is silent or only watching
- * cannot lock others out. (The JDK's own server can only reject the new connection.) A client has
- * {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to read the
- * response.
+ * <p>At most {@value #MAX_CONNECTIONS} connections are open. When a further connection arrives, the server closes the oldest connection that is waiting for its client, so idle or streaming clients cannot lock out other clients. (The JDK's own HTTP server can only reject the new connection.) A client has {@value #LIMIT_SECONDS} s after connecting to send its request, and the same time to read the response.
  *
  * <p>Threading: thread-safe; each connection has a thread of {@link Env#io}.
  */
@@ -216,7 +210,7 @@ public final class HttpEndpoint implements Closeable {
   }
 
   /**
-   * The status is always 200, because a liveness probe must not restart a node for a failed disk.
+   * Returns the response for {@code /health}. The HTTP status is always 200, because a liveness probe must not restart a node for a failed disk.
    */
   private static Page health(Health health) {
     List<String> lines = new ArrayList<>(List.of(health.status()));

@@ -68,10 +68,9 @@ record LiveState(
 
   /**
    * A node of the cluster.
-   *
    * @param state up, silent, joining, stopping, left, lost or halted
-   * @param since the time at which it departed or was last heard from
-   * @param waiting what delays the takeover of its work
+   * @param since the time at which the node departed or was last heard from
+   * @param waiting the reason why the takeover of the node is delayed
    */
   @JsonInclude(JsonInclude.Include.NON_ABSENT)
   record Peer(

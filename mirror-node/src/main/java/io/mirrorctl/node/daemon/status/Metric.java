@@ -22,7 +22,9 @@ public final class Metric {
     HISTOGRAM
   }
 
-  /** Collects every metric as it is created, so that none can be missing from {@link #ALL}. */
+  /**
+   * The builder to which every metric is added when it is created, so that no metric can be missing from {@link #ALL}.
+   */
   private static final ImmutableList.Builder<Metric> REGISTERED = ImmutableList.builder();
 
   static final Metric READY = gauge("ready", "1 while /ready returns 200, else 0.");

@@ -16,11 +16,12 @@ import io.prometheus.metrics.model.snapshots.MetricSnapshots;
 import java.util.LinkedHashMap;
 import java.util.Map;
 
-/** Collects metric samples into Prometheus snapshots. */
+/**
+ * A collector that assembles metric samples into Prometheus snapshots.
+ */
 final class MetricSampleCollector {
   /**
-   * If labels repeat, the last sample wins, because an array may go offline while its metrics are
-   * being collected.
+   * The samples by metric and labels. If an array goes offline while its metrics are being collected, the same labels may be added twice, and the last sample is kept.
    */
   private final Map<Metric, Map<Labels, Double>> values = new LinkedHashMap<>();
 

@@ -27,7 +27,7 @@ import java.util.Optional;
 import java.util.TreeMap;
 
 /**
- * Collects the metrics of a node.
+ * The collector of a node's metrics.
  *
  * <p>Threading: thread-safe.
  */

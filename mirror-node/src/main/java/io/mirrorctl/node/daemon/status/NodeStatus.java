@@ -28,8 +28,7 @@ import java.util.concurrent.Future;
 import java.util.stream.Stream;
 
 /**
- * The status that a node publishes continuously: over HTTP, and in its log for as long as there is
- * a problem.
+ * The status that a node publishes continuously. The node serves the status over HTTP, and logs problems for as long as they last.
  *
  * <p>Threading: thread-safe.
  */
@@ -139,7 +138,9 @@ public final class NodeStatus implements HttpEndpoint.Source, AutoCloseable {
     return health.current();
   }
 
-  /** Lists the configured or remembered arrays that are not running, and a missing membership. */
+  /**
+   * Returns the reasons why the node is not ready: each configured or remembered array that is not running, and the lack of cluster membership or a valid lease.
+   */
   @Override
   public List<String> notReady() {
     if (!serves) {

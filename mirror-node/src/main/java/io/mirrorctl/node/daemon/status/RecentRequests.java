@@ -11,8 +11,7 @@ import java.util.Map;
 import java.util.OptionalDouble;
 
 /**
- * Tracks the request rates and latencies of devices over the last few seconds. Results are
- * available from the second query on.
+ * A tracker of the request rates and latencies of devices over the last few seconds. The first query for a device returns no results, because a rate needs two samples.
  *
  * <p>Threading: one thread at a time.
  */

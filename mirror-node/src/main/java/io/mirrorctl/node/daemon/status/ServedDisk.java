@@ -12,15 +12,16 @@ import java.nio.file.Path;
 import java.util.Optional;
 
 /**
- * The disk of a disk server. It counts requests, and passes the server's health on to nodes without
- * blocking, so that a stalled disk holds up no handshake.
+ * The disk that a disk server exports. This wrapper counts requests and reports the server's health to nodes. The health report never blocks, so that a stalled disk cannot delay an NBD handshake.
  *
  * <p>Threading: any thread.
  */
 public final class ServedDisk extends MeteredDevice implements HostReport {
   private final DiskServerHealth health;
 
-  /** Starts to monitor the disk, which this object closes when it is closed itself. */
+  /**
+   * Starts monitoring the disk. Closing this object also closes the disk.
+   */
   public ServedDisk(BlockDevice disk, Path stateFile, NbdTls tls, Env env) {
     super(disk, env.ticker());
     this.health = new DiskServerHealth(disk, stateFile, tls, env);

@@ -41,7 +41,9 @@ import java.util.stream.Stream;
 final class StatusPageCollector {
   private static final int MAX_EVENTS = 20;
 
-  /** An internal bookkeeping event that is of no interest to operators. */
+  /**
+   * The name of an internal bookkeeping event, which the status page hides because it is of no interest to operators.
+   */
   private static final String SUPERBLOCKS = "superblocks-written";
 
   private static final long CLUSTER_MILLIS = 500;
@@ -61,7 +63,9 @@ final class StatusPageCollector {
   private final CachedLookup<List<Waiter>> waits;
   private final Map<NodeArray, CachedLookup<List<DirtyMap>>> maps = new HashMap<>();
 
-  /** The cluster state that this node's membership reports. */
+  /**
+   * The state of the cluster, as reported by this node's membership service.
+   */
   private record Cluster(Optional<ClusterSnapshot> look, List<ClusterMembers.Member> members) {}
 
   StatusPageCollector(
@@ -147,7 +151,9 @@ final class StatusPageCollector {
         List.of(), () -> DirtyMap.of(array, slots.of(array), arrays), MAPS_MILLIS, env);
   }
 
-  /** Returns one window that spans all the ranges, because they are close together. */
+  /**
+   * Merges a node's resync ranges into one window for display. The ranges are always close together.
+   */
   private static Window window(String node, List<SectorRange> ranges) {
     return Window.of(
         node,

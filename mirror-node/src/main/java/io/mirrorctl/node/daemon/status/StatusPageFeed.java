@@ -22,21 +22,20 @@ import java.util.function.Supplier;
 import java.util.stream.Stream;
 
 /**
- * Serves the status page at {@code /} and its server-sent events, which carry the state of the node
- * once a second if it has changed. All viewers receive the same state, and no work is done while
- * there are no viewers.
+ * Serves the status page at {@code /} and its server-sent events. The events carry the state of the node once a second, if the state has changed. All viewers receive the same state, and no work is done while there are no viewers.
  *
  * <p>Threading: thread-safe.
  */
 final class StatusPageFeed {
   private static final Duration PAUSE = Duration.ofSeconds(1);
 
-  /** Slightly less than the event interval, so that each event has a fresh state. */
+  /**
+   * How long a collected state is cached. The time is slightly less than the event interval, so that each event has a fresh state.
+   */
   private static final long FRESH_MILLIS = 900;
 
   /**
-   * How long the page waits for a fresh state. In a browser without scripts, a stale state would
-   * never be corrected.
+   * How long a page request waits for a fresh state. Waiting is worthwhile because a browser without scripts never updates the page.
    */
   private static final long PAGE_MILLIS = 5_000;
 
@@ -62,8 +61,7 @@ final class StatusPageFeed {
   }
 
   /**
-   * Returns the page with the current state embedded. The page may run only its own script. Its
-   * links are relative, so that it also works under a path prefix of a proxy.
+   * Returns the page with the current state embedded. The content security policy allows only the page's own script. The page uses relative links, so that it also works behind a proxy that adds a path prefix.
    */
   Page page() {
     String first =

@@ -20,8 +20,7 @@ final class ArrayWaitChains {
   private static final String ACK = "ack";
 
   /**
-   * The maximum length of a chain of lock waits. JSON from untrusted sources is parsed only to a
-   * limited depth.
+   * The maximum length of a chain of lock waits. The length is limited because clients parse JSON only to a limited nesting depth.
    */
   private static final int MAX_DEPTH = 4;
 
@@ -254,8 +253,7 @@ final class ArrayWaitChains {
   }
 
   /**
-   * Returns whether the lock entry is a real wait. A receiver is normally queued on its own
-   * acknowledgment lock, which does not count as a wait.
+   * Returns whether a lock entry represents a real wait. A node that receives broadcasts is normally queued on its own acknowledgment lock, and that entry does not count as a wait.
    */
   private static boolean isWait(ArrayLocks.Entry lock) {
     return lock.place().isPresent() && !lock.resource().equals(ackOf(lock.slot()));

@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Builds the wait chains of the node itself, which all of its arrays share; see {@link WaitChains}.
+ * Builds the wait chains that concern the node as a whole and therefore affect all its arrays; see {@link WaitChains}.
  */
 record NodeWaitChains(WaitSnapshot seen) {
   String self() {
@@ -63,7 +63,9 @@ record NodeWaitChains(WaitSnapshot seen) {
             : "restart the node to rejoin the cluster");
   }
 
-  /** Returns the wait of this node's I/O, with the reason, if the I/O is paused. */
+  /**
+   * Returns a waiter that explains why this node's I/O is paused, or empty if the I/O is not paused.
+   */
   private Optional<Waiter> hold(ClusterSnapshot cluster) {
     return cluster
         .hold()

@@ -10,7 +10,7 @@ import java.util.concurrent.ConcurrentLinkedQueue;
 import tools.jackson.databind.JsonNode;
 
 /**
- * Tracks the operator commands that change something and that this node has not finished executing.
+ * Tracks the operator commands that this node is still executing, excluding queries.
  *
  * <p>Threading: may be used from any thread.
  */

@@ -7,9 +7,7 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * Builds wait chains from a snapshot of a node's state. A chain shows what is waiting, what it is
- * waiting for, and what blocks that in turn. A wait that appears as the cause of another wait is
- * not reported again on its own.
+ * Builds wait chains from a snapshot of a node's state. A wait chain links a waiting request or command to the cause of its wait, and each cause to its own cause. A wait that appears as the cause of another wait is not reported again on its own.
  *
  * <p>Threading: each instance is used once, by one thread.
  */
@@ -47,8 +45,7 @@ final class WaitChains {
   }
 
   /**
-   * Returns whether the node lacks its lease. That condition is always reported, however short the
-   * current wait is, because the awaited event changes when the node halts or rejoins.
+   * Returns whether the node has no valid lease. Waits are then reported however short they are, because the wait is replaced by a new one whenever the node halts or rejoins.
    */
   private boolean isWithoutLease() {
     return seen.cluster()

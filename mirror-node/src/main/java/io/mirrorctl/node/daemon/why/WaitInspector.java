@@ -187,8 +187,7 @@ public final class WaitInspector implements AutoCloseable {
   }
 
   /**
-   * Returns a disk that still has outstanding writes from an array that is being stopped. Such an
-   * array is no longer in the node's list of arrays.
+   * Returns a disk that still has outstanding writes from an array that is being stopped. The array is looked up in the cluster layer, because the node has already removed it from its own list.
    */
   private Optional<String> diskWithPendingWrites(String array) {
     try {

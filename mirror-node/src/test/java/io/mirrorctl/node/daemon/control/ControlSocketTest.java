@@ -117,8 +117,8 @@ class ControlSocketTest {
 
       assertThatThrownBy(() -> new NodeClient(socket()).ask(new NodeRequest.Members()))
           .hasMessage(
-              "the node at %s is of an older release, which cannot do this; restart it with this"
-                  + " one",
+              "the node at %s is of an older release, which does not support this request; restart the node with the current"
+                  + " release",
               socket());
       assertThat(answered).succeedsWithin(Duration.ofMinutes(1));
     }

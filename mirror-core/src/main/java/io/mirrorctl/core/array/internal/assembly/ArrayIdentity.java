@@ -43,9 +43,7 @@ public record ArrayIdentity(
   }
 
   /**
-   * Refuses disks that could be assembled only with the operator's consent to start without the
-   * missing members.
-   *
+   * Checks that the disks form a complete array, which can start without the operator's consent to run degraded.
    * @throws ArrayException with a message that names the missing members
    */
   public static void checkComplete(List<? extends BlockDevice> devices) throws IOException {

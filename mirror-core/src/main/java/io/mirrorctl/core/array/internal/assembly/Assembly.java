@@ -36,9 +36,7 @@ import java.util.Locale;
 import java.util.function.IntPredicate;
 
 /**
- * The state that is read from the disks when an array is assembled: which disks are members, and
- * the state of the bitmap. Bits are read from all in-sync members and from no others. An extra bit
- * only costs a copy, whereas a missing bit can lose data.
+ * The state that is read from the disks when an array is assembled: which disks are members, and the state of the bitmap. Bitmap bits are read from all in-sync members and from no others. An unnecessary bit only causes an extra copy, whereas a missing bit can lose data.
  */
 public final class Assembly {
   private static final long DEFAULT_CHUNK_BYTES = 64L << 20;
@@ -86,12 +84,8 @@ public final class Assembly {
   }
 
   /**
-   * Reads the disks for the node that the cluster port represents. A node that is alone is
-   * responsible for all slots; otherwise it is responsible only for its own. If there is no cluster
-   * to notify, a clustered array is refused unless the options allow it.
-   *
-   * @param name the name of the array, which distinguishes its disks from those of other arrays if
-   *     it is to start despite missing members
+   * Reads the disks for the node that the cluster port represents. If no other node is using the array, this node is responsible for all bitmap slots; otherwise it is responsible only for its own slot. A standalone node refuses a clustered array unless the options allow it.
+   * @param name the name of the array, which is used to exclude the disks of other arrays when the array may start with missing members
    */
   public static Assembly read(
       String name,
@@ -135,7 +129,8 @@ public final class Assembly {
     SectorSize sectorSize =
         SectorSizeDetection.recorded(plan)
             .orElseGet(() -> SectorSizeDetection.infer(plan, kind, traces.last(0)));
-    // A joining node follows the other nodes, which already serve the larger size.
+    // A joining node skips this check, because the other nodes already serve the larger sector
+    // size.
     if (port.isShared() && sectorSize.bytes() < unit(plan) && alone && !options.force()) {
       throw sectorsTooLarge(plan, sectorSize);
     }
@@ -171,8 +166,7 @@ public final class Assembly {
   }
 
   /**
-   * Refuses layouts that would require guessing, or in which writing would damage what newer
-   * programs wrote.
+   * Refuses an on-disk layout if it is ambiguous, or if writing to it would damage metadata from newer programs.
    */
   private static void checkSupported(AssemblyPlan plan, BitmapKind kind, boolean readOnly)
       throws ArrayException {
@@ -282,8 +276,7 @@ public final class Assembly {
   }
 
   /**
-   * Returns the header of slot 0 of an in-sync member, or null. Its events_cleared is the maximum
-   * over all slots of all in-sync members, because bits that any node has cleared count as cleared.
+   * Returns the header of slot 0 of an in-sync member, or null. The returned events_cleared is the maximum over all slots of all in-sync members, because bits that any node has cleared count as cleared.
    */
   private static BitmapHeader headerOnDisk(AssemblyPlan plan) {
     BitmapHeader first = null;
@@ -302,8 +295,7 @@ public final class Assembly {
   }
 
   /**
-   * Returns whether each of this node's slots can be read from an in-sync member. Otherwise the
-   * bits of a slot may have any value.
+   * Returns whether each of this node's bitmap slots can be read from an in-sync member. The bits of an unreadable slot are unknown.
    */
   private static boolean areUsable(
       IntPredicate ours, AssemblyPlan plan, BitmapKind kind, BitmapHeader header) {
@@ -319,8 +311,7 @@ public final class Assembly {
   }
 
   /**
-   * Returns whether a member's copy of a slot can be trusted. A bitmap with a lower event count
-   * than its superblock has missed updates, except that clustered slots lag by design.
+   * Returns whether a member's copy of a bitmap slot can be trusted. A bitmap with a lower event count than its superblock has missed updates. Clustered slots are exempt from this rule, because their event counts lag by design.
    */
   private static boolean isUsable(CandidateDisk candidate, int slot, BitmapKind kind) {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
@@ -385,8 +376,7 @@ public final class Assembly {
   }
 
   /**
-   * Returns the disks that do not belong to the array, or no longer do. None of their content is
-   * used.
+   * Returns the disks that do not belong to the array, including former members. The content of these disks is not used.
    */
   public List<BlockDevice> leftOut() {
     return ImmutableList.<BlockDevice>builder()
@@ -446,19 +436,22 @@ public final class Assembly {
   }
 
   /**
-   * Returns whether the array has a bitmap that cannot be fully trusted. The whole array is then
-   * resynced, and the header is marked as stale until all bits are set on the members.
+   * Returns whether the array has a bitmap that cannot be fully trusted. In that case, the whole array is resynced, and the bitmap header is marked as stale until all bits are set on the members.
    */
   public boolean isBitmapLost() {
     return bitmapLost;
   }
 
-  /** Returns whether a disk has to be rebuilt although its own superblock does not record that. */
+  /**
+   * Returns whether any disk has to be rebuilt even though its own superblock does not indicate this, for example after a rollback to a snapshot.
+   */
   public boolean isAnyOlder() {
     return isAnyOlder;
   }
 
-  /** Returns the highest trace of a slot on any disk. */
+  /**
+   * Returns the highest trace counter of a bitmap slot on any disk.
+   */
   public Trace lastTrace(int slot) {
     return traces.last(slot);
   }

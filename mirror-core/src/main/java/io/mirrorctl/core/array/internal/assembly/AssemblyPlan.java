@@ -19,16 +19,12 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The role and state of each available disk in an array, determined from the superblocks alone.
- * This class performs no I/O.
+ * The role and state of each available disk in an array, determined from the superblocks alone. This class performs no I/O.
  *
- * <p>The rules come from mdadm's Assemble.c and the kernel's super_1_validate, but are stricter
- * about split brain.
- *
+ * <p>The rules come from mdadm's Assemble.c and the kernel's super_1_validate, but are stricter about split brain.
  * @param freshest the authoritative superblock
  * @param placed every disk that belongs to the array, with its role and state
- * @param superseded the disks whose number now belongs to another disk; they are not members, and
- *     what the superblocks record for that number does not apply to them
+ * @param superseded the disks whose number now belongs to another disk; these disks are not members, and the role recorded for their old number does not apply to them
  * @param notices notices for the operator, for example about stale disks
  */
 public record AssemblyPlan(
@@ -45,9 +41,7 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns whether a superblock still records that {@linkplain Superblock#keepsRedo the redo area
-   * is maintained}. If so, no program that is unaware of the area has written data since, because
-   * such a program updates all superblocks first.
+   * Returns whether a superblock still records that {@linkplain Superblock#keepsRedo the redo area is maintained}. A program that is unaware of the redo area clears this record on all superblocks before it writes data. A remaining record therefore proves that no such program has written to the array.
    */
   public boolean keepsRedo() {
     return placed.stream()
@@ -55,10 +49,7 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums
-   * checksums are maintained}. Unlike for {@link #keepsRedo}, all in-sync members have to record
-   * this, because one may be an older state of itself, and recomputing checksums unnecessarily does
-   * no harm.
+   * Returns whether the superblocks still record that {@linkplain Superblock#keepsChecksums checksums are maintained}. Unlike {@link #keepsRedo}, this method requires the record on all in-sync members. A single member may have been rolled back to an older state, and recomputing checksums unnecessarily does no harm.
    */
   public boolean keepsChecksums() {
     return placed.stream()
@@ -114,9 +105,7 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns a copy with other states and notices. Returns this plan unchanged if no disk would
-   * remain in sync, because nothing can be concluded if each disk would have to be rebuilt from
-   * another.
+   * Returns a copy of this plan with the given disk states and notices. If no disk would remain in sync, this method returns the plan unchanged, because evidence that every disk needs a rebuild is inconclusive.
    */
   AssemblyPlan with(List<Placed> next, List<String> told) {
     return next.stream().anyMatch(Placed::isInSync)
@@ -187,8 +176,7 @@ public record AssemblyPlan(
   }
 
   /**
-   * Returns the number of the disk that now has the role of a member that was removed from the
-   * array.
+   * Returns the number of the disk that has taken over the role of a removed member.
    */
   static OptionalInt successor(Superblock own, Superblock freshest) {
     boolean isOut = own.isActive() && freshest.roleOf(own.devNumber()) >= freshest.raidDisks();
@@ -196,10 +184,7 @@ public record AssemblyPlan(
   }
 
   /**
-   * Places a disk whose own superblock records no role. If the disk was removed, its number is
-   * marked as faulty. Linux discards that mark and may have given the number to another disk, in
-   * which case the event counts decide. Linux lets the event counts of spares lag, so in an array
-   * that only one host uses, a disk without a role remains a spare.
+   * Determines the state of a disk whose own superblock records no role. The number of a removed disk is marked as faulty. However, Linux discards that mark and may give the number to another disk, in which case the event counts decide. Linux lets the event counts of spares lag, so in a non-clustered array a disk without a role remains a spare.
    */
   private static Placed roleless(CandidateDisk candidate, Superblock freshest) {
     Superblock own = candidate.superblock();

@@ -15,9 +15,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * The opened disks that an assembly may use, and the disks that it excludes, for any reason, when
- * it is allowed to start without them. This class reads the disks, and {@link AssemblyPlan}
- * determines the role and state of each.
+ * The opened disks from which an array may be assembled, together with the disks that were excluded. Unusable disks are excluded only if the array is allowed to start without them. This class reads the disks, and {@link AssemblyPlan} determines the role and state of each.
  */
 final class CandidateDisks {
   private final List<CandidateDisk> candidates = new ArrayList<>();
@@ -70,7 +68,7 @@ final class CandidateDisks {
       var _ = new CandidateDisks(devices, false, false);
     }
     if (all.candidates().isEmpty()) {
-      throw ArrayException.failed("none of its disks can be read as a member of it")
+      throw ArrayException.failed("none of its disks can be read as a member of the array")
           .after(all.notices());
     }
     if (run) {
@@ -105,8 +103,7 @@ final class CandidateDisks {
   }
 
   /**
-   * Excludes the disks of other arrays if the name identifies exactly one array. Otherwise the plan
-   * refuses disks of several arrays.
+   * Excludes the disks of other arrays if the name identifies exactly one array. If the name is ambiguous, {@link AssemblyPlan} later refuses the mix of disks.
    */
   private void excludeOtherArrays(String name) {
     Set<UUID> meant =
@@ -128,8 +125,7 @@ final class CandidateDisks {
   }
 
   /**
-   * Schedules a rebuild of disks that were accepted by force and hold foreign data, provided that
-   * other disks do not. Must be called while no node writes.
+   * Schedules a rebuild of disks that were accepted by force and hold foreign data, provided that another member is free of that data. Must be called while no node writes.
    */
   static AssemblyPlan rebuildReusedDisks(AssemblyPlan plan) throws IOException {
     List<CandidateDisk> all = plan.placed().stream().map(AssemblyPlan.Placed::candidate).toList();

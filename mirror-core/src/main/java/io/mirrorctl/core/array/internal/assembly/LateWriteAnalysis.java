@@ -14,11 +14,15 @@ import java.util.List;
 import java.util.Set;
 import java.util.UUID;
 
-/** Maps the disk sectors of late writes to the data and the metadata of an array. */
+/**
+ * An analysis of which data and metadata of an array may have been overwritten by late writes. A late write is a write that completed after its node's lease had expired.
+ */
 public final class LateWriteAnalysis {
   private LateWriteAnalysis() {}
 
-  /** Reads the disks before they are assembled, and returns what the writes may have damaged. */
+  /**
+   * Reads the disks before they are assembled, and returns the data and metadata that the late writes may have damaged.
+   */
   public static LateEffects effectsOf(
       List<LateRange> late, List<? extends BlockDevice> devices, boolean takenOver)
       throws IOException {

@@ -16,9 +16,7 @@ import java.util.Set;
 import java.util.TreeSet;
 
 /**
- * The members that the freshest superblock expects but that are unavailable or unusable. This class
- * decides whether the array may start without them.
- *
+ * The members that the freshest superblock expects but that are unavailable or unusable. This class decides whether the array may start without these members.
  * @param placed the available disks
  * @param numbers the numbers of the missing members, as in {@link Superblock#devNumber}
  */
@@ -94,9 +92,7 @@ public record MissingMembers(
   }
 
   /**
-   * Returns whether the array has several roles and each has an in-sync member that is not a
-   * replacement. In that case no disk has continued without these members, because the superblocks
-   * of the remaining members record each removal, and the last in-sync member is never removed.
+   * Returns whether the array has several roles and each role has an in-sync member that is not a replacement. In that case, no missing disk can have continued without these members. The superblocks of the remaining members record each removal, and the last in-sync member is never removed.
    */
   private boolean areAllRolesInSync() {
     long held =
@@ -125,8 +121,7 @@ public record MissingMembers(
   }
 
   /**
-   * Returns an available member that a missing disk was about to replace. The replacement may have
-   * completed, which only the remaining members would have recorded.
+   * Returns an available member that was being replaced by a disk that is now missing. The replacement may have completed, and the old member's own superblock would not record that.
    */
   private Optional<Placed> replacing() {
     return placed.stream()

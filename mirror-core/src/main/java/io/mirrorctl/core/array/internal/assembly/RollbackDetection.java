@@ -14,13 +14,9 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * Detects disks of an array that were rolled back to an older state, such as a snapshot. It
- * compares the {@link Trace} of each bitmap slot, because event counts increase only when the array
- * starts and stops.
+ * A detector for disks of an array that were rolled back to an older state, such as a snapshot. The detector compares the {@link Trace} counter of each bitmap slot, because event counts increase only when the array starts and stops.
  *
- * <p>A state from the period between the last trace and a crash, which is at most 5 s, is not
- * detected. The chunks written in that period are dirty and are resynced, but newer writes to them
- * may be lost. An array without a bitmap has no traces.
+ * <p>A rollback is not detected if the older state dates from the period between the last trace update and a crash, which is at most 5 s. The chunks written in that period are dirty and are resynced, but newer writes to those chunks may be lost. An array without a bitmap has no traces.
  */
 public final class RollbackDetection {
   private final Map<CandidateDisk, List<Trace>> bySlot = new HashMap<>();
@@ -131,8 +127,7 @@ public final class RollbackDetection {
   }
 
   /**
-   * Returns whether the bitmap of a current member covers everything that an older state lacks,
-   * because no bit has been cleared for anything written since.
+   * Returns whether the bitmap of a current member marks every chunk that has changed since the older disk's state. This is the case if none of those bits has been cleared.
    */
   private boolean isCovered(CandidateDisk older, CandidateDisk current) {
     List<Trace> own = bySlot.get(older);

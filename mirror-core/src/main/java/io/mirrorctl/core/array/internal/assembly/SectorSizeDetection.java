@@ -16,11 +16,15 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 
-/** Determines the {@link SectorSize} of an array from the disks that it is assembled from. */
+/**
+ * The detection of an array's {@link SectorSize} from the disks that the array is assembled from.
+ */
 final class SectorSizeDetection {
   private SectorSizeDetection() {}
 
-  /** Returns the size that the in-sync members record. md's own field takes precedence. */
+  /**
+   * Returns the sector size that the in-sync members record. Linux md's own superblock field takes precedence over the mirrorctl extension.
+   */
   static Optional<SectorSize> recorded(AssemblyPlan plan) {
     int block = inSync(plan).mapToInt(Superblock::logicalBlockSize).reduce(0, Math::max);
     if (block != 0) {
@@ -38,12 +42,9 @@ final class SectorSizeDetection {
   }
 
   /**
-   * Infers the size that clients have seen so far, for an array that records none.
+   * Infers the sector size that clients have seen so far, for an array that records no sector size.
    *
-   * <p>Linux presents the largest sector size of the members. Earlier releases did the same for
-   * clustered arrays, but presented 512 bytes for all others. Their timestamps identify them,
-   * because Linux and mdadm store whole seconds. If both have used the array, it keeps 512 bytes.
-   *
+   * <p>Linux presents the largest sector size of the members. Earlier releases of mirrorctl did the same for clustered arrays, but presented 512 bytes for all other arrays. Superblock timestamps with microseconds identify those releases, because Linux and mdadm store whole seconds. If both Linux and an earlier release have used the array, the array keeps 512 bytes.
    * @param trace the latest trace in the array's bitmap
    */
   static SectorSize infer(AssemblyPlan plan, BitmapKind kind, Trace trace) {

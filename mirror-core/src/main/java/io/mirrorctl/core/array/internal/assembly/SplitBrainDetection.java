@@ -14,15 +14,13 @@ import java.util.Set;
 import java.util.stream.IntStream;
 
 /**
- * Detects split brain from the superblocks alone: groups of members that each continued without the
- * other.
+ * A detector for split brain, in which two groups of members each continued without the other. The detector uses only the superblocks.
  */
 public final class SplitBrainDetection {
   private SplitBrainDetection() {}
 
   /**
-   * Refuses two groups of members that each continued without the other. Both may hold acknowledged
-   * writes, and no counter shows which writes should be kept.
+   * Refuses the assembly if two groups of members each continued without the other. Both groups may hold acknowledged writes, and no counter shows which writes should be kept.
    */
   static void check(List<AssemblyPlan.Placed> placed, Superblock freshest) throws ArrayException {
     String current =
@@ -65,9 +63,7 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns the members in use, and the members that one of them may have removed. A member is only
-   * ever removed by another member that it knew, so a member that knows none of them has continued
-   * on its own. An unavailable member gets the benefit of the doubt.
+   * Returns the members in use, and the former members that one of them may have removed. A member can be removed only by another member that its own superblock lists. A disk whose superblock lists none of the returned members has therefore continued on its own. If a listed member is unavailable, that member is assumed to have made the removal.
    */
   private static Set<CandidateDisk> connected(List<AssemblyPlan.Placed> placed) {
     Set<CandidateDisk> connected = new HashSet<>();
@@ -92,9 +88,7 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether the freshest superblock records an unfinished change without this disk, while
-   * this disk's superblock records an array without the freshest disk. This disk's event count may
-   * still be lower, because a change may take several attempts.
+   * Returns whether this disk and the freshest disk each dropped the other. That is the case if the freshest superblock records an unfinished removal of this disk, and this disk's superblock gives the freshest disk no role. This disk's event count may still be lower, because a change may take several attempts.
    */
   private static boolean continuedInstead(Superblock own, Superblock freshest) {
     return freshest.isLeaving(own.devNumber())
@@ -108,9 +102,7 @@ public final class SplitBrainDetection {
   }
 
   /**
-   * Returns whether a disk that left an array may have been used on its own since. That is the case
-   * if the array that its superblock describes had no other member, or none in the roles that are
-   * now in sync.
+   * Returns whether a disk may have been used on its own since it left the array. That is the case if the disk's superblock lists no other member, or lists no member in the roles that are now in sync.
    */
   public static boolean mayHaveDiverged(Superblock own, Set<Integer> rolesNow) {
     Set<Integer> others = otherMembers(own).map(own::roleOf).boxed().collect(toSet());

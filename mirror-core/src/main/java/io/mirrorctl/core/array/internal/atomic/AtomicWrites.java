@@ -20,20 +20,18 @@ import java.nio.ByteBuffer;
 import java.util.Optional;
 
 /**
- * The implementation of atomic writes, which take effect completely or not at all: for every
- * reader, on every member, and after a power failure.
+ * The implementation of atomic writes, which take effect completely or not at all: for every reader, on every member, and after a power failure.
  *
- * <p>Each step is durable before the next one begins. The data is stored in the array's {@link
- * RedoArea}, then it is written in place, and then the redo record is cleared. Only then is the
- * range unlocked, because otherwise a replay of the write could overwrite newer data.
+ * <p>An atomic write stores the data in the array's {@link RedoArea}, writes the data in place, and then clears the redo record. Each step is durable before the next one begins. The range stays locked until the record is cleared, because a replay of the write could otherwise overwrite newer data.
  *
- * <p>The previous content of the range is read first, so that it can be restored if the write
- * fails. A block that no member can read therefore has to be written by an ordinary write first.
+ * <p>The previous content of the range is read first, so that it can be restored if the write fails. An atomic write therefore fails on a block that no member can read, until an ordinary write has rewritten that block.
  */
 public final class AtomicWrites implements AtomicWriter {
   private static final System.Logger LOG = System.getLogger(AtomicWrites.class.getName());
 
-  /** The lease for a write that has started, which continues even if its client is gone. */
+  /**
+   * A lease that is always valid. An atomic write that has started uses this lease, so that the write continues even if its client disconnects.
+   */
   private static final ClientLease BEGUN = new ClientLease(() -> true);
 
   private final RedoReservation redo;
@@ -101,7 +99,7 @@ public final class AtomicWrites implements AtomicWriter {
     RedoSlot place = redo.place(area, own);
     try (var _ = ranges.acquire(data.verifier().toHold(start, span), place.range())) {
       data.checkNotStopping();
-      // The area was released and may now be elsewhere.
+      // The redo area was released and may now be at a different location.
       if (!redo.area().equals(Optional.of(area))) {
         throw missing();
       }

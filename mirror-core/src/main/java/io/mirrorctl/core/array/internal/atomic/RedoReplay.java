@@ -16,10 +16,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * The recovery step that completes atomic writes that a crash interrupted. It runs when an array
- * starts and no other node is using it. If a program that is unaware of atomic writes has used the
- * array since, that program may have written newer data to the same ranges, and its own data to the
- * redo area. In that case nothing is replayed, and any partly applied write is reported.
+ * The recovery step that completes the atomic writes that a crash interrupted. The replay runs when an array starts and no other node is using the array. A program that is unaware of atomic writes may have used the array since the crash. Such a program may have written newer data to the same ranges, and its own data to the redo area. After such use, nothing is replayed, and any partly applied write is reported.
  */
 public final class RedoReplay {
   private final RedoReservation redo;
@@ -67,8 +64,7 @@ public final class RedoReplay {
   }
 
   /**
-   * Starts using the redo area of an array that other nodes are using. Those nodes complete the
-   * writes of dead nodes.
+   * Starts using the redo area of an array that other nodes are already using. Those nodes, rather than this one, complete the interrupted writes of dead nodes.
    */
   private void join() throws IOException {
     redo.hide(
@@ -143,8 +139,7 @@ public final class RedoReplay {
   }
 
   /**
-   * Returns whether the area can be used. If it cannot, the area is exposed to clients, as it is on
-   * nodes that join later.
+   * Returns whether the redo area can be used. An unusable area is exposed to clients, as it will be on nodes that join later.
    */
   private boolean isReady(RedoArea area) throws IOException {
     boolean ready = areCleared(area) && isLargeEnough(area);
@@ -167,8 +162,7 @@ public final class RedoReplay {
   }
 
   /**
-   * Clears all slots, because a member that was not read may still hold a record. If that fails,
-   * the area must be treated as invalid.
+   * Clears all redo slots, because a member that was not read may still hold a record. Returns false if clearing fails, in which case the area must be treated as invalid.
    */
   private boolean areCleared(RedoArea area) throws IOException {
     try {
@@ -183,8 +177,7 @@ public final class RedoReplay {
   }
 
   /**
-   * Handles an array that another program has used, treating the redo area as ordinary data. If the
-   * area is empty, it is reserved again. Otherwise it is exposed to clients.
+   * Reclaims the redo area after another program has used the array and treated the area as ordinary data. An empty area is reserved again. An area that contains data is exposed to clients.
    */
   private void reclaimArea() throws IOException {
     Optional<RedoArea> empty;
@@ -202,7 +195,7 @@ public final class RedoReplay {
         empty = Optional.empty();
       }
     } catch (DeviceException e) {
-      return; // The array can start without anything in the area.
+      return; // The array can start even if the redo area is unreadable.
     }
     if (empty.isPresent() && cluster.ordersRequests()) {
       redo.hide(empty.get());

@@ -21,12 +21,9 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden
- * from clients.
+ * The reservation of an array's {@link RedoArea}, which occupies the end of the array and is hidden from clients.
  *
- * <p>The content of the area is valid as long as the superblocks record that their writer maintains
- * the area. Every program updates the superblocks before it writes data, so in that case no program
- * that is unaware of the area has written anything.
+ * <p>The content of the area is valid as long as the superblocks record that the program that wrote them maintains the area. Every program updates the superblocks before writing data. While that record is present, no program that is unaware of the area can therefore have written to the array.
  */
 public final class RedoReservation {
   private static final System.Logger LOG = System.getLogger(RedoReservation.class.getName());
@@ -127,11 +124,8 @@ public final class RedoReservation {
   }
 
   /**
-   * Sets whether the content of the area is valid, and records that in the superblocks before
-   * returning.
-   *
-   * @throws IOException if the area is to become valid while other nodes are using the array, among
-   *     other causes
+   * Sets whether the content of the redo area is valid, and records the setting in the superblocks before returning.
+   * @throws IOException if the area is to become valid while other nodes are using the array, among other causes
    */
   void keep(boolean value) throws IOException {
     usable = false;
@@ -153,8 +147,7 @@ public final class RedoReservation {
   }
 
   /**
-   * Stops using the area. Its content remains valid for the next start, and nothing is written to
-   * it until then.
+   * Stops using the redo area. The content of the area remains valid for the next start, and nothing is written to the area until then.
    */
   void suspendUse() {
     usable = false;
@@ -223,7 +216,7 @@ public final class RedoReservation {
         cluster.redo(ClusterPort.RedoUse.NONE);
       }
     }
-    keep(true); // Even if this fails, nodes that are unaware of the area cannot join.
+    keep(true); // Even if this call fails, nodes that are unaware of the area cannot join.
     if (data.wholeBytes() != bytes) { // From this point on, the size cannot change.
       erase();
       throw ArrayException.failed("the size of the array has changed meanwhile; try again");
@@ -310,7 +303,8 @@ public final class RedoReservation {
     try (var _ = ranges.acquire(rangeFrom(gone.start()))) {
       usable = false;
       fillWithZeroes(gone);
-      label(gone, false); // The label is erased last, because the area exists until then.
+      // The label is erased last, because the area exists for as long as its label does.
+      label(gone, false);
       expose();
     }
   }

@@ -14,8 +14,7 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A slot in an array's {@link RedoArea}, which holds at most one atomic write. The caller must hold
- * the lock on its {@link #range}.
+ * A slot in an array's {@link RedoArea}, which holds at most one atomic write. The caller must hold the lock on the slot's {@link #range}.
  */
 final class RedoSlot {
   /** A block of zeroes. Its position must not be changed. */
@@ -67,7 +66,9 @@ final class RedoSlot {
         .orElse(new SectorRange(0, 0));
   }
 
-  /** A handler for a stored write that may not have been written in place. */
+  /**
+   * A handler for a write that is stored in the redo area and may not have reached its destination.
+   */
   @FunctionalInterface
   interface WriteHandler {
     void with(long offset, ByteBuffer data) throws IOException;
@@ -82,8 +83,7 @@ final class RedoSlot {
   }
 
   /**
-   * Like {@link #read}, but first copies the record to all members, for a caller that replays the
-   * write. The member that was read may have the only copy, and could be lost during the replay.
+   * Passes the stored write to the handler like {@link #read}, but first copies the record to all members. A caller that replays the write needs these copies, because the member that was read may have the only copy and could fail during the replay.
    */
   void readForAll(WriteHandler use) throws IOException {
     read(use, true);

@@ -15,9 +15,7 @@ import java.util.Optional;
 import java.util.Set;
 
 /**
- * Completes the atomic writes of dead nodes in an array that other nodes are still using. The
- * ranges of those writes remain blocked until they are complete, so this class never waits for
- * another node. Instead, the operation fails and the caller retries it.
+ * The takeover step that completes the atomic writes of dead nodes in an array that other nodes are still using. The ranges of those writes remain blocked until the writes are complete, so this class never waits for another node. An operation that would have to wait fails instead, and the caller retries the operation.
  */
 public final class RedoTakeover {
   private final RangeLock ranges;
@@ -68,8 +66,7 @@ public final class RedoTakeover {
   }
 
   /**
-   * Fails if another node is copying the range. Waiting could deadlock, because that node may need
-   * the token to continue, and the caller holds the token.
+   * Fails if another node is copying the range. Waiting could deadlock, because the copying node may need the cluster token to continue, and the caller holds the token.
    */
   private void checkNotCopied(SectorRange range) throws DeviceException {
     for (List<SectorRange> windows : suspended.windows().values()) {

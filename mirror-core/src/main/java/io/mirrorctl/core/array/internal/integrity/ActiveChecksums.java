@@ -4,8 +4,7 @@ import io.mirrorctl.core.checksum.ChecksumTable;
 import io.mirrorctl.core.format.ChecksumArea;
 
 /**
- * The components that maintain and use the checksums of an array. They exist only while checksums
- * are enabled.
+ * The components that maintain and use the checksums of an array. These components exist only while checksums are enabled.
  */
 public record ActiveChecksums(
     ChecksumTable table,

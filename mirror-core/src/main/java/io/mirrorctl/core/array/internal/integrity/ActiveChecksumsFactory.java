@@ -17,12 +17,12 @@ import io.mirrorctl.core.format.ChecksumArea;
 import java.util.UUID;
 import java.util.concurrent.locks.ReentrantReadWriteLock;
 
-/** Creates the {@link ActiveChecksums} of an array each time its checksums are turned on. */
+/**
+ * A factory that creates the {@link ActiveChecksums} of an array each time its checksums are turned on.
+ */
 public final class ActiveChecksumsFactory {
   /**
-   * The memory budget for checksums that are not stored yet, and a separate budget of the same size
-   * for cached pages. At its maximum the cache covers 67 GB of data; the budget is lower if the
-   * heap is small.
+   * The memory budget for checksums that are not stored yet. Cached pages have a separate budget of the same size. The budget is lower if the heap is small. With the maximum budget, the cache covers 67 GB of data.
    */
   private static final long BUDGET_BYTES =
       Math.min(64 << 20, Runtime.getRuntime().maxMemory() / 16);
@@ -64,10 +64,12 @@ public final class ActiveChecksumsFactory {
     this.images = images;
   }
 
-  /** Creates the components for a checksum area, with no page marked. */
+  /**
+   * Creates the components for a checksum area, with no page marked as outdated.
+   */
   ActiveChecksums create(ChecksumArea area, CorruptionReporter wrongData) {
-    // A shared array uses most of the cache for read hints. It uses the rest while this node holds
-    // the permit to copy.
+    // A shared array uses most of the cache budget for read hints. The rest caches pages while this
+    // node holds the permit to copy data.
     long cacheBytes = cluster.isShared() ? BUDGET_BYTES / 16 : BUDGET_BYTES;
     Ticker ticker = env.ticker();
     var hints = new ReadHints(area.valuesPerPage(), BUDGET_BYTES - cacheBytes, ticker);

@@ -39,17 +39,11 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 
 /**
- * Manages the checksums of an array and turns them on and off. Checksums identify the correct copy
- * when the members differ; see docs/protocols/checksums.md.
+ * The manager of an array's checksums, which turns them on and off. Checksums identify the correct copy when the members differ; see docs/protocols/checksums.md.
  *
- * <p>A label stored after the array's data records that checksums are enabled. The checksums are
- * valid as long as the superblocks of all in-sync members state that their writer maintains
- * checksums. Linux and earlier releases rewrite the superblocks before they write data, so using
- * the array with either of them invalidates the checksums, which are then recomputed.
+ * <p>A label stored after the array's data records that checksums are enabled. The checksums are valid as long as the superblocks of all in-sync members state that the program that wrote them maintains checksums. Linux and earlier releases rewrite the superblocks before they write data. Using the array with either program therefore invalidates the checksums, which are then recomputed.
  *
- * <p>Threading: any thread. Checksums are turned on and off while holding the permit to copy and a
- * lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while their
- * I/O is paused.
+ * <p>Threading: any thread. The thread that turns checksums on or off holds the permit to copy data and a lock on the whole array. Other nodes {@linkplain #applyPeerChange apply the change} while their I/O is paused.
  */
 public final class ArrayChecksums implements ChecksumControl {
   private static final SectorRange WHOLE_ARRAY = new SectorRange(0, Long.MAX_VALUE);
@@ -252,9 +246,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums
-   * stay off unless all in-sync members have the label, so that a disk that was offline or a spare
-   * when they were turned off does not turn them on again.
+   * Starts to recompute invalidated checksums, and returns a notice for the operator. Checksums stay off unless all in-sync members have the label. Otherwise, a disk that was offline or a spare when checksums were turned off could turn them on again.
    */
   private String recomputeIfPossible(Label label) throws IOException {
     String why = "another program, or an earlier release, has used the array";
@@ -353,8 +345,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Turns checksums on. All pages are marked durably before the superblocks declare that unmarked
-   * pages are valid.
+   * Turns checksums on. All checksum pages are durably marked as outdated before the superblocks declare that unmarked pages are valid.
    */
   private void start(ChecksumArea area, Verify reads) throws IOException {
     cluster.changeChecksums(area.end() / SectorRange.SECTOR_BYTES, () -> enable(area, reads));
@@ -381,8 +372,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Turns checksums off. Writes continue to mark their pages until no superblock declares the
-   * checksums valid.
+   * Turns checksums off. Writes continue to mark their checksum pages as outdated until no superblock declares the checksums valid.
    */
   private void end() throws IOException {
     Optional<ChecksumArea> area =
@@ -415,13 +405,14 @@ public final class ArrayChecksums implements ChecksumControl {
   private void runExclusively(IoTask change) throws IOException {
     commands.run(() ->
         syncGate.runWhileNotCopying(() -> {
-          cluster.exclusively(() -> {}); // This completes a change that a dead node had begun.
+          // Acquiring the lock completes any change that a dead node had begun.
+          cluster.exclusively(() -> {});
           change.run();
         }));
   }
 
   /**
-   * Grows the array and moves its checksums, if it has any. The caller holds the permit to copy.
+   * Grows the array, and moves the checksum area if the array has one. The caller holds the permit to copy data.
    */
   public void whileGrowing(long sectors, IoTask grow) throws IOException {
     ActiveChecksums on = kept.orElse(null);
@@ -459,9 +450,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Shrinks the array. The new checksum area occupies space that holds client data until the size
-   * has changed, so all checksums are recomputed. A crash during the operation leaves checksums
-   * off, which the next assembly reports.
+   * Shrinks the array. All checksums are recomputed, because the space for the new checksum area holds client data until the size has changed. A crash during the operation leaves checksums off, and the next assembly reports that.
    */
   public void whileShrinking(IoTask resize) throws IOException {
 
@@ -469,7 +458,8 @@ public final class ArrayChecksums implements ChecksumControl {
     superblocks.checksumsPending(true);
     try {
       turnOff();
-      // If both steps fail, the exception of the resize is thrown, with the other one suppressed.
+      // If both steps fail, the exception from the resize is thrown, and the exception from turnOn
+      // is suppressed.
       try (Closeable _ = () -> turnOn(verify, before.valuesPerPage())) {
         resize.run();
       }
@@ -479,8 +469,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Returns the size in sectors of the largest array that fits into {@code roomSectors}, together
-   * with its checksums if they are enabled.
+   * Returns the size in sectors of the largest array that fits into {@code roomSectors}, including the checksum area if checksums are enabled.
    */
   public long largestArray(long roomSectors) {
     return kept.map(ActiveChecksums::area)
@@ -582,11 +571,13 @@ public final class ArrayChecksums implements ChecksumControl {
     ActiveChecksums on = createComponents(area);
     on.coverage().markedByPeer(0);
     kept = Optional.of(on);
-    // Writes that wait at the gate were prepared without checksums.
+    // Writes that are waiting at the I/O gate were prepared without checksums.
     ranges.inUse().forEach(on.table()::invalidate);
   }
 
-  /** Takes over the marks of a slot whose node can no longer write. */
+  /**
+   * Adopts the marks of a slot whose node can no longer write. A mark flags a checksum page as outdated.
+   */
   public void adopt(int slot) throws IOException {
     ActiveChecksums on = kept.orElse(null);
     if (on != null) {
@@ -597,8 +588,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Adopts any marks in unused slots and rescans the coverage. The dead node may have been running
-   * a {@link ChecksumMove} that overwrote pages and the marks of unused slots.
+   * Adopts any outdated-page marks in unused slots, and rescans the checksum coverage. The dead node may have been running a {@link ChecksumMove} that overwrote pages and the marks of unused slots.
    */
   private void recoverFromMove(ActiveChecksums on) throws IOException {
     Set<Integer> inUse = cluster.otherSlots();
@@ -628,8 +618,7 @@ public final class ArrayChecksums implements ChecksumControl {
   }
 
   /**
-   * Writes this node's marks to the members. Must be called before the flush that precedes the
-   * clearing of bitmap bits.
+   * Writes this node's marks of outdated checksum pages to the members. Must be called before the flush that precedes the clearing of bitmap bits.
    */
   public void writeMarks() throws IOException {
     ActiveChecksums on = kept.orElse(null);

@@ -4,8 +4,7 @@ import io.mirrorctl.core.block.SectorRange;
 import java.util.concurrent.atomic.AtomicLongArray;
 
 /**
- * Counts the writes and repairs of each region of an array, so that a reader can prove that nothing
- * changed while it was reading. Regions share counters, so a different stamp proves nothing.
+ * Counters for the writes and repairs in each region of an array. A reader compares a range's stamp before and after a read to prove that nothing changed during the read. Regions share counters, so a different stamp does not prove that the range changed.
  *
  * <p>Threading: any thread; no method blocks.
  */
@@ -15,7 +14,9 @@ public final class ChangeStamps {
 
   private final AtomicLongArray changes = new AtomicLongArray(COUNTERS);
 
-  /** Counts a change. The caller still holds the range. */
+  /**
+   * Counts a change to a range. The caller must still hold the range lock.
+   */
   public void changed(SectorRange range) {
     for (long region = range.start() / REGION_SECTORS;
         region * REGION_SECTORS < range.end();

@@ -35,8 +35,7 @@ public final class ChecksumBlocks {
   }
 
   /**
-   * Copies the bytes that two buffers, at the given array offsets, have in common. Positions do not
-   * move.
+   * Copies the overlapping bytes from one buffer to another, given the array offset of each buffer. The buffers' positions do not change.
    */
   static void copyOverlap(long fromOffset, ByteBuffer from, long intoOffset, ByteBuffer into) {
     long start = Math.max(fromOffset, intoOffset);

@@ -11,14 +11,14 @@ import java.util.BitSet;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
- * Tracks how much of an array has checksums. It polls the marks of other nodes, and scans the
- * stored pages once for blocks without a value, which filling then computes. Such blocks are left
- * by earlier releases after partial writes, and by pages that are damaged on all members.
+ * A tracker of how much of an array has checksums. The tracker polls the marks with which other nodes flag checksum pages as outdated. It also scans the stored pages once for blocks without a checksum, so that the missing checksums can be computed. Blocks lack a checksum after partial writes by earlier releases, or if their page is damaged on all members.
  *
  * <p>Threading: one thread polls and scans; any thread may call the other methods.
  */
 final class ChecksumCoverage {
-  /** The number of pages stored by other nodes that one scan step reads. */
+  /**
+   * The maximum number of pages that one scan step reads again because other nodes have stored them.
+   */
   private static final int MAX_REREADS = 64;
 
   private final int ownSlot;
@@ -26,10 +26,14 @@ final class ChecksumCoverage {
   private final ChecksumStorage storage;
   private final ReadHints hints;
 
-  /** The pages that other nodes had marked at the last poll; guarded by this. */
+  /**
+   * The pages that other nodes had marked as outdated at the last poll. Guarded by this object's monitor.
+   */
   private final BitSet peerMarks = new BitSet();
 
-  /** The pages that other nodes have stored since this node last counted their values. */
+  /**
+   * The pages that other nodes have stored since this node last counted the checksums in those pages.
+   */
   private final BitSet changed = new BitSet();
 
   private final AtomicBoolean rescanRequested = new AtomicBoolean();
@@ -43,7 +47,9 @@ final class ChecksumCoverage {
     this.hints = hints;
   }
 
-  /** Reads the next block of the other nodes' marks. */
+  /**
+   * Reads the next block of the marks with which other nodes flag pages as outdated.
+   */
   void pollMarks() throws IOException {
     nextMarkBlock %= table.area().markBlocks();
     pollMarks(nextMarkBlock++);
@@ -71,7 +77,9 @@ final class ChecksumCoverage {
     }
   }
 
-  /** Records that another node has marked all pages from this one on. */
+  /**
+   * Records that another node has marked the given page and all later pages as outdated.
+   */
   synchronized void markedByPeer(int firstPage) {
     peerMarks.set(firstPage, table.area().pages());
   }
@@ -102,7 +110,8 @@ final class ChecksumCoverage {
     if (isShared) {
       pollMarks(nextPage / MARKS_PER_BLOCK);
     }
-    // A page that is filled during the read would look as if it had no values.
+    // Take this snapshot first, because a page whose checksums are computed during the read would
+    // appear to have none.
     BitSet unknown = table.unknown();
     for (ChecksumStorage.StoredPage found : storage.readPages(nextPage, count)) {
       if (!unknown.get(nextPage) && !isMarkedByPeer(nextPage)) {
@@ -113,7 +122,7 @@ final class ChecksumCoverage {
   }
 
   /**
-   * Returns the bytes that have checksums. A page that another node has marked counts as uncovered.
+   * Returns the number of bytes that have checksums. A page that another node has marked as outdated counts as uncovered.
    */
   synchronized long coveredBytes() {
     ChecksumArea area = table.area();
@@ -121,7 +130,9 @@ final class ChecksumCoverage {
     return uncovered >= area.blocks() ? 0 : area.arrayBytes() - uncovered * BLOCK_BYTES;
   }
 
-  /** Returns whether no node has checksums left to compute. Blocks whose copies differ get none. */
+  /**
+   * Returns whether no node has checksums left to compute. Blocks whose copies differ get no checksum.
+   */
   synchronized boolean isComplete() {
     return peerMarks.isEmpty() && table.nextUnfilled(0) < 0;
   }

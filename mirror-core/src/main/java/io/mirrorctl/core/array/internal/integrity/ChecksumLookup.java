@@ -23,12 +23,9 @@ import java.util.concurrent.locks.Lock;
 import java.util.stream.LongStream;
 
 /**
- * Looks up the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to obtain,
- * but a mismatch with them only suggests corruption. {@linkplain #authoritative Authoritative}
- * checksums are read again from all members, and may be used to repair data.
+ * A lookup for the checksums of blocks. {@linkplain #expected Expected} checksums are cheap to obtain, but a mismatch with an expected checksum only suggests corruption. {@linkplain #authoritative Authoritative} checksums are read again from all members, and may be used to repair data.
  *
- * <p>Threading: any thread, outside the I/O gate. On a shared array the caller holds the permit to
- * copy, and the cache was cleared when the permit was acquired.
+ * <p>Threading: any thread, outside the I/O gate. On a shared array, the caller holds the permit to copy data, and the cache was cleared when the permit was acquired.
  */
 public final class ChecksumLookup {
 
@@ -117,11 +114,8 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Reads and returns the valid checksums of a range. The caller holds the range lock and, if the
-   * array is shared, a resync window.
-   *
-   * @param isFinal whether to exclude blocks that other nodes have written. This requires a cluster
-   *     lock, and must be done before a copy is declared incorrect
+   * Reads and returns the valid checksums of a range. The caller holds the range lock and, if the array is shared, a resync window.
+   * @param isFinal whether to exclude blocks that other nodes have written. Excluding those blocks requires a cluster lock, and must be done before a copy is declared incorrect
    */
   BlockChecksums authoritative(SectorRange range, boolean isFinal) throws IOException {
     List<SectorRange> written = isFinal ? peers.in(clampToArray(range)) : List.of();
@@ -171,10 +165,7 @@ public final class ChecksumLookup {
   }
 
   /**
-   * Removes the checksums of blocks whose data may have changed without new checksums being
-   * recorded: in chunks that need a resync, and everywhere after a failed flush. Must be called
-   * after the checksums are obtained, because copying a chunk discards its checksums before it
-   * clears the chunk's need for a resync.
+   * Removes the checksums of blocks whose data may have changed without new checksums being recorded. These are the blocks in chunks that need a resync and, after a failed flush, all blocks. This method must be called after the checksums are obtained, because a resync discards the checksums of a chunk before it records the chunk as in sync.
    */
   BlockChecksums retainValid(SectorRange range, BlockChecksums values) {
     SectorRange inside = clampToArray(range);

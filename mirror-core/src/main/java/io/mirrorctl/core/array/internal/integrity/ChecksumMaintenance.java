@@ -14,24 +14,17 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.IntPredicate;
 
 /**
- * The background maintenance of checksums. It stores notes (checksums that are only in memory) in
- * their pages, and computes the checksums of stale blocks and unknown pages from the data, which is
- * called <em>filling</em>. The resync package decides when and how fast pages are filled.
+ * The background maintenance of checksums. The maintenance stores <em>notes</em>, which are checksums that exist only in memory, in their pages. It also computes the checksums of stale blocks and unknown pages from the data, which is called <em>filling</em>. The resync package decides when and how fast pages are filled.
  *
- * <p>On a shared array, each node fills the pages that it has marked, and stores them during the
- * same <em>turn</em>, that is, before it releases the permit to copy. Pages are therefore stored in
- * the order in which their data was read. A page that does not reflect a write is still marked by
- * the node that performed the write.
+ * <p>On a shared array, each node fills the pages that it has marked as outdated. A <em>turn</em> is the period in which a node holds the permit to copy data. The node stores each page in the same turn in which it filled the page, so pages are stored in the order in which their data was read. If a stored page does not reflect a write, the node that performed the write still has the page marked as outdated.
  *
- * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may
- * be called from any thread.
+ * <p>Threading: one thread runs the turns, and another calls {@link #tick}. The other methods may be called from any thread.
  */
 public final class ChecksumMaintenance {
   private static final System.Logger LOG = System.getLogger(ChecksumMaintenance.class.getName());
 
   /**
-   * While clients are active, storing pages may take the interval between two ticks divided by this
-   * number.
+   * The divisor that limits the time spent on storing pages while clients are active. The limit is the interval between two ticks divided by this number.
    */
   private static final int BUSY_TIME_DIVISOR = 20;
 
@@ -52,8 +45,7 @@ public final class ChecksumMaintenance {
   private final ArrayChecksums checksums;
 
   /**
-   * The pages that received computed checksums in the current turn and have not been stored yet.
-   * Guarded by its own monitor.
+   * The pages that received computed checksums since this node acquired the permit to copy data, and that have not been stored yet. Guarded by the set's own monitor.
    */
   private final Set<Integer> computedPages = new HashSet<>();
 
@@ -94,8 +86,7 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Returns the first stale blocks at or after {@code from} whose page also contains valid
-   * checksums.
+   * Returns the first range of blocks with stale checksums at or after {@code from}. Only pages that also contain valid checksums are considered.
    */
   public Optional<SectorRange> stale(long from) {
     return checksums
@@ -141,17 +132,14 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Starts a turn after this node has acquired the permit to copy or compare. Clears the cache,
-   * because other nodes may have changed pages.
+   * Starts a turn, which is the period in which this node holds the permit to copy or compare data. Clears the cache, because other nodes may have changed pages.
    */
   public void beginTurn() {
     checksums.kept().ifPresent(kept -> kept.table().clearCache());
   }
 
   /**
-   * Records checksums that were computed from the data. The caller has locked the range and has
-   * begun a turn.
-   *
+   * Records checksums that were computed from the data. The caller has locked the range and has called {@link #beginTurn}.
    * @param before the checksums that were expected for the range
    */
   public void recordComputed(
@@ -165,8 +153,7 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Stores the checksums computed in this turn, if enough pages have accumulated. Must be called
-   * between two ranges.
+   * Stores the checksums computed since {@link #beginTurn}, if enough pages have accumulated. Must be called after one range is finished and before the next is started.
    */
   public void checkpoint() throws IOException {
     ActiveChecksums kept = checksums.kept().orElse(null);
@@ -180,8 +167,7 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Ends a turn and stores the checksums computed in it. Must be called before the permit to copy
-   * is released.
+   * Stores the checksums computed since {@link #beginTurn}. Must be called before the permit to copy data is released.
    */
   public void endTurn() throws IOException {
     ActiveChecksums kept = checksums.kept().orElse(null);
@@ -206,10 +192,7 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. Pages
-   * whose bitmap bits are set would be invalid after a crash, so they are stored only to free
-   * memory.
-   *
+   * Performs the periodic maintenance, and must be called after each sweep of the bitmap. A checksum page whose bitmap bits are set would be invalid after a crash, so such a page is stored only to free memory.
    * @param besideClients whether clients have issued requests since the previous call
    */
   public void tick(boolean besideClients) throws IOException {
@@ -238,8 +221,7 @@ public final class ChecksumMaintenance {
   }
 
   /**
-   * Writes pending checksum state when the array stops. Must be called after all client requests
-   * and turns have ended. If the write fails, the pages stay marked.
+   * Writes pending checksum state when the array stops. Must be called after all client requests and checksum computations have ended. If the write fails, the affected pages stay marked as outdated.
    */
   public void stop() {
     ActiveChecksums kept = checksums.kept().orElse(null);

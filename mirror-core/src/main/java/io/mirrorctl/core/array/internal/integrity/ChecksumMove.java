@@ -25,16 +25,11 @@ import java.util.UUID;
 import java.util.concurrent.Executor;
 
 /**
- * Moves the checksum area to the new end of a growing array, so that the existing values stay
- * valid.
+ * An operation that moves the checksum area to the new end of a growing array, so that the existing checksums stay valid.
  *
- * <p>The pages are copied while clients keep running. The marks change with every write, so they
- * are copied while I/O is held on all nodes, just before the superblocks. The size in the
- * superblocks selects the label, which makes the switch atomic.
+ * <p>The checksum pages are copied while clients keep running. The marks that flag outdated pages change with every write. The marks are therefore copied while I/O is paused on all nodes, just before the superblocks are written. The array size in the superblocks determines which label is used, so the switch to the new area is atomic.
  *
- * <p>If the array grows by less than the size of the area, the new area overwrites the old one.
- * Every block of an area records where it belongs, so an interruption then loses values, which are
- * computed again, but never leaves an incorrect one.
+ * <p>If the array grows by less than the size of the area, the new area overwrites the old one. An interruption can then lose checksums, which are computed again. An interruption never leaves an incorrect checksum, because every block of an area records its own position.
  *
  * <p>Threading: the caller ensures that no node stores pages.
  */
@@ -51,14 +46,14 @@ final class ChecksumMove implements Superblocks.ResizeListener {
   private final ChecksumArea to;
 
   /**
-   * The marks by slot and block. They are read only once, as writing them may overwrite the
-   * originals.
+   * The marks of outdated pages, by slot and block. The marks are read only once, because writing them to the new area may overwrite the originals.
    */
   private final Map<List<Integer>, BitSet> marks = new HashMap<>();
 
   private boolean areMarksRead;
 
   /**
+   * Creates a move to a new checksum area.
    * @param label the label of the new area
    */
   ChecksumMove(
@@ -87,8 +82,7 @@ final class ChecksumMove implements Superblocks.ResizeListener {
   }
 
   /**
-   * Copies the pages durably. It starts with the last, so that none is overwritten before it is
-   * read.
+   * Copies the checksum pages durably. The copy starts with the last page, so that no page is overwritten before it is read.
    */
   void copyPages() throws IOException {
     ChecksumStorage target = storage.at(to);
@@ -120,7 +114,8 @@ final class ChecksumMove implements Superblocks.ResizeListener {
   public List<LegIo.Failure> resizing(MemberSet set) {
 
     if (!areMarksRead) {
-      // What one member cannot read is taken from the others, or else counts as marked.
+      // A block of marks that one member cannot read is taken from the other members. If no member
+      // can read the block, all its pages count as marked.
       set.inSync()
           .forEach(leg -> {
             var _ = LegIo.attempt(leg, one -> readMarks(one.member()));
@@ -160,7 +155,9 @@ final class ChecksumMove implements Superblocks.ResizeListener {
     member.overwrite(ChecksumArea.labelAt(to.arrayBytes()), block, WriteOption.ONLY_DURABLE);
   }
 
-  /** This node marks the pages of all new blocks. */
+  /**
+   * Returns one block of marks for the new area. In its own slot, this node also marks the pages of all new data blocks as outdated.
+   */
   private BitSet newMarks(int slot, int index) {
     var block = new BitSet();
     BitSet old = marks.get(List.of(slot, index));

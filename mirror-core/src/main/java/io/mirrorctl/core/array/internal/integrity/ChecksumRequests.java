@@ -20,16 +20,11 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Adds checksum handling to client requests: a write records the checksums of its blocks, and a
- * read is verified.
+ * The checksum handling for client requests. A write records the checksums of its blocks, and a read is verified.
  *
- * <p>The nodes of a shared array have no common order of writes, so a writer cannot know the final
- * checksum of a block. The writer only marks the block as stale, and does so before the write
- * starts, so that other nodes can detect writes in flight. {@link SharedReads} explains how reads
- * are verified.
+ * <p>The nodes of a shared array have no common order of writes, so a writer cannot know the final checksum of a block. The writer only marks the block's checksum as stale. The mark is set before the write starts, so that other nodes can detect writes in flight. {@link SharedReads} explains how reads are verified.
  *
- * <p>Offsets are in bytes from the start of the array. Buffers are accessed from their position,
- * which is left unchanged.
+ * <p>Offsets are in bytes from the start of the array. Buffers are accessed from their position, which is left unchanged.
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
  */
@@ -92,9 +87,7 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * Returns the range to lock for a request that reads the given bytes while holding a range lock.
-   * If reads can be verified, the range covers whole blocks, because checksums may be turned on
-   * before the request acquires the lock.
+   * Returns the range that a request must lock in order to read the given bytes. If reads can be verified, the range covers whole checksum blocks, because checksums may be turned on before the request acquires the lock.
    */
   @Override
   public SectorRange toHold(long offset, int length) {
@@ -149,10 +142,8 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * Replaces the data that was read with the correct data wherever a checksum proves it corrupt.
-   *
-   * @param rangeHeld whether the caller has locked all blocks that the read touches. If so, a
-   *     shared array leaves the verification to {@link #verifyHeld}
+   * Replaces the data that was read with the correct data wherever a checksum proves that the data is corrupt.
+   * @param rangeHeld whether the caller has locked all blocks that the read touches. On a shared array, {@link #verifyHeld} verifies such a read instead
    */
   @Override
   public void verify(long offset, ByteBuffer data, boolean rangeHeld) throws IOException {
@@ -174,9 +165,7 @@ public final class ChecksumRequests implements DataVerifier {
   }
 
   /**
-   * Verifies data that was read from a shared array under a range lock. A repair needs the permit
-   * to copy, whose holder may be waiting for that range, so the range is released meanwhile.
-   *
+   * Verifies data that was read from a shared array under a range lock. The range lock is released during a repair, because a repair needs the permit to copy data, and the holder of the permit may be waiting for the locked range.
    * @return whether the range was released, in which case the caller must read again
    */
   @Override
@@ -258,7 +247,7 @@ public final class ChecksumRequests implements DataVerifier {
       throws IOException {
     SectorRange blocks = toHold(offset, data.remaining());
     try (var _ = rangeHeld ? null : ranges.acquire(blocks)) {
-      // Otherwise checksums were turned off in the meantime.
+      // Checksums may have been turned off in the meantime.
       if (checksums.kept().equals(Optional.of(kept))) {
         kept.verifier().correct(blocks, offset, data);
       }

@@ -41,11 +41,9 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * Reads and writes the {@link ChecksumArea} on the members. The area is read from all in-sync
- * members, because any one of them may have lost a write, and is written to all members that
- * receive writes.
+ * The component that reads and writes the {@link ChecksumArea} on the members. The area is read from all in-sync members, because any one member may have lost a write. The area is written to all members that receive writes.
  *
- * <p>Threading: any thread, outside the I/O gate.
+ * <p>Threading: any thread that is not inside the {@link IoGate}.
  */
 final class ChecksumStorage {
   /** The maximum number of blocks in one read or write. */
@@ -64,8 +62,7 @@ final class ChecksumStorage {
 
   /**
    * Creates the storage for an array's checksums.
-   *
-   * @param area supplies the current area, which changes only while the I/O gate is held
+   * @param area supplies the current area, which changes only while the {@link IoGate} has paused all I/O
    */
   ChecksumStorage(
       UUID uuid,
@@ -96,14 +93,15 @@ final class ChecksumStorage {
   }
 
   /**
-   * Discards all later writes, because the area may be reused for client data. The caller holds the
-   * I/O gate.
+   * Discards all later writes, because the checksum area may be reused for client data. The caller must have paused all I/O with the {@link IoGate}.
    */
   void close() {
     closed = true;
   }
 
-  /** Returns the label of each in-sync member that has one. Bypasses the I/O gate. */
+  /**
+   * Returns the checksum label of each in-sync member that has one. The reads bypass the {@link IoGate}.
+   */
   static List<Label> labels(UUID uuid, int slots, MemberSet set) {
 
     long bytes = set.sizeSectors() * SectorRange.SECTOR_BYTES;
@@ -144,8 +142,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads pages, like {@link #readPages(int, int)}.
-   *
+   * Reads checksum pages, like {@link #readPages(int, int)}.
    * @param quickly whether slow members may be skipped, in which case the pages may be outdated
    */
   List<StoredPage> readPages(int first, int count, boolean quickly) throws IOException {
@@ -174,8 +171,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes at most {@link #MAX_BLOCKS} pages to the receiving members that {@code to} selects. Does
-   * not flush.
+   * Writes at most {@link #MAX_BLOCKS} checksum pages, without flushing. The pages go to each member that receives writes and matches {@code to}.
    */
   void writePages(int first, List<Page> pages, Predicate<Leg> to) throws IOException {
     write(
@@ -188,8 +184,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads one block of a slot's marks. Returns the union of the marks on all members, or all marks
-   * set if no member has a valid copy.
+   * Reads one block of a slot's marks, which flag outdated checksum pages. Returns the union of the marks on all members. If no member has a valid copy, every page counts as marked.
    */
   BitSet readMarks(int slot, int index) throws IOException {
     List<BitSet> valid =
@@ -208,7 +203,9 @@ final class ChecksumStorage {
     return marks.get(0, Math.min(MARKS_PER_BLOCK, area().pages() - index * MARKS_PER_BLOCK));
   }
 
-  /** Reads all marks of a slot, indexed by page. */
+  /**
+   * Reads all of a slot's marks for outdated checksum pages. The result has one bit for each page.
+   */
   BitSet readMarks(int slot) throws IOException {
     var all = new BitSet();
     for (int index = 0; index < area().markBlocks(); index++) {
@@ -219,10 +216,8 @@ final class ChecksumStorage {
   }
 
   /**
-   * Writes blocks of a slot's marks to the receiving members that {@code to} selects.
-   *
-   * @param into the area to which the marks belong; nothing is written if it is no longer the
-   *     current area
+   * Writes blocks of a slot's marks for outdated checksum pages. The blocks go to each member that receives writes and matches {@code to}.
+   * @param into the area to which the marks belong; nothing is written if it is no longer the current area
    * @param blocks the blocks of marks, by index
    */
   void writeMarks(
@@ -291,9 +286,7 @@ final class ChecksumStorage {
   }
 
   /**
-   * Reads blocks from all in-sync members. An unreachable member is scheduled to be failed, but
-   * this method does not wait until the failure is recorded, because the caller may hold the token.
-   *
+   * Reads blocks from all in-sync members. An unreachable member is scheduled to be failed. This method does not wait until that failure is recorded, because the caller may hold the cluster's token lock.
    * @param place returns the offset in bytes from the start of a member's data
    * @param quickly whether members that are currently slow, or write-mostly, may be skipped
    * @param use receives each member's copy, which is empty if that member cannot read the blocks

@@ -38,20 +38,11 @@ import java.util.function.LongPredicate;
 import java.util.function.Predicate;
 
 /**
- * Compares the members with valid checksums, repairs corrupt copies (invariant I14), and records
- * what remains in the {@link DamageLog}.
+ * A verifier that compares the members' data with valid checksums and repairs corrupt copies (invariant I14). Damage that cannot be repaired is recorded in the {@link DamageLog}. <ul> <li>If one member's copy matches the checksum, the other copies are rewritten from that member. <li>If no copy matches and all readable copies are equal, the checksum itself may be wrong. Clients receive the data, and the block is reported as damaged. <li>If no copy matches and the copies differ, clients receive an error. </ul>
  *
- * <ul>
- *   <li>If a member matches, the others are rewritten from it.
- *   <li>If none matches and all readable copies are equal, the checksum itself may be wrong.
- *       Clients receive the data, and the block is reported as damaged.
- *   <li>If none matches and the copies differ, clients receive an error.
- * </ul>
+ * <p>When no copy matches, the checksum is kept, because an offline member may hold the correct data.
  *
- * <p>In the last two cases the checksum is kept, because an offline member may hold the correct
- * data.
- *
- * <p>Threading: any thread. The caller holds the range, and a window if the array is shared.
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a resync window.
  */
 public final class ChecksumVerifier implements ReplacementCheck {
   private final ArrayAccess access;
@@ -102,12 +93,16 @@ public final class ChecksumVerifier implements ReplacementCheck {
     return new Evaluation(values, copies.mismatches(values));
   }
 
-  /** Reads at most one read unit from all in-sync members. */
+  /**
+   * Reads a range of at most {@code ReadSelection.UNIT_BYTES} from all in-sync members.
+   */
   MemberImages read(SectorRange range) throws IOException {
     return reader.read(range, false);
   }
 
-  /** Verifies and repairs at most one read unit. */
+  /**
+   * Verifies and repairs a range of at most {@code ReadSelection.UNIT_BYTES}.
+   */
   void mend(SectorRange range) throws IOException {
     try (MemberImages copies = read(range)) {
       if (!copies.mismatches(lookup.expected(range)).isEmpty()) {
@@ -116,7 +111,9 @@ public final class ChecksumVerifier implements ReplacementCheck {
     }
   }
 
-  /** Repairs corrupt copies in the images and, unless the array is read-only, on the members. */
+  /**
+   * Repairs corrupt blocks in the in-memory copies and, unless the array is read-only, on the members.
+   */
   public void mend(MemberImages copies, Evaluation judgement) throws IOException {
     Map<Long, ByteBuffer> correct = new HashMap<>();
     for (long block : judgement.wrong().keySet()) {
@@ -143,8 +140,7 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Returns a copy of the block that matches the checksum, if there is one. A valid checksum proves
-   * that the block is unchanged, so even a member that is being rebuilt may supply it.
+   * Returns a copy of the block that matches the checksum, if any member has one. A valid checksum proves that the block is unchanged, so even a member that is being rebuilt may supply the copy.
    */
   private Optional<ByteBuffer> correctCopy(long block, Map<Leg, ByteBuffer> inSync, int checksum)
       throws IOException {
@@ -184,10 +180,8 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Verifies the data that is about to replace unreadable sectors of one block, and corrects it if
-   * another member matches the checksum.
-   *
-   * @return false if the data is corrupt, so that the unreadable copy may be the only correct one
+   * Verifies the data that is about to replace unreadable sectors of one block. If the data is corrupt and another member's copy matches the checksum, the data is corrected from that copy.
+   * @return false if the data is corrupt and cannot be corrected, so that the unreadable copy may be the only correct one
    */
   @Override
   public boolean verifyReplacement(long offset, ByteBuffer data, Set<Member> unreadable)
@@ -213,7 +207,9 @@ public final class ChecksumVerifier implements ReplacementCheck {
     return correct.isPresent();
   }
 
-  /** Updates the damage log with the current state of the images, given their valid checksums. */
+  /**
+   * Updates the damage log with the blocks in which the members' copies still differ or do not match the given valid checksums.
+   */
   public void record(MemberImages copies, BlockChecksums values) {
     SectorRange range = copies.range();
     SortedMap<Long, List<Leg>> wrong = copies.mismatches(values);
@@ -242,7 +238,7 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Replaces blocks in a member's image, and returns whether they were also written to the member.
+   * Replaces blocks in the in-memory copy of a member's data, and returns whether the blocks were also written to the member.
    */
   boolean replace(MemberImages copies, Leg leg, SectorRange run, Map<Long, ByteBuffer> data)
       throws IOException {
@@ -304,8 +300,7 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Copies one block into a client's buffer. The images have already been repaired, so they differ
-   * only where no member matches the checksum.
+   * Copies one block into a client's buffer. The in-memory copies have already been repaired, so they differ only where no member matches the checksum.
    */
   private static void copyToClient(MemberImages copies, long block, long offset, ByteBuffer into)
       throws DeviceException {
@@ -321,8 +316,7 @@ public final class ChecksumVerifier implements ReplacementCheck {
   }
 
   /**
-   * Counts and reports the blocks that did not match their checksums since the array was assembled.
-   * At most one event per minute is reported for each combination of event type and disk.
+   * A reporter that counts the blocks that did not match their checksums since the array was assembled, and emits events for them. At most one event per minute is reported for each combination of event type and disk.
    *
    * <p>Threading: any thread.
    */
@@ -351,7 +345,9 @@ public final class ChecksumVerifier implements ReplacementCheck {
       return stamps;
     }
 
-    /** Counts a block that a member returned corrupt once, and correctly when it was read again. */
+    /**
+     * Counts a block that was corrupt when it was first read from a member, but correct when it was read again.
+     */
     void misread(Member member, SectorRange range) {
       found(member, range, false);
       if (isDue(List.of("misread", member.disk()))) {

@@ -26,21 +26,9 @@ import java.util.function.IntPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Writes this node's marks (flags for outdated checksum pages) and notes (checksums that are only
- * in memory) to the members, so that every valid checksum on disk matches the data (invariant I13).
- * There is no journal. Three rules maintain the invariant:
+ * A writer that stores this node's checksum state on the members, so that every valid checksum on disk matches the data (invariant I13). The state consists of <em>marks</em>, which flag outdated checksum pages, and <em>notes</em>, which are checksums that exist only in memory. There is no journal. Three rules maintain the invariant: <ul> <li>A chunk's bitmap bit is cleared only after every checksum page that was outdated by a write to the chunk is durably marked. <li>A page's mark is cleared only when the page is durable on all members and no new checksum for the page is pending in memory. <li>Checksum pages change only while every role is in sync, and a member that is rebuilt receives all pages. </ul>
  *
- * <ul>
- *   <li>A bitmap bit is cleared only when the marks of all pages that cover writes to its chunk are
- *       durable.
- *   <li>A mark is cleared only when its page is durable on all members and has received no new
- *       note.
- *   <li>Pages change only while every role is in sync, and a member that is rebuilt receives all
- *       pages.
- * </ul>
- *
- * <p>Threading: any thread, outside the I/O gate. On a shared array, only the node that holds the
- * permit to copy may call {@link #store}.
+ * <p>Threading: any thread that is not inside the {@code IoGate}. On a shared array, only the node that is currently permitted to copy between members may call {@link #store}.
  */
 final class ChecksumWriter {
   /**
@@ -68,12 +56,13 @@ final class ChecksumWriter {
   /** Whether pages must not change, because they are being moved. */
   private volatile boolean frozen;
 
-  /** Serializes the writing of marks, so that older marks never overwrite newer ones. */
+  /**
+   * Serializes the writing of the marks for outdated pages, so that older marks never overwrite newer marks.
+   */
   private final ReentrantLock marking = new ReentrantLock();
 
   /**
-   * The epoch in which the members received all marks that have not changed since. Guarded by
-   * {@code marking}.
+   * The {@link Epoch} in which the marks for outdated pages were last written. If the epoch has changed since, all marks must be written again. Guarded by {@code marking}.
    */
   private @Nullable Epoch marksWritten;
 
@@ -84,8 +73,7 @@ final class ChecksumWriter {
   private volatile int cursor;
 
   /**
-   * The event count and the number of member losses. While neither changes, every member retains
-   * all writes that it receives.
+   * The array's event count and the number of times that a member may have lost writes. While neither number changes, every member retains all writes that it receives.
    */
   private record Epoch(long events, long losses) {}
 
@@ -126,8 +114,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Returns whether pages may be written now. This requires the same conditions as clearing bitmap
-   * bits.
+   * Returns whether checksum pages may be written now. Writing pages requires the same conditions as clearing bitmap bits.
    */
   boolean mayStore() {
     return !frozen && !access.isReadOnly() && slotStorage.clearableAtEvents().isPresent();
@@ -143,7 +130,9 @@ final class ChecksumWriter {
     }
   }
 
-  /** Writes the marks that a member may lack. The next flush makes them durable. */
+  /**
+   * Writes the marks for outdated pages that a member may not have yet. The next flush makes the marks durable.
+   */
   void writeMarks() throws IOException {
     writeMarks(false);
   }
@@ -166,12 +155,16 @@ final class ChecksumWriter {
     }
   }
 
-  /** Reads the marks of a slot from the members and adds them to this node's marks in memory. */
+  /**
+   * Reads a slot's marks for outdated pages from the members, and adds them to this node's marks in memory.
+   */
   void load(int slot) throws IOException {
     table.forget(storage.readMarks(slot));
   }
 
-  /** Makes this node's marks durable, and only then clears the marks of the given slots. */
+  /**
+   * Makes this node's marks for outdated pages durable, and only then clears the marks of the given slots.
+   */
   void replace(List<Integer> slots) throws IOException {
     writeMarks(true);
     ChecksumArea area;
@@ -188,8 +181,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Writes pending pages and clears their marks, if pages may be written now.
-   *
+   * Writes the checksum pages that have pending changes and clears their outdated marks, if pages may be written now.
    * @param wanted selects the pages to write
    * @param nanos the time limit, after which no further write is started
    */
@@ -284,10 +276,7 @@ final class ChecksumWriter {
   }
 
   /**
-   * Copies the next pages to the members that are being rebuilt or, after the last page, the marks
-   * of all slots. The existing checksums of those members may be outdated, even if they were
-   * re-added using the bitmap.
-   *
+   * Copies the next batch of checksum pages to the members that are being rebuilt. After the last page, copies the outdated-page marks of all slots instead. The existing checksums of those members may be outdated, even if the members were re-added using the bitmap.
    * @return the page at which to continue, or -1 if the copy is complete
    */
   int copyFrom(int first) throws IOException {

@@ -25,18 +25,10 @@ import java.util.function.Supplier;
 import java.util.stream.LongStream;
 
 /**
- * Keeps client requests from undermining recovery on an array that has checksums and is not shared.
- *
- * <ul>
- *   <li>A resync may choose any in-sync member as its source. So a read must not return data that
- *       only some members hold (I10): it waits for overlapping writes, and reconciles blocks that
- *       await a resync.
- *   <li>A write to part of a block discards the block's checksum. So the block is verified first.
- * </ul>
+ * A guard that prevents client requests from interfering with recovery on an array that has checksums and is not shared. <ul> <li>A resync may choose any in-sync member as its source, so a read must not return data that only some members hold (I10). A read therefore waits for overlapping writes, and reconciles blocks that await a resync. <li>A write to part of a block discards the block's checksum, so the block is verified before such a write. </ul>
  *
  * <p>Threading: any thread. Only the methods that throw {@link IOException} block.
- *
- * @param checksums supplies nothing if the array has no checksums or is shared
+ * @param checksums supplies the active checksums, or empty if the array has no checksums or is shared
  */
 public record ClientGuard(
     Supplier<Optional<ActiveChecksums>> checksums,
@@ -46,7 +38,9 @@ public record ClientGuard(
     RangeLock ranges,
     WriteIntentBitmap bitmap)
     implements ResyncGuard {
-  /** Returns whether a read has to hold its range and call {@link #reconcile}. */
+  /**
+   * Returns whether a read has to lock its range and call {@link #reconcile}.
+   */
   @Override
   public boolean awaitsResync(SectorRange range) {
     ActiveChecksums kept = checksums.get().orElse(null);
@@ -57,10 +51,8 @@ public record ClientGuard(
   }
 
   /**
-   * Returns whether a read that did not hold its range may have seen an incomplete write.
-   *
-   * @param hasWriteFailed whether a write failed during the read; evaluated last, because a write
-   *     fails before it releases its range
+   * Returns whether a read that did not lock its range may have seen an incomplete write.
+   * @param hasWriteFailed whether a write failed during the read; evaluated last, because a write reports its failure before it unlocks its range
    */
   @Override
   public boolean mayHaveSeenWrite(SectorRange range, BooleanSupplier hasWriteFailed) {
@@ -69,7 +61,9 @@ public record ClientGuard(
         && ((bitmap.isAnyDirty(range) && !ranges.isFree(range)) || hasWriteFailed.getAsBoolean());
   }
 
-  /** Replaces what was read with the data that the resync keeps. The caller holds whole blocks. */
+  /**
+   * Replaces the data that was read with the copy that the resync will keep. The caller must hold the range lock for all blocks that the data touches.
+   */
   @Override
   public void reconcile(long offset, ByteBuffer data) throws IOException {
     AlignedPieces.forEach(
@@ -107,7 +101,9 @@ public record ClientGuard(
             .leg());
   }
 
-  /** Returns the blocks that a write covers in part and whose checksums are cheap to verify. */
+  /**
+   * Returns the blocks that a write covers only partly, provided that their checksums are cheap to verify.
+   */
   @Override
   public List<SectorRange> partialBlocks(long offset, long length) {
     ActiveChecksums kept = checksums.get().orElse(null);
@@ -128,7 +124,9 @@ public record ClientGuard(
         .toList();
   }
 
-  /** Verifies and repairs the {@link #partialBlocks} of a write. The caller holds no range. */
+  /**
+   * Verifies and repairs the {@link #partialBlocks} of a write. The caller must not hold a range lock.
+   */
   @Override
   public void verifyBeforeWrite(long offset, long length) throws IOException {
     for (SectorRange block : partialBlocks(offset, length)) {
@@ -140,7 +138,7 @@ public record ClientGuard(
       } catch (DeviceException e) {
         if (e.failure() != IoFailure.MEDIUM) {
           throw e;
-        } // The write may be what makes an unreadable block readable again.
+        } // Let the write proceed, because it may make the unreadable block readable again.
       }
     }
   }

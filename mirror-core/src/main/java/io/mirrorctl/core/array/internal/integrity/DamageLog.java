@@ -22,14 +22,11 @@ import java.util.function.Supplier;
 import java.util.function.UnaryOperator;
 
 /**
- * Maintains an array's {@link DamageRecord}, which is stored on the members so that findings
- * survive a restart and are visible on all nodes.
+ * The log that maintains an array's {@link DamageRecord}. The record is stored on the members, so that findings survive a restart and are visible on all nodes.
  *
- * <p>A change takes effect in memory immediately. It is saved later by applying it again to the
- * newest stored record, under the cluster's token, so that nodes do not undo each other's changes.
+ * <p>A change takes effect in memory immediately. To save the change, the log later applies it again to the newest stored record while holding the cluster's token lock, so that nodes do not undo each other's changes.
  *
- * <p>Threading: any thread. Only the methods that throw {@link IOException}, and {@link #close},
- * block. The token is acquired before {@link #io}.
+ * <p>Threading: any thread. Only the methods that throw {@link IOException}, and {@link #close}, block. The token lock is acquired before {@link #io}.
  */
 public final class DamageLog {
   private static final System.Logger LOG = System.getLogger(DamageLog.class.getName());
@@ -53,13 +50,15 @@ public final class DamageLog {
   private Stored stored = Stored.NONE;
   private volatile boolean closed;
 
-  /** Guarded by this. */
+  /**
+   * The changes that have not been saved on the members yet. Guarded by this.
+   */
   private final List<UnaryOperator<DamageRecord>> unsaved = new ArrayList<>();
 
   private volatile DamageRecord current = DamageRecord.EMPTY;
 
   /**
-   * The sectors of all lists, for a quick test on the write path. Never modified once published.
+   * The union of the damaged, differing and uncertain sectors, for a quick test on the write path. A published set is never modified.
    */
   private volatile RangeSet<Long> listed = TreeRangeSet.create();
 
@@ -76,7 +75,9 @@ public final class DamageLog {
     this.env = env;
   }
 
-  /** Returns the findings as this node knows them. Those of other nodes arrive within seconds. */
+  /**
+   * Returns the findings that this node knows. Findings of other nodes appear within seconds.
+   */
   public DamageRecord findings() {
     return current.without(new SectorRange(scope.get().end(), Long.MAX_VALUE));
   }
@@ -88,7 +89,9 @@ public final class DamageLog {
         now.damaged().sectors(), now.differing().sectors(), now.uncertain().sectors());
   }
 
-  /** Returns the receiver of the copies that recovery discards without proof. */
+  /**
+   * Returns the collector for the copies that recovery overwrites without being able to verify that they are incorrect.
+   */
   public DiscardedCopies discarded() {
     return discarded;
   }
@@ -106,13 +109,17 @@ public final class DamageLog {
     update(r -> r.withCheckPosition(sector));
   }
 
-  /** Returns whether any list includes a part of this range. */
+  /**
+   * Returns whether any part of the range is listed as damaged, differing or uncertain.
+   */
   public boolean isListed(SectorRange range) {
     RangeSet<Long> now = listed;
     return !now.isEmpty() && now.intersects(Range.closedOpen(range.start(), range.end()));
   }
 
-  /** Removes sectors that have received new data from all lists. */
+  /**
+   * Removes sectors from the damaged, differing and uncertain lists because they have received new data.
+   */
   public void rewritten(SectorRange range) {
     recentWrites.written(range);
     if (isListed(range)) {
@@ -149,7 +156,9 @@ public final class DamageLog {
     saveInBackground();
   }
 
-  /** Durably lists sectors as uncertain. This must precede the overwriting of the evidence. */
+  /**
+   * Durably lists sectors as uncertain. This method must be called before the differing copies are overwritten.
+   */
   public void uncertain(BadBlockLog sectors) throws IOException {
     sectors.ranges().forEach(recentWrites::examining);
     update(r -> r.withSectors(r.damaged(), r.differing(), r.uncertain().with(sectors)));
@@ -168,7 +177,8 @@ public final class DamageLog {
     publish(next);
     unsaved.add(change);
     if (unsaved.size() > MAX_UNSAVED_CHANGES) {
-      // This bounds memory while saving is impossible, at the expense of other nodes' changes.
+      // Collapse the unsaved changes into one, which bounds memory while saving is impossible but
+      // may overwrite other nodes' changes.
       unsaved.clear();
       unsaved.add(_ -> next);
     }
@@ -261,8 +271,7 @@ public final class DamageLog {
   }
 
   /**
-   * Exchanges changes with the members; called after each sweep of the bitmap. Saving runs on
-   * another thread, because a stopping node holds the token while it waits for the sweep.
+   * Saves this node's changes and, on a shared array, reads the changes of other nodes. This method is called after each sweep of the bitmap. Saving runs on another thread, because a stopping node holds the token lock while it waits for the sweep.
    */
   public void tick() throws IOException {
     recentWrites.tick();
@@ -284,7 +293,9 @@ public final class DamageLog {
     }
   }
 
-  /** Saves the last changes. On a shared array, the caller holds the token. */
+  /**
+   * Saves the last changes. On a shared array, the caller must hold the cluster's token lock.
+   */
   public void close() {
     if (needsSaving()) {
       logFailure(this::write);

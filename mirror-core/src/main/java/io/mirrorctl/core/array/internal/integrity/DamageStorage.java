@@ -18,11 +18,10 @@ import java.util.UUID;
 import java.util.function.Function;
 
 /**
- * Reads and writes the damage record on the members. Members without room for it are skipped.
+ * The component that reads and writes the damage record on the members. Members without room for the record are skipped.
  *
- * <p>Threading: any thread, outside the gate.
- *
- * @param areas locates the record on a member; called inside the gate
+ * <p>Threading: any thread that is not inside the {@link IoGate}.
+ * @param areas locates the record on a member; called inside the I/O gate
  */
 public record DamageStorage(
     UUID array,
@@ -31,7 +30,9 @@ public record DamageStorage(
     MemberWrites writes,
     ExpectedDisks expected,
     Function<Member, Optional<DamageArea>> areas) {
-  /** Returns the newest record on the in-sync members. Fails only if none of them can be read. */
+  /**
+   * Returns the newest damage record on the in-sync members. This method fails only if no in-sync member can be read.
+   */
   Stored read() throws IOException {
     List<Stored> found = new ArrayList<>();
     List<LegIo.Failure> failures = new ArrayList<>();
@@ -55,7 +56,8 @@ public record DamageStorage(
 
   /** Writes the record durably to all members that receive writes. */
   void write(Stored stored) throws IOException {
-    // Sectors leave the record only after the data that replaced them is durable.
+    // Flush first, because a sector may be removed from the record only after its new data is
+    // durable.
     writes.flushReceivers();
     writes.toReceivers(leg -> {
       Optional<DamageArea> area = areas.apply(leg.member());

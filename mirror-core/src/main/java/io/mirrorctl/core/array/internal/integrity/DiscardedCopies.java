@@ -11,9 +11,7 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Passes the data that recovery discards without proof to an archive, so that an operator can undo
- * a wrong choice. Recovery starts during assembly, before an archive can be attached, so the first
- * copies wait in memory.
+ * A collector for the copies that recovery overwrites without being able to verify that they are incorrect. The copies are passed to an archive, so that an operator can undo a wrong choice. Recovery starts during assembly, before an archive can be attached, so the first copies wait in memory.
  *
  * <p>Threading: any thread.
  */

@@ -10,10 +10,8 @@ import java.util.TreeMap;
 import java.util.stream.IntStream;
 
 /**
- * The most recent checksums of a range, including those that writes may have superseded. They are
- * evidence, but never proof.
- *
- * @param pages the stored pages by index, whether marked or not
+ * The most recent checksums of a range, including checksums that later writes may have made obsolete. These checksums can suggest which copy is correct, but cannot prove it.
+ * @param pages the stored checksum pages by index, including pages that are marked as outdated
  * @param unmarked the checksums of the blocks for which this node knows of no later write
  */
 record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChecksums unmarked) {
@@ -42,8 +40,7 @@ record LastKnownChecksums(ChecksumArea area, Map<Integer, Page> pages, BlockChec
   }
 
   /**
-   * Returns whether checksums ever reached this block. In the new space of an array they have not,
-   * and the members are expected to differ.
+   * Returns whether the computation of checksums has ever reached this block. The computation has not reached newly added space, where the members are expected to differ.
    */
   boolean wasCovered(long block) {
     Page page = pageOf(block);

@@ -12,10 +12,9 @@ import java.util.Optional;
 import java.util.concurrent.Executor;
 
 /**
- * Compares the in-sync members without taking a lock. Equal copies are safe to return to a client.
- * Differing copies prove nothing, because another node may be in the middle of a write.
+ * A comparison of the in-sync members' data that takes no lock. If the copies are equal, the data is safe to return to a client. Differing copies do not prove corruption, because another node may be in the middle of a write.
  *
- * <p>Threading: any thread, outside the gate.
+ * <p>Threading: any thread that is not inside the {@link IoGate}.
  */
 final class MemberComparison {
   private final MemberChanges members;

@@ -24,9 +24,7 @@ import java.util.TreeMap;
 import java.util.concurrent.Executor;
 
 /**
- * In-memory copies (images) of one range, read from each in-sync member. The images are valid until
- * this object is closed. The caller holds the range lock and a resync window, in which no other
- * node copies or writes.
+ * In-memory copies (images) of one range, read from each in-sync member. The images are valid until this object is closed. The caller must hold the range lock and a resync window, so that no other node copies or writes the range.
  *
  * <p>Threading: one thread.
  */
@@ -145,7 +143,9 @@ public final class MemberImages implements AutoCloseable {
         .orElse(images.keySet().iterator().next());
   }
 
-  /** Returns the ranges in which a member does not hold the given blocks. */
+  /**
+   * Returns the ranges in which a member's image differs from the given blocks.
+   */
   List<SectorRange> deviations(Leg leg, Map<Long, ByteBuffer> data) {
     return ChecksumBlocks.where(
             range,

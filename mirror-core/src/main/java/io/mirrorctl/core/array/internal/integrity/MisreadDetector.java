@@ -11,35 +11,36 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * Detects reads that return corrupt data although the member stores the correct data, as happens
- * with a faulty cable or controller. Verification reads again and finds nothing to repair. If it
- * changes the client's data, and nothing was written or repaired meanwhile, the first read was
- * wrong.
+ * A detector for reads that return corrupt data although the member stores the correct data, as happens with a faulty cable or controller. In such a case, verification reads the block again and finds nothing to repair. The first read was wrong if verification changes the client's data although the block was neither written nor repaired in the meantime.
  *
  * <p>Threading: any thread.
- *
- * @param checksums supplies nothing on a shared array, where another node may have written the
- *     block
+ * @param checksums supplies the active checksums, or empty on a shared array, where another node may have written the block
  */
 public record MisreadDetector(
     Supplier<Optional<ActiveChecksums>> checksums,
     ChecksumRequests requests,
     ChecksumVerifier.CorruptionReporter wrongData)
     implements MisreadCheck {
-  /** Notes a completed write whose range is still held. */
+  /**
+   * Records a completed write. The write must still hold its range lock.
+   */
   public void written(SectorRange range) {
     if (checksums.get().isPresent()) {
       wrongData.stamps().changed(range);
     }
   }
 
-  /** Returns the stamp for {@link #verify}. It must be taken before the read starts. */
+  /**
+   * Returns the change stamp of a range, with which {@link #verify} detects concurrent writes. The stamp must be taken before the read starts.
+   */
   @Override
   public long stamp(SectorRange range) {
     return checksums.get().isPresent() ? wrongData.stamps().of(range) : -1;
   }
 
-  /** Calls {@link ChecksumRequests#verify}, and attributes misread blocks to their sources. */
+  /**
+   * Calls {@link ChecksumRequests#verify}, and reports each misread block against the member from which it was read.
+   */
   @Override
   public void verify(
       long offset,

@@ -4,7 +4,7 @@ import com.google.common.base.Ticker;
 import java.util.concurrent.TimeUnit;
 
 /**
- * Limits the time that scattered client reads spend on reading checksum pages that are not cached.
+ * A throttle that limits the time that random client reads spend on loading checksum pages that are not cached.
  *
  * <p>Threading: any thread.
  */
@@ -12,7 +12,9 @@ final class PageReadThrottle {
   /** The number of pages that are read together when the following ones will be needed too. */
   static final int READ_AHEAD = 16;
 
-  /** Page reads may take one part in this many of the time. */
+  /**
+   * The divisor that limits page reads to 1/SHARE of the elapsed time.
+   */
   private static final int SHARE = 20;
 
   private static final long MIN_PAUSE_NANOS = TimeUnit.MILLISECONDS.toNanos(2);

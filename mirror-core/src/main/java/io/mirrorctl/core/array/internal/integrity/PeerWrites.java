@@ -14,14 +14,11 @@ import java.util.BitSet;
 import java.util.List;
 
 /**
- * Finds the blocks of a shared array that other nodes may have written since their values were
- * stored. Such a value must not decide between copies, because it may match the outdated one.
+ * A query for the blocks of a shared array that other nodes may have written since the blocks' checksums were stored. The checksum of such a block must not be used to choose between copies, because it may match the outdated copy.
  *
- * <p>The bits and marks of a slot give an upper bound in whole chunks and pages. The slot's node is
- * then asked for the exact blocks. If it does not reply, because it is dead, is leaving or runs an
- * earlier release, the upper bound applies.
+ * <p>A slot's bitmap bits and outdated-page marks give a superset of the written blocks, in whole chunks and pages. The slot's node is then queried for the exact blocks. If that node does not reply, because it is dead, is leaving or runs an earlier release, the superset is used.
  *
- * <p>Threading: any thread, outside the gate.
+ * <p>Threading: any thread that is not inside the {@code IoGate}.
  */
 final class PeerWrites {
   private final ClusterPort cluster;
@@ -35,9 +32,7 @@ final class PeerWrites {
   }
 
   /**
-   * Returns ranges that include all such blocks of a range, for which the caller holds a window.
-   * Takeovers wait meanwhile: one could move marks from an unread slot to a slot that was already
-   * read.
+   * Returns ranges that include every block of the given range that other nodes may have written. The caller must hold a resync window for the range. Takeovers are blocked during the call, because a takeover could move outdated-page marks from an unread slot to a slot that was already read.
    */
   List<SectorRange> in(SectorRange range) throws IOException {
     List<SectorRange> written = new ArrayList<>();
@@ -56,7 +51,8 @@ final class PeerWrites {
   }
 
   private List<SectorRange> writtenBy(int slot, SectorRange range) throws IOException {
-    // The bits are read first. Otherwise a sweep between the two reads would hide a write.
+    // Read the bitmap bits before the outdated-page marks. Otherwise, a sweep between the two reads
+    // would hide a write.
     List<SectorRange> bound = new ArrayList<>();
     bound.addAll(dirtyIn(slot, range));
     bound.addAll(markedIn(slot, range));

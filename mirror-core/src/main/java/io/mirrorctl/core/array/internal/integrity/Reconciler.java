@@ -20,11 +20,9 @@ import java.util.Optional;
 import java.util.stream.IntStream;
 
 /**
- * Compares the in-sync members before a range is copied, and gives the source of the copy the data
- * that {@link SourceChoice} selects. A choice without proof is first listed in the {@link
- * DamageLog}, and the other copies are archived.
+ * A reconciler that compares the in-sync members before a range is copied. The reconciler writes the data that {@link SourceChoice} selects to the member that will be the source of the copy. If no valid checksum confirms the choice, the sectors are first listed as uncertain in the {@link DamageLog}, and the other copies are archived.
  *
- * <p>Threading: any thread. The caller holds the range, and a window if the array is shared.
+ * <p>Threading: any thread. The caller must hold the range lock and, if the array is shared, a resync window.
  */
 public final class Reconciler {
   /** Identifies the member that serves reads of a range. */
@@ -42,8 +40,7 @@ public final class Reconciler {
   private final boolean isShared;
 
   /**
-   * Pages that were never stored, in chunks that await a resync. Remembering them keeps a new array
-   * fast. Guarded by this.
+   * The checksum pages that were never stored and cover chunks that await a resync. Caching this fact avoids repeated page reads on a new array. Guarded by this.
    */
   private final BitSet blankPages = new BitSet();
 
@@ -65,10 +62,8 @@ public final class Reconciler {
   }
 
   /**
-   * Reconciles at most one read unit. Blocks that no member can read are skipped, and so are ranges
-   * that await their first checksums.
-   *
-   * @param equalizes whether in-sync members are made equal even without proof
+   * Reconciles a range of at most {@code ReadSelection.UNIT_BYTES}. Blocks that no member can read are skipped, and so are ranges that await their first checksums.
+   * @param equalizes whether the in-sync members are made equal even if no valid checksum identifies the correct copy
    */
   public void reconcile(
       ActiveChecksums kept, SectorRange range, Reader reader, boolean equalizes, Outcome outcome)
@@ -113,7 +108,9 @@ public final class Reconciler {
     }
   }
 
-  /** A block that matches the checksum which it once failed is no longer damaged. */
+  /**
+   * Removes blocks from the list of damaged sectors if they now match their last known checksum.
+   */
   private void unlistRestored(MemberImages copies, Leg source, LastKnownChecksums lastKnown) {
     BlockChecksums actual =
         BlockChecksums.of(copies.range().startBytes(), copies.images().get(source));
@@ -131,8 +128,10 @@ public final class Reconciler {
       LastKnownChecksums lastKnown,
       boolean equalizes)
       throws IOException {
-    // Other nodes keep reading during a takeover. On a single node, ClientGuard holds reads back.
-    // With write-behind, Linux acknowledges writes that only the reader has, so it must win too.
+    // The member that serves reads must win if a client may have read its copy. On a shared array,
+    // other nodes keep reading during a takeover, whereas on a single node ClientGuard delays
+    // reads. With write-behind, Linux acknowledges writes that only the reading member has, so that
+    // member must win in this case too.
     boolean mayHaveBeenRead = isShared || !equalizes || bitmap.header().writeBehind() > 0;
     Map<Long, ByteBuffer> chosen = new HashMap<>();
     for (long block : ChecksumBlocks.within(copies.range())) {
@@ -159,8 +158,7 @@ public final class Reconciler {
   }
 
   /**
-   * Lists the blocks in which only a returning member matches the checksum. Either the in-sync copy
-   * is corrupt, or it was written just before a restart, so the returning copy must not win.
+   * Lists as uncertain the blocks in which only a returning member matches the checksum. The in-sync copy may be corrupt, but it may also have been written just before a restart, so the returning member's copy must not be chosen.
    */
   private void listReturningCopies(
       ChecksumVerifier verifier, MemberImages copies, BlockChecksums unmarked) throws IOException {

@@ -15,14 +15,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Verifies the reads of a shared array, in up to three steps:
- *
- * <ol>
- *   <li>Data that matches its {@linkplain ReadHints hint}, or has none, is returned.
- *   <li>Otherwise the members are compared. If they agree, another node has written the block.
- *   <li>If they differ twice, the block is <em>disputed</em>. Only then does the read take cluster
- *       locks: it stops all writes to the block and lets the {@link ChecksumVerifier} decide.
- * </ol>
+ * The verification of reads on a shared array, which has up to three steps: <ol> <li>The data is returned if it matches the cached checksum (its {@linkplain ReadHints hint}), or if no checksum is cached. <li>Otherwise the members are compared. If the members agree, another node has written the block. <li>If the members differ in two comparisons, the block is <em>disputed</em>. Only then does the read take cluster locks, which stop all writes to the block while the {@link ChecksumVerifier} determines the correct copy. </ol>
  *
  * <p>Offsets are bytes of the array. Buffers are used from their position, which does not move.
  *
@@ -51,8 +44,7 @@ final class SharedReads {
   }
 
   /**
-   * Returns whether pages have to be read before a range can be verified. It does not block.
-   *
+   * Returns whether checksum pages have to be read before a range can be verified. This method does not block.
    * @param always whether the range is to be verified at any cost
    */
   boolean needsPages(SectorRange range, boolean always) {
@@ -84,7 +76,9 @@ final class SharedReads {
     throttle.end(began);
   }
 
-  /** Performs step 1, and returns the blocks that fail it. It does not block. */
+  /**
+   * Returns the blocks whose data does not match their cached checksums (step 1). This method does not block.
+   */
   List<Long> suspects(long offset, ByteBuffer data) {
     BlockChecksums expected = hints.of(SectorRange.coveringBytes(offset, data.remaining()));
     if (expected.isEmpty() || !comparison.isPossible()) {
@@ -101,11 +95,9 @@ final class SharedReads {
   }
 
   /**
-   * Performs steps 1 and 2 for at most one read unit. Suspect data is replaced if the members
-   * agree.
-   *
+   * Checks data against the cached checksums, and compares the members if a block does not match (steps 1 and 2). If the members agree, their copy replaces the suspect data. The data must not exceed {@code ReadSelection.UNIT_BYTES}.
    * @param always whether to verify at any cost, including blocks that the data covers only partly
-   * @return the blocks for step 3, if any
+   * @return the disputed blocks, which must be verified under cluster locks (step 3), if any
    */
   Optional<SectorRange> disputed(long offset, ByteBuffer data, boolean always) throws IOException {
     SectorRange blocks = AlignedRequests.blocks(offset, data.remaining());
@@ -139,8 +131,7 @@ final class SharedReads {
   }
 
   /**
-   * Ends step 3, while its locks are still held. Blocks that it could not decide are not verified
-   * for a while, so that further reads of them take no locks.
+   * Suspends verification for a while for the disputed blocks in which the members still differ, so that further reads of those blocks take no locks. This method is called at the end of step 3, while the cluster locks are still held.
    */
   void muteUndecided(SectorRange blocks) throws IOException {
     if (comparison.commonData(blocks).isPresent()) {

@@ -8,21 +8,11 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The rules that select the source among the copies of one block. Resync, rebuild, grow, read
- * repair, verified reads, {@code check --mend} and {@code repair} all use them.
+ * The rules that select the source among the copies of one block. Resync, rebuild, grow, read repair, verified reads, {@code check --mend} and {@code repair} all use these rules.
  *
- * <p>They maintain invariant I15: data that matches its checksum is never overwritten by data that
- * does not, unless a client may have written the block since the checksum was computed.
+ * <p>The rules maintain invariant I15: data that matches its checksum is never overwritten by data that does not, unless a client may have written the block since the checksum was computed. <ol> <li>A copy that matches a valid checksum wins, whichever member holds it. <li>Otherwise, if a client may have read the block, the copy on the member that serves reads wins (I10). <li>Otherwise, the copy that a majority of the in-sync members hold wins. Without a majority, a copy that matches the last known checksum wins, and failing that, the copy on the member that serves reads. </ol>
  *
- * <ol>
- *   <li>A copy that matches a valid checksum wins, whichever member holds it.
- *   <li>Otherwise, if a client may have read the block, the copy that serves reads wins (I10).
- *   <li>Otherwise, a majority of the in-sync members wins, then a copy that matches the last known
- *       checksum, and finally the copy that serves reads.
- * </ol>
- *
- * <p>Only the first rule is proof. The others preserve flushed writes because those are on every
- * in-sync member, so they must never be applied to a member that is being rebuilt.
+ * <p>Only the first rule proves that the chosen copy is correct. The other rules preserve flushed writes only because every in-sync member has those writes, so these rules must never be applied to a member that is being rebuilt.
  */
 final class SourceChoice {
   private SourceChoice() {}

@@ -17,12 +17,9 @@ import java.util.Optional;
 import java.util.function.Supplier;
 
 /**
- * Reports which parts of an array are holes. A backup tool does not read holes, so a member that
- * has lost data must not be the only evidence for one. If the array has checksums, a hole must be
- * confirmed by all other in-sync members or by the checksums. Anything else is reported as data,
- * which is verified when it is read.
+ * An extent reader that verifies holes before it reports them. A backup tool does not read holes, so a member that has lost data must not be the only evidence for a hole. If the array has checksums, a hole must be confirmed by all other in-sync members or by the checksums. An unconfirmed hole is reported as data, which is verified when it is read.
  *
- * <p>Threading: any thread, outside the gate.
+ * <p>Threading: any thread that is not inside the {@link IoGate}.
  */
 public record VerifiedExtents(
     MemberChanges members,
@@ -30,10 +27,14 @@ public record VerifiedExtents(
     Supplier<Optional<ActiveChecksums>> checksums,
     boolean isShared)
     implements ExtentReader {
-  /** Limits the checksums that one request reads. Clients ask again for the rest. */
+  /**
+   * The maximum number of bytes that one request covers, which limits the checksums that must be read. Clients send another request for the rest.
+   */
   private static final long MAX_VERIFIED_BYTES = 256L << 20;
 
-  /** Returns the extents at the start of a part, at least one. */
+  /**
+   * Returns at least one extent, starting at the beginning of the given part of the array.
+   */
   @Override
   public List<Extent> of(ReadMemberSelector.Part part) throws IOException {
     ActiveChecksums kept = checksums.get().orElse(null);
@@ -68,7 +69,8 @@ public record VerifiedExtents(
       gate.exit();
     }
     if (isShared) {
-      // Another node's write may have superseded the checksums, so they can only raise a doubt.
+      // Another node's write may have made the checksums obsolete, so they can cast doubt on a hole
+      // but cannot confirm it.
       return others.isEmpty()
           && !LastKnownChecksums.read(kept, range).unmarked().contradictsZeroes();
     }
@@ -76,7 +78,9 @@ public record VerifiedExtents(
     return !values.contradictsZeroes() && (others.isEmpty() || ChecksumBlocks.areAllKnown(values));
   }
 
-  /** A member that cannot report its extents is assumed to hold data everywhere. */
+  /**
+   * Returns a member's extents. A member that cannot report its extents is assumed to hold data everywhere.
+   */
   private List<Extent> query(Leg leg, long offset, long length) throws IOException {
     gate.enter();
     try {

@@ -9,32 +9,40 @@ import java.util.Deque;
 import java.util.List;
 
 /**
- * Remembers this node's writes to sectors that another node has recently examined. That node's
- * findings arrive seconds later, and are obsolete where this node has written in the meantime.
- * Findings are made only inside a window, so a write after the end of the window supersedes them.
+ * A record of this node's writes to sectors that another node has recently checked for damage. The other node's findings arrive seconds later, and are obsolete where this node has written in the meantime. A node finds damage only inside its resync window, so a write after the end of that window supersedes the findings.
  *
  * <p>Threading: any thread; no method blocks.
  */
 final class WritesAfterWindows {
-  /** A finding takes at most one sweep to be saved and one to be read. */
+  /**
+   * The number of sweep intervals for which writes are remembered. A finding takes at most one sweep to be saved and one sweep to be read.
+   */
   private static final int SWEEPS = 4;
 
-  /** Further writes are ignored, which can only leave an obsolete finding listed. */
+  /**
+   * The maximum number of written ranges in one interval. Further writes are ignored, which at worst leaves an obsolete finding listed.
+   */
   private static final int MAX_RANGES = 4096;
 
-  /** The windows that ended during one sweep interval, and the later writes to them. */
+  /**
+   * The resync windows that ended during one sweep interval, and the later writes to their sectors.
+   */
   private record Interval(RangeSet<Long> examined, RangeSet<Long> written) {
     Interval() {
       this(TreeRangeSet.create(), TreeRangeSet.create());
     }
   }
 
-  /** The newest interval comes first. */
+  /**
+   * The recent sweep intervals, newest first.
+   */
   private final Deque<Interval> intervals = new ArrayDeque<>(List.of(new Interval()));
 
   private volatile boolean isWatching;
 
-  /** Notes that another node has replaced its windows. */
+  /**
+   * Records that another node has replaced its resync windows.
+   */
   synchronized void windowsChanged(List<SectorRange> before, List<SectorRange> after) {
     for (SectorRange range : before) {
       intervals.getFirst().examined.add(of(range));
@@ -43,7 +51,9 @@ final class WritesAfterWindows {
     after.forEach(this::examining);
   }
 
-  /** Notes that new findings in this range are more recent than all writes so far. */
+  /**
+   * Forgets the writes to a range that is being checked, because any new findings there are more recent than those writes.
+   */
   synchronized void examining(SectorRange range) {
     for (Interval interval : intervals) {
       interval.examined.remove(of(range));

@@ -16,9 +16,7 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * An adapter that executes requests of any alignment as requests for whole sectors of the members.
- * A partially written sector is read, modified and written under the range lock. This is correct
- * only because no other node writes to these members.
+ * An adapter that executes requests of any alignment as requests for whole sectors of the members. A partially written sector is read, modified and written under the range lock. The read-modify-write is safe only because no other node writes to these members.
  */
 public final class AlignedRequests {
   /** The size of the pieces in which unaligned requests are copied. */
@@ -110,8 +108,7 @@ public final class AlignedRequests {
   }
 
   /**
-   * Returns all sectors that a byte range touches, whatever the sector size is by the time the
-   * range has been locked.
+   * Returns the sectors that a byte range touches, rounded outward to the largest possible sector size. The result stays valid even if the sector size increases while the caller waits for the range lock.
    */
   public static SectorRange blocks(long offset, long length) {
     long start = blockDown(offset);
@@ -166,9 +163,7 @@ public final class AlignedRequests {
   }
 
   /**
-   * Makes the range read as zeroes, regardless of what the members currently support. The members
-   * must stay identical, and clients that were offered discards may assume that discarded ranges
-   * read as zeroes.
+   * Discards the range and makes it read as zeroes, regardless of what the members currently support. Zeroing is required because the members must stay identical, and because clients may assume that discarded ranges read as zeroes.
    */
   void discard(long offset, long length, Set<WriteOption> options) throws IOException {
     data.checkRequest(offset, length);

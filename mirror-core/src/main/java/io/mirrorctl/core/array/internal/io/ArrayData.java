@@ -26,18 +26,16 @@ import java.util.Set;
 import java.util.concurrent.atomic.LongAdder;
 
 /**
- * The data path for client requests. A write is ordered among overlapping writes, waits until its
- * bitmap bits are durable, goes to all receiving members in parallel, and is acknowledged once
- * every member failure that it encountered has been recorded. A read goes to the member that {@link
- * ReadMemberSelector} selects.
+ * The data path for client requests. A write first waits for earlier overlapping writes and for its bitmap bits to become durable. The write then goes to all receiving members in parallel, and is acknowledged once any member failures have been recorded. A read goes to the member that {@link ReadMemberSelector} selects.
  *
- * <p>Offsets and lengths are in bytes of the array. Reads and writes cover whole sectors of the
- * members, which {@link AlignedRequests} ensures.
+ * <p>Offsets and lengths are in bytes of the array. Reads and writes cover whole sectors of the members, which {@link AlignedRequests} ensures.
  */
 public final class ArrayData {
   private static final int MAX_EXTENTS = 1024;
 
-  /** The longest range that a large change locks at a time. */
+  /**
+   * The maximum number of bytes that a large zeroing or discard request locks at a time.
+   */
   private static final long PIECE_BYTES = 64L << 20;
 
   private final MemberChanges members;
@@ -149,7 +147,9 @@ public final class ArrayData {
     ranges.acquire(new SectorRange(0, Long.MAX_VALUE)).close();
   }
 
-  /** Throws if the array is being stopped. The caller holds its range, so the stop waits for it. */
+  /**
+   * Throws if the array is being stopped. The caller must hold a range lock, so that a stop that begins after this check waits for the caller.
+   */
   public void checkNotStopping() throws DeviceException {
     if (refusing) {
       throw new DeviceException(IoFailure.CLOSED, "the array is being stopped");
@@ -176,8 +176,7 @@ public final class ArrayData {
   }
 
   /**
-   * Returns a counter that increases when a write has left the members possibly different, before
-   * the write releases its range.
+   * Returns the number of failed writes that may have left the members different. A failed write is counted before it releases its range lock.
    */
   long failedWrites() {
     return account.failed().get();
@@ -210,10 +209,8 @@ public final class ArrayData {
   }
 
   /**
-   * Reads from the members that {@link ReadMemberSelector} selects, falling back to other members
-   * on errors, and verifies the data.
-   *
-   * @param rangeHeld whether the caller already holds the {@linkplain DataVerifier#toHold range}
+   * Reads from the members that {@link ReadMemberSelector} selects, falling back to other members on errors, and verifies the data.
+   * @param rangeHeld whether the caller already holds the lock for the {@linkplain DataVerifier#toHold range}
    */
   public void read(long offset, ByteBuffer into, boolean rangeHeld) throws IOException {
     ByteBuffer all = into.duplicate();
@@ -253,7 +250,9 @@ public final class ArrayData {
     }
   }
 
-  /** Reads into a new buffer, for a caller that holds the range. */
+  /**
+   * Reads into a new buffer. The caller must hold the range lock.
+   */
   public ByteBuffer readHeld(long offset, int length) throws IOException {
     ByteBuffer read = ByteBuffer.allocate(length);
     read(offset, read, true);
@@ -305,7 +304,8 @@ public final class ArrayData {
         into.position(into.position() + (int) part.length());
       } else if (owed) {
         members.awaitSettled();
-        // The change of members that was just recorded may have undone the data that was read.
+        // Read again, because the member change that was just recorded may have rolled back the
+        // data.
         into.position(start);
         continue;
       } else {
@@ -317,8 +317,7 @@ public final class ArrayData {
   }
 
   /**
-   * Returns whether a write started or failed while the part was being read from a member that a
-   * resync would not copy from.
+   * Returns whether the part must be read again because a write started or failed during the read. A repeat is needed only if the part was read from a member other than the one that a resync would copy from.
    */
   boolean isRaced(MemberSet set, ReadMemberSelector.Part part, long failedBefore)
       throws IOException {
@@ -335,9 +334,7 @@ public final class ArrayData {
   }
 
   /**
-   * Records that bad sectors have been overwritten, so that the new data survives a power failure.
-   * While the members may differ, the bad-block logs on disk are left unchanged, because readers
-   * and the resync rely on them.
+   * Removes overwritten sectors from the bad-block logs on disk, so that the new data stays readable after a power failure. While the members may differ, the logs on disk are left unchanged, because readers and the resync rely on them.
    */
   private void recordRepairedSectors() throws IOException {
     if (members.current().hasRepairedSectors() && bitmap.neededChunks() == 0) {
@@ -346,8 +343,7 @@ public final class ArrayData {
   }
 
   /**
-   * Returns the extents of a range. Each part is described by the member from which it would be
-   * read.
+   * Returns the extents of a range. The extents of each part come from the member from which that part would be read.
    */
   List<BlockDevice.Extent> extents(long offset, long length) throws IOException {
     List<BlockDevice.Extent> all = new ArrayList<>();
@@ -386,7 +382,9 @@ public final class ArrayData {
     return true;
   }
 
-  /** Writes for a caller that already holds the range. */
+  /**
+   * Writes the data. The caller must already hold the range lock.
+   */
   void writeHeld(long offset, ByteBuffer from, Set<WriteOption> durability) throws IOException {
     boolean durable = durability.contains(WriteOption.DURABLE);
     var write = new LegIo.Write(offset, from, durable);
@@ -398,17 +396,14 @@ public final class ArrayData {
   }
 
   /**
-   * Durably writes data that belongs to a change in progress, anywhere in the array. Neither the
-   * end of the client nor a stop of the array prevents the change from completing. The caller must
-   * hold the range.
+   * Durably writes data for an operation that has already started, anywhere in the array. The write completes even if the client disconnects or the array is being stopped. The caller must hold the range lock.
    */
   public void continueWrite(long offset, ByteBuffer from) throws IOException {
     continueWrite(offset, from, true);
   }
 
   /**
-   * Writes data that belongs to a change in progress, durably only if requested. The caller must
-   * hold the range.
+   * Writes data for an operation that has already started, and makes the data durable if requested. The caller must hold the range lock.
    */
   void continueWrite(long offset, ByteBuffer from, boolean durable) throws IOException {
     SectorRange range = insideArray(offset, from.remaining(), wholeBytes());
@@ -469,7 +464,9 @@ public final class ArrayData {
         });
   }
 
-  /** Applies a modifying operation to the members. The caller must hold the range. */
+  /**
+   * Applies a modifying operation to the members. The caller must hold the range lock.
+   */
   private void change(
       long offset,
       long length,
@@ -510,8 +507,7 @@ public final class ArrayData {
   }
 
   /**
-   * Returns a write to be counted in the bitmap, or an empty result if the write must not start.
-   * The caller must hold its range.
+   * Returns a write that the caller can register with the bitmap, or an empty result if the write must not start. The caller must hold the range lock.
    */
   Optional<CountedWrite> toCount(LegIo.Write write) {
     long offset = write.offset();

@@ -21,8 +21,7 @@ import java.util.List;
 import java.util.Set;
 
 /**
- * The block device through which clients use an array. Requests are always aligned to the members'
- * sectors if the array is clustered, and to md's logical block size if the superblocks record one.
+ * The block device through which clients use an array. On a clustered array, requests must be aligned to the members' sectors. If the superblocks record md's logical block size, requests must also be aligned to that size.
  */
 public final class ArrayDevice implements BlockDevice {
   private static final int MAX_REQUEST_BYTES = 32 << 20;
@@ -39,8 +38,7 @@ public final class ArrayDevice implements BlockDevice {
 
   /**
    * Creates the device.
-   *
-   * @param cutOff the data that readers see in place of the data on the members
+   * @param cutOff the data of interrupted writes, which reads return in place of the data on the members
    * @param alignment the additional alignment to require, in bytes, or 1 for none
    */
   public ArrayDevice(
@@ -177,7 +175,7 @@ public final class ArrayDevice implements BlockDevice {
   public List<Extent> extents(long offset, long length) throws IOException {
     return overlays.isEmpty()
         ? requests.extents(offset, length)
-        : List.of(new Extent(length, false, false)); // A hole may be reported as data.
+        : List.of(new Extent(length, false, false)); // Report the whole range as data, which is always allowed even for holes.
   }
 
   private void checkWritable() throws DeviceException {
@@ -187,8 +185,7 @@ public final class ArrayDevice implements BlockDevice {
   }
 
   /**
-   * Refuses an unaligned request, because a read-modify-write of a sector would undo another node's
-   * write to it.
+   * Refuses an unaligned request, because a read-modify-write could undo another node's write to the same sector.
    */
   private void checkAligned(long offset, long length) throws DeviceException {
     if (((offset | length) & (sizes.minimum() - 1)) != 0) {

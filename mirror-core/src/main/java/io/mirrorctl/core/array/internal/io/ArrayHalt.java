@@ -3,7 +3,9 @@ package io.mirrorctl.core.array.internal.io;
 import io.mirrorctl.core.array.ArrayControl;
 import io.mirrorctl.core.array.internal.membership.IoGate;
 
-/** Permanently stops the I/O of an array on this node, as {@link ArrayControl#halt} specifies. */
+/**
+ * The action that permanently stops the I/O of an array on this node, as {@link ArrayControl#halt} specifies.
+ */
 public final class ArrayHalt {
   private final IoGate gate;
   private final SuspendList suspended;

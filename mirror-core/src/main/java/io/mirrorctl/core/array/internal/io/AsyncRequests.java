@@ -22,19 +22,13 @@ import java.util.Optional;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The asynchronous path for client requests. Requests start without blocking, many with a single
- * {@link Batch#submit}, and complete without a thread of their own. They follow the same rules as
- * those in {@link ArrayData}. A request that must wait for anything other than the bitmap is not
- * started here. A request that fails continues in {@link ArrayData}, and keeps its range lock and
- * its bits.
+ * The asynchronous path for client requests. Many requests can be started with a single {@link Batch#submit}, and no thread blocks while they are in flight. Asynchronous requests follow the same rules as the blocking requests in {@link ArrayData}. This class does not start a request that must wait for anything other than the bitmap. A request that fails continues in {@link ArrayData}, and keeps its range lock and its bitmap bits.
  *
- * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the
- * members.
+ * <p>Units: offsets and lengths are in bytes of the array, and are aligned to whole sectors of the members.
  */
 public final class AsyncRequests {
   /**
-   * The number of threads at which no more requests are started here. Further requests wait for the
-   * threads of their server, whose number is limited.
+   * The number of I/O threads at which this class stops starting requests. Further requests run on the threads of the NBD or iSCSI server, which limits the number of those threads.
    */
   static final int MAX_THREADS = 256;
 
@@ -126,8 +120,7 @@ public final class AsyncRequests {
     }
 
     /**
-     * Starts the write, or first requests that its bits be made durable. Returns false if the write
-     * must wait for anything else.
+     * Starts the write, or first requests that its bitmap bits be made durable. Returns false if the write must wait for anything other than the bitmap.
      */
     private boolean start(Batch batch) {
       return counted.tryStart() ? startCounted(batch) : counted.startFirst(batch, this);
@@ -272,7 +265,9 @@ public final class AsyncRequests {
     return started;
   }
 
-  /** A read in flight. It has entered the I/O gate. */
+  /**
+   * A read in flight, which has entered the {@link IoGate} and leaves it on completion.
+   */
   private final class Read implements DiskRequest.CompletionListener {
     private final MemberSet set;
     private final ReadMemberSelector.Part part;
@@ -323,9 +318,7 @@ public final class AsyncRequests {
     }
 
     /**
-     * Returns whether the data that was read may still be rolled back. The order of the checks
-     * matters, because a failed write marks its range as unsettled before it stops being counted as
-     * in flight.
+     * Returns whether the data that was read may still be rolled back. The order of the checks matters, because a failed write marks its range for resync before it stops being counted as in flight.
      */
     private boolean mayBeUndone() {
       try {

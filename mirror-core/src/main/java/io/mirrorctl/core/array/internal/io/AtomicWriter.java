@@ -3,7 +3,9 @@ package io.mirrorctl.core.array.internal.io;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 
-/** Executes the atomic writes that clients send to an {@link ArrayDevice}. */
+/**
+ * The executor of the atomic writes that clients send to an {@link ArrayDevice}.
+ */
 public interface AtomicWriter {
   /** Returns whether the array currently supports atomic writes. */
   boolean arePossible();

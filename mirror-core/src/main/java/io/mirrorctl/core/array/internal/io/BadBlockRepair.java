@@ -18,15 +18,11 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * The repair of the sectors in a member's bad-block log, which overwrites them with data from other
- * members. Sectors that the member then retains are removed from the log through a change of
- * members; on a clustered array this happens before they are written again. Sectors that no member
- * holds are copied from a member that the operator names, or else remain bad.
+ * The procedure that repairs the sectors in a member's bad-block log by overwriting them with data from other members. Successfully rewritten sectors are removed from the log by a member change. On a clustered array, that change completes before the sectors are written again. Sectors for which no member has valid data are copied from a member that the operator names, or else remain bad.
  */
 public final class BadBlockRepair {
   /**
-   * The maximum number of failed pieces per member. A failing disk takes seconds for each, and
-   * writes to the range wait in the meantime.
+   * The maximum number of failed rewrites per member. A failing disk takes seconds for each failure, and client writes to the range wait in the meantime.
    */
   private static final int MAX_FAILURES = 8;
 
@@ -41,9 +37,7 @@ public final class BadBlockRepair {
   }
 
   /**
-   * Repairs the bad blocks in a range. The caller must hold the range, and no other node may write
-   * to it.
-   *
+   * Repairs the bad blocks in a range. The caller must hold the range lock, and no other node may write to the range.
    * @param word the disk whose data is used where no member has valid data, or null for none
    */
   public void run(SectorRange range, String word) throws IOException {
@@ -60,7 +54,9 @@ public final class BadBlockRepair {
     }
   }
 
-  /** Rewrites the bad sectors of a member, and returns the sectors that the member now retains. */
+  /**
+   * Rewrites the bad sectors of a member, and returns the sectors that were rewritten successfully.
+   */
   private BadBlockLog rewrite(Leg leg, BadBlockLog bad, String word) throws IOException {
     BadBlockLog good = BadBlockLog.EMPTY;
     int failures = 0;
@@ -105,8 +101,7 @@ public final class BadBlockRepair {
   }
 
   /**
-   * Returns whether the in-sync members together hold the whole piece, according to their bad-block
-   * logs.
+   * Returns whether every sector of the piece is valid on at least one in-sync member, according to the bad-block logs.
    */
   private static boolean isHeld(MemberSet set, SectorRange piece) {
     BadBlockLog lost = BadBlockLog.of(piece);

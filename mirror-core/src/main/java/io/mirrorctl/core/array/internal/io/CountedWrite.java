@@ -18,10 +18,8 @@ import java.util.function.Consumer;
 public final class CountedWrite {
   /**
    * The state that all writes of an array share.
-   *
-   * @param failed a counter that increases when a write has left the members possibly different,
-   *     before the write releases its range
-   * @param copyDue called when that counter has increased
+   * @param failed the number of failed writes that may have left the members different; a write is counted before it releases its range lock
+   * @param copyDue called when {@code failed} has increased
    * @param written called when all members have the data of a write
    */
   public record Account(
@@ -57,7 +55,7 @@ public final class CountedWrite {
   }
 
   /**
-   * Registers the write if the bits of its range are already durable, and returns whether it did.
+   * Registers the write if the bitmap bits of its range are already durable, and returns whether the write was registered.
    */
   boolean tryStart() {
     return bits.tryStartWrite(range);

@@ -4,8 +4,12 @@ import io.mirrorctl.core.block.BlockDevice;
 import java.io.IOException;
 import java.util.List;
 
-/** Reports which parts of an array are holes. */
+/**
+ * A source of extents, which show the parts of an array that are holes.
+ */
 public interface ExtentReader {
-  /** Returns the extents at the start of a part, at least one. */
+  /**
+   * Returns one or more extents, beginning at the start of the part.
+   */
   List<BlockDevice.Extent> of(ReadMemberSelector.Part part) throws IOException;
 }

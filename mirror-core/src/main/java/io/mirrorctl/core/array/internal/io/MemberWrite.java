@@ -23,13 +23,14 @@ import java.util.Map;
 import java.util.Set;
 
 /**
- * One operation that is sent to every member that receives writes. It is retried until each of
- * those members has either completed it or been condemned (decision 2).
+ * One operation that is sent to every member that receives writes. The operation is retried until each of those members has either completed it or been condemned, which means selected to be marked faulty (decision 2).
  *
  * <p>Threading: used by one thread at a time.
  */
 public final class MemberWrite {
-  /** The members to which the write goes, and the gates that must admit it. */
+  /**
+   * The state that a write needs: the array's members, and the I/O gate and suspend list that must admit the write.
+   */
   public record Context(MemberChanges members, IoGate gate, SuspendList suspended, Env env) {}
 
   /** The durability that an operation guarantees. */
@@ -51,8 +52,7 @@ public final class MemberWrite {
     /** Every receiving member has completed the operation. */
     DONE,
     /**
-     * All members except the condemned ones have completed the operation, but a condemned member
-     * may still remain in the array.
+     * Every member has completed the operation, except members that are about to be marked faulty. The failure of those members has not been recorded yet.
      */
     UNSETTLED,
     /** A member failed, and may have to be retried. */
@@ -89,11 +89,9 @@ public final class MemberWrite {
 
   /**
    * Creates an operation that has not started.
-   *
    * @param writes the handler for members that fail
    * @param range the range that the operation writes
-   * @param failed called if no in-sync member could complete the operation, before any change that
-   *     was waiting for the operation to end
+   * @param failed called if no in-sync member could complete the operation; the call precedes any member change that is waiting for the operation to end
    */
   MemberWrite(
       MemberWrites writes,
@@ -114,16 +112,14 @@ public final class MemberWrite {
   }
 
   /**
-   * Runs the operation. Returns when every receiving member has completed it and the loss of any
-   * failed member has been recorded, so that it may be acknowledged.
+   * Runs the operation and returns when it may be acknowledged. By then, every receiving member has completed the operation and all member failures have been recorded.
    */
   public void runUntilAcknowledgeable() throws IOException {
     settle(attempt());
   }
 
   /**
-   * Runs the operation like {@link #runUntilAcknowledgeable}, but does not wait until the loss of
-   * failed members has been recorded.
+   * Runs the operation like {@link #runUntilAcknowledgeable}, but does not wait until member failures have been recorded.
    */
   void runOnReceivers() throws IOException {
     Outcome outcome = Outcome.FAILED;
@@ -137,8 +133,8 @@ public final class MemberWrite {
     while (outcome != Outcome.DONE) {
       members.awaitSettled();
       if (!range.isEmpty() && (suspended.isShared() || isAnyBad())) {
-        // Another node may have copied old data over the write, or the member that held the rest of
-        // it has been lost.
+        // Repeat the write on all members. Another node may have copied old data over the write, or
+        // a member that had the only copy of some sectors may have failed.
         done.clear();
         overwritten = Map.of();
       }
@@ -160,10 +156,7 @@ public final class MemberWrite {
   }
 
   /**
-   * Runs the operation like {@link #runUntilAcknowledgeable}, but starts it with the next {@link
-   * Batch#submit}, provided that it need not wait for anything. The caller must not block before it
-   * submits the batch.
-   *
+   * Starts the operation with the next {@link Batch#submit}, if the operation need not wait for anything. In all other respects, this method works like {@link #runUntilAcknowledgeable}. The caller must not block before it submits the batch.
    * @param then notified on a thread that must not block
    * @return false if the operation was not started, in which case nothing has happened
    */
@@ -198,7 +191,9 @@ public final class MemberWrite {
     return !members.isUnsettled() && !isAnyBad() && !members.current().hasRepairedSectors();
   }
 
-  /** Handles the completion of a started operation, which is still inside the gate. */
+  /**
+   * Handles the completion of an asynchronously started operation, which has not yet left the {@link IoGate}.
+   */
   private void ended(List<Leg> targets, List<LegIo.Failure> failures, Acknowledgement then) {
     if (failures.isEmpty() && isPlain()) {
       exit();
@@ -240,7 +235,9 @@ public final class MemberWrite {
     return judge(targets, failures);
   }
 
-  /** Evaluates the result of an attempt, and leaves the gate. */
+  /**
+   * Evaluates the result of an attempt, and leaves the {@link IoGate}.
+   */
   private Outcome judge(List<Leg> targets, List<LegIo.Failure> failures) throws IOException {
     boolean nowhere = false;
     Outcome withoutFailure;
@@ -298,8 +295,7 @@ public final class MemberWrite {
   }
 
   /**
-   * Returns the outcome of an attempt in which no member failed. Must be called inside the gate;
-   * otherwise a change may already have settled which members were excluded.
+   * Returns the outcome of an attempt in which no member failed. The caller must be inside the {@link IoGate}. Otherwise a member change could already have completed and hidden the fact that the attempt skipped a member.
    */
   private Outcome withoutFailure() {
     return members.isUnsettled() ? Outcome.UNSETTLED : Outcome.DONE;
@@ -342,8 +338,7 @@ public final class MemberWrite {
   }
 
   /**
-   * Enters the gate and the suspend list. While the operation waits for the gate or for a resync
-   * window, it is inside neither.
+   * Enters the {@link IoGate} and the {@link SuspendList}. The operation holds neither of them while it waits for a member change or for a resync window.
    */
   private void enter() throws IOException {
     gate.enter();

@@ -18,10 +18,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
 
 /**
- * The dispatcher that sends an operation to every member that receives writes, and handles the
- * members that fail (decision 2). A member that fails an operation that an in-sync member completed
- * is condemned. If no in-sync member could complete it, no member is failed and the caller receives
- * the error.
+ * The dispatcher that sends an operation to every member that receives writes, and handles the members that fail (decision 2). If an in-sync member has completed the operation, each member on which it failed is marked faulty. If no in-sync member could complete the operation, all members stay in the array and the caller receives the error.
  */
 public final class MemberWrites {
   /** The range of an operation that no resync window can block. */
@@ -35,19 +32,19 @@ public final class MemberWrites {
   private volatile Runnable afterLoss = () -> {};
 
   /**
-   * How often the last in-sync member may have lost acknowledged writes. The next field holds the
-   * most recent reason.
+   * The number of times that the last in-sync member may have lost acknowledged writes. {@code lastLoss} holds the most recent reason.
    */
   private final AtomicLong losses = new AtomicLong();
 
   private volatile String lastLoss = "";
 
-  /** The number of losses that a flush has reported. */
+  /**
+   * The value of {@code losses} that a failed flush last reported to a client.
+   */
   private volatile long reportedLosses;
 
   /**
-   * How often the storage has lost writes. The next field holds the count at the start of the last
-   * successful flush.
+   * The number of storage restarts that have lost writes. {@code restartsKnown} holds the count at the start of the last successful flush.
    */
   private final AtomicLong restarts = new AtomicLong();
 
@@ -65,17 +62,14 @@ public final class MemberWrites {
   }
 
   /**
-   * Sets the listener that is called when the last in-sync member may have lost writes since its
-   * last flush, before that member can be flushed again.
+   * Sets the listener that is called when the last in-sync member may have lost unflushed writes. The listener runs before that member can be flushed again.
    */
   public void afterLoss(Runnable listener) {
     afterLoss = listener;
   }
 
   /**
-   * Executes a client's flush, and returns when all previously acknowledged writes are durable on
-   * every receiving member. If the last in-sync member has lost unflushed writes, every flush fails
-   * that began before the loss was first reported.
+   * Executes a client's flush, and returns when all previously acknowledged writes are durable on every receiving member. If the last in-sync member has lost unflushed writes, the flush fails, unless the data loss had been reported before the flush began.
    */
   void flush() throws IOException {
     long restarted = restarts.get();
@@ -86,7 +80,7 @@ public final class MemberWrites {
       throw e;
     } catch (IOException e) {
       if (DeviceException.kindOf(e) == IoFailure.CLOSED) {
-        throw e; // For example, the node is halting. A later flush reports any losses.
+        throw e; // For example, the node is halting. A later flush reports any lost writes.
       }
       long now = losses.get();
       reportedLosses = now;
@@ -110,17 +104,14 @@ public final class MemberWrites {
   }
 
   /**
-   * Returns whether the storage has lost writes and no flush has succeeded since, so that a caller
-   * that flushed may not have been notified. A flush that failed before it reached the disks has
-   * lost nothing on them.
+   * Returns whether the storage has lost writes and no flush has succeeded since. In that state, a client that flushed may not have been notified of the lost writes. A flush that failed before it reached the disks does not count as lost writes.
    */
   public boolean hasLost() {
     return restarts.get() > restartsKnown;
   }
 
   /**
-   * Converts an error so that no caller treats it as a reason to retry the flush. A retry would
-   * succeed, regardless of what was lost.
+   * Converts a flush error into a kind that callers do not retry. A retried flush would succeed even though writes were lost.
    */
   private static IOException asLoss(IOException e) {
     return switch (DeviceException.kindOf(e)) {
@@ -156,9 +147,7 @@ public final class MemberWrites {
   }
 
   /**
-   * Records the failure of a member that remains in the array, whose earlier acknowledged writes
-   * may therefore not become durable. A durable write may also have failed for a reason that
-   * concerns only that write, and its caller then receives the error.
+   * Records an I/O failure on a member that has to remain in the array. After a failed flush, earlier acknowledged writes on that member may never become durable. A failed durable write may instead have a cause that affects only that write, whose caller receives the error.
    */
   public void doubt(LegIo.Failure failure, Durable asked) {
     if (DeviceException.kindOf(failure.cause()) == IoFailure.NO_SPACE) {
@@ -203,9 +192,7 @@ public final class MemberWrites {
   }
 
   /**
-   * Stops using a member or, if it is the last in-sync member, notifies its device that the loss is
-   * known.
-   *
+   * Stops using a member that has failed. The last in-sync member stays in use instead, and any loss of its cached writes is acknowledged to its device.
    * @return false if the member is the last in-sync member, which remains in use
    */
   @CanIgnoreReturnValue

@@ -6,14 +6,17 @@ import java.nio.ByteBuffer;
 import java.util.List;
 
 /**
- * Verifies a read whose source members are known, so that a feature above the mirror can attribute
- * wrong data to a disk.
+ * A verifier that also receives the members from which a read came, so that a higher layer can attribute wrong data to a disk.
  */
 public interface MisreadCheck {
-  /** Returns the stamp for {@link #verify}. It must be taken before the read starts. */
+  /**
+   * Returns the stamp to pass to {@link #verify}. The caller must obtain the stamp before the read starts.
+   */
   long stamp(SectorRange range);
 
-  /** Does what {@link DataVerifier#verify} does, and reports the sources of wrong data. */
+  /**
+   * Verifies the data like {@link DataVerifier#verify}, and reports the members that returned wrong data.
+   */
   void verify(
       long offset,
       ByteBuffer data,

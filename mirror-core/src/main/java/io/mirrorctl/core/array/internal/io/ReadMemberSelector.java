@@ -16,8 +16,7 @@ import java.util.Optional;
 import java.util.function.Predicate;
 
 /**
- * The selector of the members to which a read goes. It applies the {@link ReadPolicy} to the
- * members that hold the data.
+ * The selector of the members to which a read goes. The selector applies the {@link ReadPolicy} to the members that have valid data.
  */
 public final class ReadMemberSelector {
   private final MemberChanges members;
@@ -38,9 +37,7 @@ public final class ReadMemberSelector {
 
   /**
    * Splits a range into at most the given number of parts, starting at the offset.
-   *
-   * @param unsettled whether the members are known to possibly differ in the range; if false, this
-   *     method checks
+   * @param unsettled true to assume that the members may differ in the range; false to let this method check
    */
   public List<Part> parts(MemberSet set, long offset, long length, int most, boolean unsettled)
       throws IOException {
@@ -106,8 +103,7 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether another responsive member holds the same data, so that the read need not wait
-   * for this member. Where other nodes may be writing, this cannot be known.
+   * Returns whether another responsive member has the same data, so that the read need not wait for the selected member. The result is false if other nodes may be writing, because the members may then differ.
    */
   boolean hasAlternative(MemberSet set, Part part) {
     return set.inSync().size() > 1
@@ -120,8 +116,7 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether all in-sync members hold the same data in the range, or whether that does not
-   * matter because the policy would choose the same member anyway; see {@link ReadPolicy}.
+   * Returns whether all in-sync members have the same data in the range. Also returns true if the {@link ReadPolicy} would choose the same member regardless of any differences.
    */
   boolean isSettled(MemberSet set, long offset, long length) {
     if (set.inSync().size() == 1 || !policy.dependsOnSettled()) {
@@ -132,8 +127,7 @@ public final class ReadMemberSelector {
   }
 
   /**
-   * Returns whether the part may contain a write that a condemned member lacks. Until the loss of
-   * that member is recorded on disk, a restart could read its old data.
+   * Returns whether the part may contain a write that a failed member lacks. Until that member's failure is recorded on disk, the array could return the member's old data after a restart.
    */
   boolean mayBeUndone(MemberSet set, Part part) {
     return set.inSync().size() > 1

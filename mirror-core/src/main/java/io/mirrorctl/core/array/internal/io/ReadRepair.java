@@ -31,11 +31,7 @@ import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The handler for a read that a member has failed. It reads the data from another member, writes it
- * back over the unreadable sectors, and reads it again to verify it. The range is locked in the
- * meantime, so that older data cannot overwrite a concurrent write. A member is failed if it cannot
- * be repaired, has had too many errors, or is gone altogether. The last in-sync member is never
- * failed; its error goes to the client. On a read-only array nothing is repaired.
+ * The handler for a read that has failed on one member. The handler reads the data from another member, writes that data over the unreadable sectors, and reads the sectors again to verify them. The range is locked in the meantime, so that older data cannot overwrite a concurrent write. A member is failed if it cannot be repaired, has had too many errors, or is gone altogether. The last in-sync member is never failed; its error is returned to the client. On a read-only array nothing is repaired.
  */
 public final class ReadRepair {
   private final RangeLock ranges;
@@ -71,16 +67,16 @@ public final class ReadRepair {
     this.unit = unit;
   }
 
-  /** Sets the verifier of replacement data, which exists while the array has checksums. */
+  /**
+   * Sets the supplier of the verifier for replacement data. A verifier exists only while the array has checksums.
+   */
   public void verifyBy(Supplier<Optional<ReplacementCheck>> current) {
     verifier = current;
   }
 
   /**
-   * Fills the buffer from a member that can be read.
-   *
-   * @param rangeHeld whether the caller already holds the range; on a clustered array nothing is
-   *     repaired in that case, because another node may be copying there
+   * Fills the buffer from a member that can be read, and repairs the failed member if possible.
+   * @param rangeHeld whether the caller has already locked the range; on a clustered array nothing is repaired in that case, because another node may be copying that range
    */
   void read(LegIo.Failure failure, long offset, ByteBuffer into, boolean rangeHeld)
       throws IOException {
@@ -91,10 +87,12 @@ public final class ReadRepair {
     SectorRange range = toHold(offset, into.remaining());
     try (ClusterPort.Permit permit = cluster.beginRepair()) {
       try {
-        // Rewriting concurrently with another node's writes would undo them.
+        // Suspend the other nodes' writes to the range, because the repair could otherwise
+        // overwrite them with old data.
         permit.announce(List.of(ClusterPort.Window.of(range)));
         try (var _ = ranges.acquire(range)) {
-          // Otherwise a write has failed in the meantime.
+          // If the range needs a resync, a write has failed in the meantime and the members may
+          // differ.
           boolean same = !bitmap.isAnyNeeded(range);
           readHeld(failure, offset, into, same ? failure.leg().member() : null, true);
         }
@@ -108,19 +106,15 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer from a member that can be read, for a caller that holds the range and a window
-   * in which no other node copies or writes.
+   * Fills the buffer from a member that can be read. The caller must have locked the range and must hold a resync window for it, so that no other node copies or writes there.
    */
   public void readInWindow(LegIo.Failure failure, long offset, ByteBuffer into) throws IOException {
     readHeld(failure, offset, into, failure.leg().member(), true);
   }
 
   /**
-   * Fills the buffer with every part of a piece that any member can read. A sector counts as lost
-   * only if the disks report that they cannot read it, because after any other error it may be
-   * readable next time.
-   *
-   * @param first the failure of the member from which the piece was first requested, if any
+   * Fills the buffer with all sectors of the range that at least one member can read. A sector counts as lost only if the disks report medium errors, because after any other error the sector may be readable next time.
+   * @param first the failure of the member from which the range was first requested, if any
    * @return the sectors that no member can read
    */
   public BadBlockLog salvage(Optional<LegIo.Failure> first, long offset, ByteBuffer into)
@@ -176,8 +170,7 @@ public final class ReadRepair {
   }
 
   /**
-   * Returns whether the disk can be read at another location. If not, an error may be unrelated to
-   * the sectors that were requested.
+   * Returns whether the disk can be read at another location. If the disk cannot be read there either, its error may be unrelated to the requested sectors.
    */
   private boolean isResponsive(Member member) throws IOException {
     ByteBuffer superblock = ByteBuffer.allocate(BadBlocks.PIECE_BYTES);
@@ -239,8 +232,7 @@ public final class ReadRepair {
   }
 
   /**
-   * Fills the buffer piece by piece, reading each piece from the member that normally serves it.
-   * The caller must hold the range and a resync window for it.
+   * Fills the buffer piece by piece, reading each piece from the member that normally serves it. The caller must have locked the range and must hold a resync window for it.
    */
   public void gather(long offset, ByteBuffer into) throws IOException {
     readPieces(offset, into, new Errors(), null, true);
@@ -248,9 +240,7 @@ public final class ReadRepair {
 
   /**
    * Reads a range piece by piece.
-   *
-   * @param asked the member that the caller wanted to read, or null for any member. It supplies
-   *     every piece that it can, so that a check sees this member and not another.
+   * @param asked the member that the caller wanted to read, or null for any member. The preferred member supplies every piece that it can read, so that a check compares that member's data.
    */
   private void readPieces(long offset, ByteBuffer into, Errors errors, Member asked, boolean mends)
       throws IOException {
@@ -344,7 +334,8 @@ public final class ReadRepair {
         gate.exit();
       }
       if (failure != null) {
-        // A member that is re-added by bitmap would otherwise lack this data.
+        // Mark the range in the bitmap, so that the member receives this data if it is later
+        // re-added.
         bitmap.markMissed(SectorRange.coveringBytes(offset, good.remaining()));
         writes.lose(failure);
       }
@@ -366,7 +357,9 @@ public final class ReadRepair {
     return LegIo.attempt(leg, _ -> rewrite(member, range, good.duplicate(), count)).orElse(null);
   }
 
-  /** Reads back data that was written, and throws if it differs. */
+  /**
+   * Reads back data that was written, and throws an exception if the data differs.
+   */
   static void verifyWritten(Member member, SectorRange range, ByteBuffer written)
       throws IOException {
     ByteBuffer again = ByteBuffer.allocate(written.remaining());
@@ -392,8 +385,7 @@ public final class ReadRepair {
   }
 
   /**
-   * Durably overwrites a member's data with the correct data, and verifies that the member retains
-   * it.
+   * Durably overwrites a member's data with the correct data, and verifies the write by reading it back.
    */
   public static void overwrite(Member member, SectorRange range, ByteBuffer good)
       throws IOException {

@@ -37,7 +37,9 @@ public enum ReadSelection {
     }
   };
 
-  /** The size of the units of array space that are each read from one member. */
+  /**
+   * The granularity of read balancing. All reads within one unit of this size go to the same member.
+   */
   public static final int UNIT_BYTES = 1 << 20;
 
   private static final AtomicLong TURN = new AtomicLong();
@@ -62,8 +64,7 @@ public enum ReadSelection {
       MemberSet set, long unit, boolean settled, Predicate<Leg> usable);
 
   /**
-   * Returns whether the choice depends on whether the members hold the same data. If not, the
-   * caller need not determine that.
+   * Returns whether this policy's choice depends on whether the members hold the same data. If it does not, the caller need not compute the {@code settled} argument.
    */
   boolean dependsOnSettled() {
     return true;
@@ -96,8 +97,7 @@ public enum ReadSelection {
   }
 
   /**
-   * Computes the hash that assigns units to members. It is part of the contract between nodes, so a
-   * change here needs a new version in the join parameters.
+   * Computes the hash that assigns units to members. All nodes must use the same hash, so changing it requires a new version in the join parameters.
    */
   private static long hash(Leg leg, long unit) {
     var uuid = leg.member().uuid();

@@ -6,8 +6,7 @@ import java.nio.ByteBuffer;
 import java.util.Set;
 
 /**
- * Lets a feature above the mirror verify the data that {@link ReadRepair} is about to write over
- * unreadable sectors.
+ * A hook through which a higher-level feature, such as checksums, verifies the data that {@link ReadRepair} is about to write over unreadable sectors.
  */
 public interface ReplacementCheck {
   /**

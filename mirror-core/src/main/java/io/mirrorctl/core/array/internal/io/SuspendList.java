@@ -17,15 +17,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.BiConsumer;
 
 /**
- * Tracks the ranges that other nodes are copying, so that this node does not write to them
- * (invariant I3). It also tracks the ranges that this node is writing, so that it can report when
- * those writes have completed. Checking for a resync window and registering a write as in flight
- * are one atomic step; otherwise, a window could be announced between the two.
+ * Tracks the ranges that other nodes are copying (their resync windows), so that this node does not write to those ranges (invariant I3). The list also tracks this node's writes in flight, so that the node can report when they have completed. Checking for a resync window and registering a write as in flight are one atomic step; otherwise, a window could be announced between the two.
  *
- * <p>Contract: from the return of {@link #suspend} until the next call for the same slot, no
- * registered write overlaps that slot's windows. A thread with a registered write may wait only for
- * the members that it accesses. If it must wait for anything else, such as the recording of a
- * member failure, it must deregister the write first.
+ * <p>Contract: from the return of {@link #suspend} until the next call for the same slot, no registered write overlaps that slot's windows. A thread with a registered write may wait only for the members that it accesses. Before the thread waits for anything else, such as the recording of a member failure, it must deregister the write.
  *
  * <p>Threading: may be used from any thread.
  */
@@ -162,8 +156,7 @@ public final class SuspendList {
   }
 
   /**
-   * Replaces the ranges that the node of the given slot is copying, and waits until this node has
-   * no write in flight in them.
+   * Sets the ranges that the node in the given slot is copying, and waits until this node has no write in flight in those ranges.
    */
   public void suspend(int slot, List<SectorRange> ranges) {
     lock.lock();

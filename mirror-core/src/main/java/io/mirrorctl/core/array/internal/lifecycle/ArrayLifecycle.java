@@ -45,12 +45,9 @@ import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 
 /**
- * Manages the period during which this node uses an array, from start to stop. A clustered array is
- * claimed before anything else is written to its members. After the period has ended, this node
- * writes nothing more to them.
+ * Manages this node's use of an array, from start to stop. The ownership record of a clustered array is written before anything else is written to the members. After the array has stopped, this node writes nothing more to the members.
  *
- * <p>Threading: {@link #begin} must be called first; the other methods may be called from any
- * thread.
+ * <p>Threading: {@link #begin} must be called first; the other methods may be called from any thread.
  */
 public final class ArrayLifecycle {
   private static final System.Logger LOG = System.getLogger(ArrayLifecycle.class.getName());
@@ -181,8 +178,7 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Checks the member disks. While clients are idle, a disk is left alone unless it is known to be
-   * unreachable.
+   * Checks the member disks. While clients are idle, a disk is accessed only if it is known to be unreachable.
    */
   private void checkDisks() {
     silent.poll();
@@ -222,7 +218,8 @@ public final class ArrayLifecycle {
     }
     boolean begun = false;
     try {
-      // Start renewing the claims now, because a hung disk can delay the remaining steps.
+      // Start renewing the ownership records now, because a hung disk can delay the remaining
+      // steps.
       claims.ifPresent(OwnershipClaims::begin);
       Optional<ChecksumCodec.Label> label = checksums.find(count);
       recordStart();
@@ -257,9 +254,7 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Records the start in the cluster. The first node records the members before it writes their
-   * superblocks with the next event count. In the opposite order, a crash could leave a disk that
-   * no longer lists the missing members, while the cluster still allows a start from those members.
+   * Records the start of the array in the cluster. The first node records the members in the cluster before it writes their superblocks with the next event count. In the opposite order, a crash could leave a disk that no longer lists the missing members, while the cluster still allows a start from those members.
    */
   private void recordStart() throws IOException {
     MemberSet set = members.current();
@@ -293,7 +288,9 @@ public final class ArrayLifecycle {
     notices = notices.and(replay.notices());
   }
 
-  /** Returns the notices from the start of the array that still apply. */
+  /**
+   * Returns the notices that were issued when the array started and that still apply.
+   */
   public ImmutableList<String> notices() {
     return notices.at(members.current());
   }
@@ -315,8 +312,7 @@ public final class ArrayLifecycle {
   }
 
   /**
-   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A
-   * pending interrupt is deferred until the work is done.
+   * Performs the last metadata updates and closes the disks. Only the first call has an effect. A pending interrupt is deferred until the disks are closed.
    */
   public void end() throws IOException {
     ending.lock();
@@ -380,7 +376,9 @@ public final class ArrayLifecycle {
     return keptAll;
   }
 
-  /** The claimant for a node that uses a clustered array alone. */
+  /**
+   * The owner that is named in the ownership records when a standalone node uses a clustered array.
+   */
   private static final class StandaloneClaimant implements ClusterPort.Claimant {
     private final ClaimOwner owner;
     private final Consumer<String> overruled;

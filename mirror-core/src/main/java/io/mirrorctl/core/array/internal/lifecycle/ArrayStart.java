@@ -23,9 +23,7 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks
- * mark the array as possibly being written, and this node's slot contains the bits of all slots for
- * which it is responsible.
+ * Performs this node's first metadata updates when it starts an array. Afterwards, the superblocks mark the array as dirty, and this node's bitmap slot contains the bits of all slots for which the node is responsible.
  */
 public final class ArrayStart {
   private final BitmapKind kind;
@@ -69,7 +67,7 @@ public final class ArrayStart {
     if (assembly.isAnyOlder()) {
       recordRebuildingMembers();
     }
-    // Erase other content only now, because it shows which disks must be rebuilt.
+    // Erase foreign metadata only now, because that metadata shows which disks must be rebuilt.
     if (options.force()) {
       for (AssemblyPlan.Placed place : assembly.plan().placed()) {
         place.candidate().eraseLaterOwner();
@@ -100,14 +98,12 @@ public final class ArrayStart {
   }
 
   /**
-   * Records which members are being rebuilt, because their slots reveal their older state only
-   * until something is written to them. An absent member may record a different state with the
-   * current event count.
+   * Records in the superblocks which members are being rebuilt. This must happen first, because a member's bitmap slots reveal that it is outdated only until the slots are written. An absent member may record a different state with the current event count.
    */
   private void recordRebuildingMembers() throws IOException {
     MemberSet set = members.current();
-    // An internal bitmap is valid only if it has the event count of the superblocks, and it is
-    // written later.
+    // An internal bitmap is valid only if it has the event count of the superblocks. That bitmap is
+    // written later, so the count must not increase here.
     boolean rises = set.isDegraded() && kind == BitmapKind.CLUSTERED;
     MemberSet told = rises ? set.withEvents(members.commits().nextEvents()) : set;
     List<LegIo.Failure> failures = new ArrayList<>(superblocks.catchUp(set));
@@ -120,9 +116,7 @@ public final class ArrayStart {
   }
 
   /**
-   * Sets this node's first bits, for the ranges in which its late writes may have left the members
-   * different. If a late write may have hit a slot, whose owner may have changed since, the whole
-   * array is marked.
+   * Marks for resync the ranges in which delayed writes of this node may have left the members different. If a delayed write may have hit a bitmap slot, the whole array is marked, because the slot may have a new owner.
    */
   private void markLate(LateEffects late) throws IOException {
     List<SectorRange> needed =
@@ -135,10 +129,7 @@ public final class ArrayStart {
   }
 
   /**
-   * Increments the event count once more if the array has no bitmap. A crash makes a member miss at
-   * most one increment. An array without a trace in any slot therefore increments the count twice
-   * when it starts and stops, so that a member that has missed both increments is known to be
-   * stale.
+   * Increments the event count once more if the array has no bitmap. Such an array has no bitmap slot with a trace, so it increments the count twice when it starts and stops. A crash makes a member miss at most one increment, so a member that has missed both increments is known to be stale.
    */
   static void leaveTraceWithoutBitmap(BitmapKind kind, MemberChanges members) throws IOException {
     if (kind == BitmapKind.NONE) {

@@ -25,9 +25,7 @@ import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
- * Performs this node's last metadata updates when it stops an array. It clears bits, records in the
- * superblocks whether the members are identical, and applies any requested change of the bitmap or
- * the logical block size.
+ * Performs this node's last metadata updates when it stops an array. These updates clear bitmap bits, record in the superblocks whether the members are identical, and apply any requested change of the bitmap or the logical block size.
  */
 public final class ArrayStop {
   private final ArrayAccess access;
@@ -83,8 +81,7 @@ public final class ArrayStop {
   }
 
   /**
-   * Schedules the last metadata update to record the given logical block size in the superblocks,
-   * or no size if it is 0.
+   * Schedules a change of the logical block size, which the last metadata update records in the superblocks. A value of 0 removes the recorded size.
    */
   public void changeLogicalBlockSize(int bytes) throws IOException {
     checkLogicalBlockSize(bytes);
@@ -124,8 +121,7 @@ public final class ArrayStop {
   }
 
   /**
-   * Rejects members whose sectors are larger than the array's. Smaller sectors are emulated by
-   * read-modify-write, which is safe only on a single node.
+   * Rejects members whose sectors are larger than the array's sectors. The array's smaller sectors would have to be emulated by read-modify-write, which is safe only on a single node.
    */
   private void checkNoSectorEmulation(MemberSet set) throws ArrayException {
     int bytes = sectorSize.bytes();
@@ -187,8 +183,7 @@ public final class ArrayStop {
   }
 
   /**
-   * Prepares the last update by the last node of a shared array. A node that joins after this
-   * update marks the array as possibly being written again.
+   * Prepares the final superblock update, which the last node to leave a shared array performs. A node that joins after this update marks the array as dirty again.
    */
   private MemberSet asLastLeft(MemberSet set) {
     MemberSet last = asLast(set);

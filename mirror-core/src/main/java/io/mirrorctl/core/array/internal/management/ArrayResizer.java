@@ -27,9 +27,7 @@ import java.io.IOException;
 import java.lang.System.Logger.Level;
 
 /**
- * Changes the size of an array. This node's bitmap always covers at least the size that the
- * superblocks record: it grows before them and shrinks after them. A crash therefore leaves either
- * the old or the new size, with every bit that is needed. No node copies data during a resize.
+ * Changes the size of an array. This node's bitmap always covers at least the size that the superblocks record: the bitmap grows before the superblocks are updated, and shrinks afterwards. A crash therefore leaves either the old or the new size, with every bit that is needed. No node copies data during a resize.
  */
 public final class ArrayResizer {
   private static final System.Logger LOG = System.getLogger(ArrayResizer.class.getName());
@@ -187,8 +185,7 @@ public final class ArrayResizer {
   }
 
   /**
-   * Returns advice on switching to the smallest chunk size with which the bitmap needs no more
-   * space than it does now.
+   * Returns advice on switching to a larger bitmap chunk size. The suggested size is the smallest at which the bitmap of the resized array fits into the space that the bitmap has now.
    */
   private String largerChunks(BitmapGeometry next) {
     long now = members.current().sizeSectors();
@@ -230,8 +227,7 @@ public final class ArrayResizer {
   }
 
   /**
-   * Restores the bitmap to the size of the array after a failed grow. If that fails too, the array
-   * is being stopped, and the next node that assembles it uses the size in the superblocks.
+   * Restores the bitmap to the size of the array after a failed grow. If restoring fails too, the array is being stopped, and the next node that assembles the array uses the size in the superblocks.
    */
   private void restoreBitmapSize() {
     var now = new BitmapGeometry(members.current().sizeSectors(), bitmap.geometry().chunkBytes());
@@ -245,8 +241,7 @@ public final class ArrayResizer {
   }
 
   /**
-   * Shrinks the array while no write is in flight beyond the new end. Writes that are waiting can
-   * no longer reach that range.
+   * Shrinks the array while no write is in flight beyond the new end. Waiting writes can then no longer reach the removed range.
    */
   private void shrink(MemberSet set, BitmapGeometry next) throws IOException {
     try (var _ = ranges.acquire(new SectorRange(next.syncSizeSectors(), Long.MAX_VALUE))) {

@@ -37,11 +37,9 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * The reconciliation loop that restores an array's redundancy when a failed or missing disk
- * returns. Once a second, it compares the members with the {@link FailureRecord} and probes the
- * disks whose failure was transient. It does no I/O while the array is complete and unchanged.
+ * The reconciliation loop that restores an array's redundancy when a failed or missing disk returns. Once a second, the loop compares the members with the {@link FailureRecord} and probes the disks whose failure was transient. The loop does no I/O while the array is complete and unchanged.
  *
- * <p>The loop runs on every node of a shared array, and acts only with a {@link ReAddAgreement}.
+ * <p>The loop runs on every node of a shared array, and re-adds a disk only when the nodes agree ({@link ReAddAgreement}).
  *
  * <p>Threading: one pass at a time, on {@link Env#io}. Any thread may call the public methods.
  */
@@ -211,7 +209,9 @@ public final class AutomaticReAdd {
     return set.find(disk.uuid()).filter(leg -> leg.member().isUnplugged()).isPresent();
   }
 
-  /** Returns the faulty members, and the missing ones that could fill a vacant role. */
+  /**
+   * Returns the faulty members, and the missing members that could fill a vacant role.
+   */
   private static List<DiskId> unusedDisks(MemberSet set, FailureRecord record) {
     Stream<DiskId> missing =
         record.disks().stream()
@@ -225,8 +225,7 @@ public final class AutomaticReAdd {
   }
 
   /**
-   * Removes faulty members whose address is now used by another member. This happens when a node
-   * that never had the faulty member open adds a new disk at the same address.
+   * Removes faulty members whose address is now used by another member. An address can be reused when a node that never had the faulty member open adds a new disk at the same address.
    */
   private void removeSuperseded(MemberSet set) throws IOException {
     for (Leg leg : set.legs()) {
@@ -250,7 +249,9 @@ public final class AutomaticReAdd {
     status = next;
   }
 
-  /** Takes the next step for a disk whose failure was transient. */
+  /**
+   * Takes the next step towards re-adding a disk whose failure was transient.
+   */
   private Outcome advance(DiskId disk, DiskHistory seen, DiskLocator locator) throws IOException {
     ReturnWatch watch =
         watches.computeIfAbsent(FailureKey.of(seen), _ -> new ReturnWatch(locator, env));

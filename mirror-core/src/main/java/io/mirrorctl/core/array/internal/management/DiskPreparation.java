@@ -136,9 +136,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Writes the metadata that must be present before the disk joins. No other node may change the
-   * array in the meantime, because that node might try to add the same disk.
-   *
+   * Writes the metadata that must be present before the disk joins the array. No other node may change the array in the meantime, because that node might try to add the same disk.
    * @param force whether to accept a disk that contains data
    */
   public IncomingDisk prepare(BlockDevice device, boolean force) throws IOException {
@@ -146,8 +144,8 @@ public final class DiskPreparation {
     checkFree(device, force);
     Superblock like = set.superblock();
     long room = checkRoom(device, like.dataOffset());
-    // Linux would use an older superblock at the end of the disk, which the array's data might
-    // never overwrite.
+    // Erase any older superblock at the end of the disk. Linux would use that superblock, and the
+    // array's data might never overwrite it.
     if (force) {
       DiskReuseDetector.eraseBefore(device, device.sizeBytes() / SectorRange.SECTOR_BYTES);
     }
@@ -217,8 +215,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Rejects a disk whose sectors clients could write partially. With a partial sector write, one
-   * node could restore old data over another node's change.
+   * Rejects a disk whose sectors are so large that a client could write only part of a sector. With a partial sector write, one node could restore old data over another node's change.
    */
   private void checkClientsWriteWhole(BlockDevice device, int sector) throws ArrayException {
     int block = sectorSize.bytes();
@@ -240,8 +237,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Verifies that all members can be written in sectors of the given size, as they will be once the
-   * disk has joined.
+   * Verifies that all members can be written in sectors of the given size, which the array uses once the disk has joined.
    */
   private void checkSectorsFit(BlockDevice device, int sector) throws ArrayException {
     long step = sector / SectorRange.SECTOR_BYTES;
@@ -334,9 +330,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Returns whether the disk was in sync when it dropped out and the bitmap still has a bit for
-   * every change since then.
-   *
+   * Returns whether the disk can be rebuilt from the bitmap. This requires that the disk was in sync when it dropped out, and that the bitmap still has a bit for every change since then.
    * @param traces the traces that the disk had when it returned
    */
   public boolean isKnownToBitmap(CandidateDisk candidate, RollbackDetection traces)
@@ -378,7 +372,7 @@ public final class DiskPreparation {
         && own
         && candidate.superblock().size() == members.current().sizeSectors()
         && candidate.superblock().events() >= eventsCleared()
-        && traces.isCoveredNow( // The disk may be an older snapshot of the one that dropped out.
+        && traces.isCoveredNow( // The returning disk may be an older snapshot of the disk that dropped out.
             candidate, CandidateDisk.read(members.current().inSync().getFirst().member().device()));
   }
 
@@ -389,9 +383,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Records in the disk's superblock that it needs a full rebuild. This must happen before its
-   * slots are written, because afterwards the slots no longer reveal that the disk is an older
-   * snapshot, which matters if the re-add does not complete.
+   * Records in the disk's superblock that the disk needs a full rebuild. Call this before the disk's bitmap slots are written, because afterwards the slots no longer reveal that the disk is an older snapshot. If the re-add does not complete, only the superblock then shows that a full rebuild is needed.
    */
   static void markForFullRebuild(CandidateDisk candidate) throws IOException {
     Superblock.Builder own = candidate.superblock().toBuilder().without(Feature.RECOVERY_BITMAP);
@@ -400,8 +392,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Merges the disk's bits into the bitmap, so that the writes that were in flight when it dropped
-   * out are also copied.
+   * Merges the disk's bits into the bitmap, so that the rebuild also copies the writes that were in flight when the disk dropped out.
    */
   private void adoptBits(CandidateDisk candidate) throws IOException {
     List<BitmapHeaderReadResult> headers = candidate.metadata().bitmapHeaders();
@@ -417,7 +408,9 @@ public final class DiskPreparation {
     }
   }
 
-  /** Writes the vacant slots. This node's own slot is written before the member is activated. */
+  /**
+   * Writes empty bitmap slots to the disk. This node's own slot is written later, before the member is activated.
+   */
   private void writeSlots(Member member) throws IOException {
     if (kind == BitmapKind.NONE) {
       return;
@@ -430,9 +423,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Verifies that the incoming disk still fits the array, and gives it a new device number if
-   * another disk has taken its number in the meantime.
-   *
+   * Verifies that the incoming disk still fits the array. Assigns a new device number if another disk has taken the incoming disk's number in the meantime.
    * @param set the current set of members, which no other node may change during the call
    */
   public Member fit(IncomingDisk announced, MemberSet set) throws IOException {
@@ -449,8 +440,7 @@ public final class DiskPreparation {
   }
 
   /**
-   * Returns a device number that no member uses. The number of a member that may return is used
-   * only if no other number is free.
+   * Returns a device number that no member uses. The number of an absent member that may return is reused only if no other number is free.
    */
   private static int freeNumber(MemberSet set) {
     Superblock any = set.superblock();

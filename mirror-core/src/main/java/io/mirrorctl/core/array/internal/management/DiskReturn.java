@@ -38,17 +38,13 @@ public final class DiskReturn {
   }
 
   /**
-   * Returns the member change that re-adds a disk. Whether the bitmap covers the missed writes is
-   * decided once no other node can change the set, because no bit is cleared while the disk's role
-   * is vacant.
-   *
-   * @param attached the faulty member that corresponds to the disk, or null if the disk has been
-   *     removed from the array
+   * Returns the membership change that re-adds a disk. The final check that the bitmap covers the disk's missed writes runs inside that change, when no other node can change the members. The result then stays valid, because no bit is cleared while the disk's role is vacant.
+   * @param attached the faulty member that corresponds to the disk, or null if the disk has been removed from the array
    */
   public MemberChanges.Step step(CandidateDisk candidate, Member attached, ReAddGuard guard)
       throws IOException {
     int role = checkReturn(candidate, attached);
-    // Read the traces first, because they are overwritten below.
+    // Read the disk's write counters (traces) first, because they are overwritten below.
     RollbackDetection traces = RollbackDetection.read(List.of(candidate));
     boolean byBitmap = preparation.isKnownToBitmap(candidate, traces);
     guard.inspect(candidate, byBitmap);
@@ -75,7 +71,8 @@ public final class DiskReturn {
         guard.confirm();
         known.set(preparation.isKnownToBitmap(candidate, traces));
         member.resumeOffset(resumes ? preparation.resumeOffset(candidate, traces) : 0);
-        // Until now, another node may have been using the disk.
+        // The disk is marked only now, because another node may have been using it until this
+        // point.
         if (cluster.isShared() && !known.get() && member.resumeOffset() == 0) {
           DiskPreparation.markForFullRebuild(candidate);
         }

@@ -20,9 +20,7 @@ import java.util.Set;
 import java.util.UUID;
 
 /**
- * Keeps the {@link FailureRecord} consistent with the state of the array. It adds the facts that no
- * I/O error reports: members that were missing at the start, that are in use again or were
- * replaced, and read errors on the last in-sync member.
+ * Keeps the {@link FailureRecord} consistent with the state of the array. This class records the facts that no I/O error reports: members that were missing when the array started, members that are in use again or were replaced, and read errors on the last in-sync member.
  *
  * <p>Threading: one thread at a time.
  */
@@ -34,12 +32,15 @@ public final class FailureRecordUpkeep {
   private final boolean firstNode;
   private final boolean forced;
 
-  /** The read errors that each in-sync member had while another one could still correct them. */
+  /**
+   * The read error count of each in-sync member when the array last had redundancy to correct such errors.
+   */
   private Map<UUID, Integer> correctedErrors = Map.of();
 
   private boolean startRecorded;
 
   /**
+   * Creates the upkeep for an array that has just started.
    * @param missingAtStart the numbers of the members without which this node started the array
    * @param firstNode whether no other node was using the array
    * @param forced whether the start may have used stale disks
@@ -112,7 +113,9 @@ public final class FailureRecordUpkeep {
     }
   }
 
-  /** Whether the only in-sync member has unreadable data, which a failed disk may still hold. */
+  /**
+   * Returns whether the only in-sync member has unreadable data, of which a failed disk may still hold a good copy.
+   */
   boolean hasUncorrectedErrors(MemberSet set) {
     Member source = set.inSync().getFirst().member();
     return set.inSync().size() == 1

@@ -12,9 +12,7 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 
 /**
- * A new disk that is being added to an array. While it is announced to other nodes, it carries a
- * superblock that lists no members, so that those nodes can recognize it. The previous content of
- * that block is restored if the disk does not become a member.
+ * A new disk that is being added to an array. While the disk is announced to other nodes, it carries a temporary superblock that lists no members, so that those nodes can recognize it. If the disk does not become a member, the previous content of the superblock's location is restored.
  */
 public final class IncomingDisk {
   private final Member member;
@@ -34,10 +32,8 @@ public final class IncomingDisk {
   }
 
   /**
-   * Writes the announcement by which other nodes find the disk.
-   *
-   * @param again whether the disk carries an announcement from a dead node, which must not be
-   *     restored later
+   * Writes the announcement, a temporary superblock by which other nodes find the disk.
+   * @param again whether the disk carries an announcement from a dead node, which must not be restored later
    */
   static IncomingDisk show(Member member, boolean again) throws IOException {
     byte[] before = new byte[SuperblockCodec.BLOCK_BYTES];

@@ -23,17 +23,14 @@ import java.util.UUID;
 import java.util.concurrent.TimeUnit;
 
 /**
- * The local state for a change that another node is about to make to the set of members. It
- * consists of the incoming disks that are open on this node but not yet in the set, the numbers of
- * the members that are to be removed, and the new end of the array.
+ * The state that this node has prepared for a membership or size change that another node is about to make. The state has three parts: incoming disks that are open on this node but are not members yet, the numbers of the members to be removed, and the new end of the array.
  *
  * <p>Threading: may be used from any thread.
  */
 public final class ProposedChange {
 
   /**
-   * The time to wait for writes beyond the new end. It is shorter than the time that other nodes
-   * wait for a response.
+   * How long to wait for writes in flight beyond the array's new end. This timeout is shorter than the time that other nodes wait for this node's response.
    */
   private static final long WRITE_DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(2);
 
@@ -54,10 +51,8 @@ public final class ProposedChange {
 
   /**
    * Takes ownership of a disk that is to become a member of the array.
-   *
    * @param unit the size in bytes of the array's smallest request
-   * @throws IOException if the disk is not the announced one, does not fit, or cannot be read. The
-   *     caller then still owns the disk
+   * @throws IOException if the disk is not the announced disk, does not fit, or cannot be read; the caller then still owns the disk
    */
   public void attach(int number, UUID device, BlockDevice disk, MemberSet set, int unit)
       throws IOException {
@@ -137,7 +132,9 @@ public final class ProposedChange {
     hold.close();
   }
 
-  /** Lets writes past the proposed end continue. */
+  /**
+   * Unblocks the writes beyond the array's proposed end.
+   */
   public void release() {
     Optional<RangeLock.Hold> held;
     synchronized (this) {
@@ -148,7 +145,7 @@ public final class ProposedChange {
   }
 
   /**
-   * Called when the change has been applied. Closes the incoming disks that did not become members.
+   * Clears the prepared state after the membership change has been applied, and closes the incoming disks that did not become members.
    */
   public void applied(MemberSet set) {
     List<Member> left;
@@ -160,7 +157,9 @@ public final class ProposedChange {
     release();
   }
 
-  /** Discards the change, which will not be applied. */
+  /**
+   * Discards the prepared state, because the proposed change will not be applied.
+   */
   public void withdrawn() {
     List<Member> left;
     synchronized (this) {
@@ -170,7 +169,9 @@ public final class ProposedChange {
     release();
   }
 
-  /** Discards the change and rejects further disks. Called when the array is closed. */
+  /**
+   * Discards the prepared state and rejects further disks. Called when the array is closed.
+   */
   public void close() {
     synchronized (this) {
       closed = true;

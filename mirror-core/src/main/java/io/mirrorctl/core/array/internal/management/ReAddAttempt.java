@@ -14,8 +14,7 @@ import java.io.IOException;
 import java.util.function.Predicate;
 
 /**
- * One automatic re-add of a disk. It makes the same checks as the {@code re-add} command, and also
- * refuses a disk that is not exactly as its recorded failure left it.
+ * One automatic re-add of a disk. An automatic re-add makes the same checks as the {@code re-add} command, and also refuses a disk that has changed since its failure was recorded.
  */
 final class ReAddAttempt implements ReAddGuard {
   private final DiskHistory history;
@@ -24,7 +23,8 @@ final class ReAddAttempt implements ReAddGuard {
   private final Predicate<DiskHistory> isAllowed;
 
   /**
-   * @param isAllowed evaluates the remaining guards for the current entry of the disk
+   * Creates an attempt for one disk.
+   * @param isAllowed evaluates the remaining conditions for an automatic re-add, given the disk's current entry in the failure record
    */
   ReAddAttempt(
       DiskHistory history,
@@ -42,14 +42,14 @@ final class ReAddAttempt implements ReAddGuard {
     Superblock own = disk.superblock();
     if (!own.deviceUuid().equals(history.disk().uuid())
         || !history.failure().explains(own.events())) {
-      throw ArrayException.refused("it has been used or restored since its failure was recorded");
+      throw ArrayException.refused("the disk has been used or restored since its failure was recorded");
     }
     boolean hasBitmap = members.current().superblock().has(Feature.BITMAP_OFFSET);
     // A disk that was never used, or was still being rebuilt, holds no copy that is worth keeping.
     boolean holdsCopy = own.events() > 0 && !own.has(Feature.RECOVERY_OFFSET);
     if (hasBitmap && !coveredByBitmap && holdsCopy) {
       throw ArrayException.refused(
-          "the bitmap does not cover what it lacks, so it may be a backup or a snapshot");
+          "the bitmap does not cover the writes that the disk has missed, so the disk" + " may be a backup or a snapshot");
     }
     confirm();
     if (history.cause() == FailureCause.NO_SPACE) {
@@ -68,7 +68,7 @@ final class ReAddAttempt implements ReAddGuard {
   public void confirm() throws IOException {
     MemberSet set = members.current();
     if (set.find(history.disk().uuid()).filter(leg -> !leg.isFaulty()).isPresent()) {
-      throw ArrayException.failed("it has already been re-added");
+      throw ArrayException.failed("the disk has already been re-added");
     }
     FailureRecord record =
         members

@@ -13,6 +13,8 @@ public interface ReAddGuard {
   /** Checks the disk before anything is written to it. */
   default void inspect(CandidateDisk disk, boolean coveredByBitmap) throws IOException {}
 
-  /** Checks that the re-add is still wanted, while no other node can change the members. */
+  /**
+   * Checks that the re-add should still proceed. Called while no other node can change the members.
+   */
   default void confirm() throws IOException {}
 }

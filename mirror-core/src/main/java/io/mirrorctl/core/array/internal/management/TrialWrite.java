@@ -8,7 +8,9 @@ import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.OptionalLong;
 
-/** Tests whether a disk that ran out of space can allocate storage again. No data changes. */
+/**
+ * A test write that checks whether a disk that ran out of space can allocate storage again. The test changes no data.
+ */
 final class TrialWrite {
   private static final int BYTES = 1 << 20;
   private static final int ALIGNMENT = 4096;
@@ -18,9 +20,7 @@ final class TrialWrite {
   private TrialWrite() {}
 
   /**
-   * Rewrites the first hole of the data area with what it reads there. If no hole is found, it
-   * rewrites the start, which needs space on copy-on-write storage. The caller must ensure that no
-   * node re-adds the disk meanwhile.
+   * Reads the first hole of the data area and writes the same bytes back, which forces an allocation. If there is no hole, the start of the data area is rewritten, which needs space on copy-on-write storage. The caller must ensure that no node re-adds the disk meanwhile.
    */
   static void run(BlockDevice disk, Superblock superblock) throws IOException {
     long start = superblock.dataOffset() * SectorRange.SECTOR_BYTES;

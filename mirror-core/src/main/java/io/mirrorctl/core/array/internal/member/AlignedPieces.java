@@ -11,7 +11,9 @@ public final class AlignedPieces {
     void on(long offset, long length) throws IOException;
   }
 
-  /** Runs an operation on each piece. Pieces end at multiples of their size. */
+  /**
+   * Runs an operation on each piece of a range. The boundaries between pieces are multiples of {@code size}.
+   */
   public static void forEach(long start, long end, long size, Operation operation)
       throws IOException {
     for (long at = start; at < end; ) {

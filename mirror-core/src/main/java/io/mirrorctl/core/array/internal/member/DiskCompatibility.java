@@ -10,8 +10,7 @@ public final class DiskCompatibility {
   private DiskCompatibility() {}
 
   /**
-   * Rejects a logical block size that is invalid or smaller than the disk's sectors. Linux would
-   * increase a size that is too small.
+   * Rejects a logical block size that is invalid or smaller than the disk's sectors. Linux would instead increase a logical block size that is too small.
    */
   public static void checkLogicalBlockSize(BlockDevice disk, int bytes) throws ArrayException {
     if (!Superblock.isLogicalBlockSize(bytes)) {

@@ -36,7 +36,9 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   /** The delay before retrying when no thread could be started. */
   private static final long THREAD_RETRY_NANOS = TimeUnit.MILLISECONDS.toNanos(10);
 
-  /** The lateness threshold for a request whose caller has no alternative to waiting. */
+  /**
+   * The threshold for a request that is never treated as late, because its caller has no alternative to waiting.
+   */
   static final long NEVER_LATE = Long.MAX_VALUE;
 
   /** A callback that is invoked once when a request ends, on a thread that must not block. */
@@ -112,7 +114,8 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
       batch.submitAndDeliver();
     }
     Uninterruptibles.awaitUninterruptibly(ended);
-    // This runs here because the caller's buffer may be confined to its thread.
+    // The result is delivered on the calling thread, because the caller's buffer may be confined to
+    // that thread.
     IoTask.rethrow(finish());
   }
 
@@ -132,8 +135,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * Executes the request unless it has been abandoned, in which case sending it would only create a
-   * late request.
+   * Executes the request unless it has been abandoned. An abandoned request is not sent, because it could only take effect too late.
    */
   private void callIfAwaited() throws IOException {
     if (!left) {
@@ -210,8 +212,7 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
   }
 
   /**
-   * The transfer that represents this request in a batch. It is not started if the request has been
-   * abandoned.
+   * The transfer that represents this request in a batch. The transfer is not started if the request has been abandoned.
    */
   private final class Started extends Transfer.Forwarded {
     private static final Transfer READ = Transfer.read(_ -> {});
@@ -369,7 +370,9 @@ public abstract class DiskRequest extends HangDetector.TrackedRequest implements
     }
   }
 
-  /** Any other operation on the disk. It has no buffer and always needs a thread. */
+  /**
+   * A disk operation other than a read, write or flush. Such an operation has no buffer and always needs a thread.
+   */
   static final class Other extends DiskRequest {
     private final IoTask task;
 

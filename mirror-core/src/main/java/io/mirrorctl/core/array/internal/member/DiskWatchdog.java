@@ -16,11 +16,9 @@ import java.util.function.Consumer;
 import java.util.function.Function;
 
 /**
- * A watchdog that monitors the disks of an array while they have requests in flight, and reports
- * disks that do not respond in time so that they can be failed.
+ * A watchdog that monitors the disks of an array while they have requests in flight, and reports disks that do not respond in time so that they can be failed.
  *
- * <p>Time advances in steps, and a delayed step counts as at most two. A process that was stopped
- * or a machine that was suspended therefore does not count the pause against its disks.
+ * <p>Time advances in timer steps, and a delayed step counts as at most two steps. If the process is stopped or the machine is suspended, the pause therefore does not count against the disks.
  *
  * <p>Threading: any thread.
  */
@@ -28,8 +26,7 @@ public final class DiskWatchdog {
   private static final long STEP_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
 
   /**
-   * The timeout that applies while a caller cannot wait long. It is the time that a sleeping disk
-   * needs to wake up.
+   * The disk timeout that applies while an urgent caller is waiting. The value is the time that a sleeping disk needs to wake up.
    */
   public static final long SHORT_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(10);
 
@@ -55,10 +52,14 @@ public final class DiskWatchdog {
   private volatile Function<MemberDevice, Vote> whenStopping = _ -> Vote.IN_USE;
   private volatile boolean closing;
 
-  /** The number of callers that are waiting for the array and cannot wait long. */
+  /**
+   * The number of urgent callers, which have shortened the timeout and are still waiting for the array.
+   */
   private final AtomicInteger urgentWaiters = new AtomicInteger();
 
-  /** The time of the previous step. Steps never access it concurrently. */
+  /**
+   * The ticker time of the previous timer step. Timer steps never run concurrently.
+   */
   private volatile long lastStep;
 
   /**
@@ -106,22 +107,21 @@ public final class DiskWatchdog {
   }
 
   /**
-   * Sets the listener that is called at each step while requests have been waiting several seconds
-   * for a disconnected disk server. The listener must not block.
+   * Sets the listener for unreachable disk servers. The listener is called at each timer step once requests have waited several seconds for a disconnected server, and must not block.
    */
   public void whenUnreachable(Consumer<MemberDevice> listener) {
     whenUnreachable = listener;
   }
 
   /**
-   * Sets the function that responds to a disk server's shutdown announcement. It must not block.
+   * Sets the function that responds to a disk server's shutdown announcement. The function must not block.
    */
   public void whenStopping(Function<MemberDevice, Vote> voter) {
     whenStopping = voter;
   }
 
   /**
-   * Returns the array's vote. An array that is being closed needs its disks for its last writes.
+   * Returns the array's response to a disk server's shutdown announcement. An array that is being closed reports the disk as in use, because it needs the disk for its last writes.
    */
   Vote shutdownAnnounced(MemberDevice device) {
     return closing ? Vote.IN_USE : whenStopping.apply(device);
@@ -187,10 +187,13 @@ public final class DiskWatchdog {
       }
       Optional<String> cause = device.overdue(limit());
       if (cause.isPresent()) {
-        device.restartTimeout(); // This prevents the handler from being called again immediately.
+        // Restart the timeout, so that the handler is not called again immediately.
+        device.restartTimeout();
         env.ioOrHere()
             .execute(() -> {
-              device.leaveBehind(); // This applies even if the disk has to stay in use.
+              // Stop waiting for this disk's requests to drain, even if the disk has to stay in
+              // use.
+              device.leaveBehind();
               judge.silent(device, cause.get());
             });
       } else if (!device.isBusy()) {
@@ -219,7 +222,9 @@ public final class DiskWatchdog {
   static final class ReadTimes {
     private static final int LATENCY_FACTOR = 8;
 
-    /** The minimum threshold. Brief latency spikes do not justify a second read. */
+    /**
+     * The shortest time after which a read counts as late. Brief latency spikes do not justify a second read.
+     */
     private static final long FLOOR_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
 
     private static final long CEILING_NANOS = TimeUnit.SECONDS.toNanos(2);
@@ -231,7 +236,7 @@ public final class DiskWatchdog {
     private static final long NANOS_PER_BYTE = 250;
 
     /**
-     * The estimated 99th percentile. One slower read raises it as much as 99 faster reads lower it.
+     * The estimated 99th percentile of the read latency. One slower read raises the estimate as much as 99 faster reads lower it.
      */
     private volatile long high = FLOOR_NANOS / LATENCY_FACTOR;
 

@@ -5,11 +5,9 @@ import static com.google.common.base.Preconditions.checkArgument;
 import io.mirrorctl.core.block.SectorRange;
 
 /**
- * The largest sector size, in bytes, among an array's members. Every write to the members is a
- * multiple of this size. It increases when a disk with larger sectors is added.
+ * The largest sector size, in bytes, among an array's members. Every write to the members is a multiple of this size. The size increases when a disk with larger sectors is added.
  *
- * <p>Threading: any thread. A thread that holds a range lock sees the same value until it releases
- * the lock. A request that was aligned before the lock was acquired must be checked again.
+ * <p>Threading: any thread. A thread that holds a range lock sees the same value until it releases the lock. If a request was aligned before the lock was acquired, its alignment must be checked again.
  */
 public final class LargestSector {
   /** The maximum sector size of a member. Linux md writes its metadata in blocks of this size. */

@@ -33,7 +33,7 @@ public final class LegIo {
   private LegIo() {}
 
   /**
-   * An operation on one member. It may be invoked again if it was interrupted before it started.
+   * An operation on one member. The operation may be invoked again if it was interrupted before it started.
    */
   @FunctionalInterface
   public interface LegOperation {
@@ -105,8 +105,7 @@ public final class LegIo {
     }
 
     /**
-     * Returns whether the member is still reachable but may have lost writes that it completed and
-     * had not flushed.
+     * Returns whether the member is still reachable but may have lost completed writes that were not flushed.
      */
     public boolean isCacheLoss() {
       return DeviceException.kindOf(cause) == IoFailure.VOLATILE_LOSS;
@@ -120,9 +119,7 @@ public final class LegIo {
   }
 
   /**
-   * Submits the operation to all members and waits for it. If the operation needs several steps on
-   * some members, the calling thread handles the first of them itself. Once started, the operation
-   * runs to completion on every member.
+   * Submits the operation to all members and waits for it to complete. If the operation needs several steps on some members, the calling thread handles the first such member itself. Once started, the operation runs to completion on every member.
    */
   public static List<Failure> run(List<Leg> legs, LegOperation operation, Executor io) {
     if (legs.isEmpty()) {
@@ -148,9 +145,7 @@ public final class LegIo {
   }
 
   /**
-   * Starts the operation like {@link #run}, but does not wait. It starts on all members with the
-   * next {@link Batch#submit}.
-   *
+   * Starts the operation like {@link #run}, but does not wait. The operation starts on all members with the next {@link Batch#submit}.
    * @param legs the members; must not be empty
    * @param ended called with the failures, on a thread that must not block
    */
@@ -163,8 +158,7 @@ public final class LegIo {
   }
 
   /**
-   * Submits the operation wherever it is a single request, and returns the remaining members, on
-   * which it has not started.
+   * Submits the operation to each member on which it needs only one disk request. Returns the remaining members, on which the operation has not started.
    */
   private static List<Leg> submit(
       List<Leg> legs,
@@ -181,8 +175,8 @@ public final class LegIo {
           continue;
         }
       } catch (RuntimeException | Error e) {
-        // For example, memory ran out. Requests for other members must not stay in the batch and be
-        // sent much later.
+        // Memory may have run out. Do not throw, because the requests for other members would stay
+        // in the batch and be sent much later.
         LOG.log(
             Level.WARNING, "{0}: falling back to a thread for this request: {1}", leg.member(), e);
       }

@@ -47,16 +47,14 @@ public final class Member {
   private final AtomicInteger correctedReads = new AtomicInteger();
 
   /**
-   * Serializes this node's writes of bitmap pages, so that an older page never overwrites a newer
-   * one.
+   * The lock that serializes this node's writes of bitmap pages, so that an older page never overwrites a newer one.
    */
   private final ReentrantLock pages = new ReentrantLock();
 
   private boolean closed;
 
   /**
-   * Whether this node has seen a write error on the member. If so, writes skip the sectors in the
-   * bad-block log.
+   * Whether this node has seen a write error on the member. After such an error, writes skip the sectors in the bad-block log.
    */
   private volatile boolean writeErrorSeen;
 
@@ -74,8 +72,7 @@ public final class Member {
       new AtomicReference<>(FailureCause.UNKNOWN);
 
   /**
-   * The superblock that was most recently sent to the disk. The disk may hold it even if the write
-   * failed.
+   * The superblock that was most recently sent to the disk. The disk may contain this superblock even if the write failed.
    */
   private volatile Superblock sent;
 
@@ -89,12 +86,15 @@ public final class Member {
   /** Creates the member that a disk's superblock describes. */
   public static Member of(CandidateDisk candidate, DiskWatchdog watch) throws ArrayException {
     Superblock own = candidate.superblock();
-    // No node has acted on a membership change that did not complete.
+    // Ignore the record of an incomplete change of members, because no node has acted on that
+    // change.
     Superblock stayed = own.isSettled() ? own : own.toBuilder().recoveryOffset(0).build();
     return new Member(watch.guard(candidate.device()), stayed, candidate.badBlocks());
   }
 
-  /** The path or URL under which this node knows the disk. */
+  /**
+   * Returns the path or URL under which this node knows the disk.
+   */
   public String disk() {
     return device.name();
   }
@@ -128,9 +128,7 @@ public final class Member {
   }
 
   /**
-   * Returns the sector up to which an interrupted rebuild had copied the data before the member was
-   * re-added. Below it, only dirty chunks need copying. This is not written to the superblock,
-   * because Linux md would skip those chunks.
+   * Returns the sector up to which an interrupted rebuild had copied the data before the member was re-added. Below this sector, only dirty chunks need copying. The offset is not written to the superblock, because Linux md would then skip those dirty chunks.
    */
   public long resumeOffset() {
     return resumeOffset;
@@ -148,7 +146,9 @@ public final class Member {
     return superblock.devNumber();
   }
 
-  /** Runs writes of bitmap pages while no other such writes are in flight. */
+  /**
+   * Runs writes of bitmap pages while no other bitmap writes to this member are in flight.
+   */
   public void exclusively(IoTask writes) throws IOException {
     pages.lock();
     try {
@@ -237,7 +237,7 @@ public final class Member {
   }
 
   /**
-   * Counts a repaired read error. The count is added to the superblock when that is next written.
+   * Counts a repaired read error. The count is stored with the next superblock write.
    */
   public void readCorrected() {
     correctedReads.incrementAndGet();
@@ -282,8 +282,7 @@ public final class Member {
   }
 
   /**
-   * Reads a range that is not aligned to sectors. This occurs if the caller aligned its request
-   * before a member with larger sectors was added.
+   * Reads a range that is not aligned to sectors. A request is unaligned if the caller aligned it before a member with larger sectors was added.
    */
   private void readUnaligned(long start, ByteBuffer into, int sector, boolean inTime)
       throws IOException {
@@ -389,16 +388,14 @@ public final class Member {
   }
 
   /**
-   * Returns the logged bad sectors, among those given, that a write does not skip. They are valid
-   * if such a write has just succeeded.
+   * Returns the sectors in the given ranges that are logged as bad but that a write still attempts. These sectors hold valid data if such a write has just succeeded.
    */
   public BadBlockLog overwrittenAmong(BadBlockLog sectors) {
     return writeErrorSeen ? BadBlockLog.EMPTY : badAmong(sectors);
   }
 
   /**
-   * Returns whether the log contains any of the given array sectors, and has space for the ranges
-   * that remain after they are removed.
+   * Returns whether the given array sectors can be removed from the bad-block log. The log must contain at least one of them, and must have space for the remaining ranges.
    */
   public boolean canUnlog(BadBlockLog good) {
     BadBlockLog rest = badBlocks.log().without(onDevice(good));
@@ -407,16 +404,14 @@ public final class Member {
   }
 
   /**
-   * Returns those of the given sectors of a clustered array for which this member has no valid
-   * data.
+   * Returns the subset of the given sectors for which this member of a clustered array has no valid data.
    */
   public BadBlockLog badAmong(BadBlockLog sectors) {
     return badBlocks.isEmpty() || !logsBadBlocks() ? BadBlockLog.EMPTY : loggedAmong(sectors);
   }
 
   /**
-   * Returns those of the given array sectors that the log on disk lists as bad, rounded to the
-   * pieces into which reads are split.
+   * Returns the subset of the given array sectors that the on-disk log lists as bad, rounded to the pieces into which reads are split.
    */
   public BadBlockLog badPieces(BadBlockLog sectors) {
     return badBlocks
@@ -452,8 +447,7 @@ public final class Member {
   }
 
   /**
-   * Logs array sectors as bad, as part of the membership change in progress. {@link #canLog} must
-   * be true for them.
+   * Logs array sectors as bad, as part of the membership change in progress. {@link #canLog} must be true for these sectors.
    */
   public void log(BadBlockLog bad) {
     superblock = withLog().orElseThrow();
@@ -469,8 +463,7 @@ public final class Member {
   }
 
   /**
-   * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the
-   * sectors whose data is missing from the member, and writes repair them.
+   * Returns whether the member has the bad-block log of a non-clustered array. Such a log lists the sectors whose data is missing from the member, and a write to a listed sector repairs it.
    */
   public boolean logsMissingData() {
     return superblock.bblogSize() > 0 && !superblock.has(Feature.CLUSTERED);
@@ -486,7 +479,9 @@ public final class Member {
         && !badBlocks.toStore(superblock).equals(badBlocks.onDisk());
   }
 
-  /** Returns those of the given array sectors that are in the bad-block log. */
+  /**
+   * Returns the subset of the given array sectors that is in the bad-block log.
+   */
   public BadBlockLog loggedAmong(BadBlockLog sectors) {
     return badBlocks.log().and(onDevice(sectors)).moved(-superblock.dataOffset());
   }
@@ -550,8 +545,7 @@ public final class Member {
   }
 
   /**
-   * Signals that a member could not be flushed. Regardless of the purpose of the flush, writes that
-   * the member completed earlier may never become durable, and its next flush may not report that.
+   * Signals that a member could not be flushed. After any failed flush, writes that the member completed earlier may never become durable, and the next flush may not report their loss.
    */
   public static final class FailedFlush extends DeviceException {
     private static final long serialVersionUID = 1L;

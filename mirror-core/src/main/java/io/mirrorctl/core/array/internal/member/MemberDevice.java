@@ -34,18 +34,14 @@ import java.util.function.IntSupplier;
 import org.jspecify.annotations.Nullable;
 
 /**
- * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each
- * call becomes a {@link DiskRequest}. When the disk is {@linkplain #abandon abandoned}, all callers
- * immediately receive an error, and their requests are abandoned as well. Abandoned writes may
- * reach the disk at any later time, so the disk cannot be {@linkplain #reinstate reinstated} until
- * they have completed.
+ * A wrapper around a member's disk that lets the array stop waiting for the disk at any time. Each call becomes a {@link DiskRequest}. When the disk is {@linkplain #abandon abandoned}, all callers immediately receive an error, and their requests are abandoned as well. Abandoned writes may still reach the disk at any later time, so the disk cannot be {@linkplain #reinstate reinstated} until those writes have completed.
  *
- * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk
- * responds. No new requests are sent to an abandoned disk, so it blocks at most as many threads as
- * it had requests in flight.
+ * <p>Threading: any thread. A request that runs on a thread occupies that thread until the disk responds. An abandoned disk receives no new requests, so it blocks at most as many threads as it had requests in flight.
  */
 public final class MemberDevice extends DiskWrapper {
-  /** The cause of failure of a disk whose server is shutting down. */
+  /**
+   * The failure cause that is reported for a disk whose server is shutting down.
+   */
   public static final String SERVER_STOPPING = "its disk server announced a shutdown";
 
   private static final System.Logger LOG = System.getLogger(MemberDevice.class.getName());
@@ -53,7 +49,9 @@ public final class MemberDevice extends DiskWrapper {
   /** The time within which a working disk completes its requests. */
   private static final long DRAIN_TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(1);
 
-  /** The time within which a disk that is available again completes its queued requests. */
+  /**
+   * The time allowed for a disk to complete its queued requests after it becomes available again.
+   */
   private static final long BACKLOG_NANOS = TimeUnit.SECONDS.toNanos(5);
 
   /** The timeout for requests to a disk that is about to be removed. */
@@ -140,8 +138,7 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Performs a {@linkplain #reading read request} and waits for it. If the read is late, the buffer
-   * is left unchanged.
+   * Performs a {@linkplain #reading read request} and waits for it. If the read is abandoned because it is too slow, the buffer is left unchanged.
    */
   public void read(long offset, ByteBuffer into, boolean inTime) throws IOException {
     if (into.hasRemaining()) {
@@ -211,8 +208,8 @@ public final class MemberDevice extends DiskWrapper {
    * DiskRequest#submit}.
    */
   void submit(DiskRequest request, @Nullable Batch batch, boolean waits) {
-    // This comes first, so that either the request is abandoned with the disk or the check below
-    // fails.
+    // Register the request first. A concurrent abandonment of the disk then either includes this
+    // request or is seen by the check below.
     detector.sent(request);
     String reason = abandonReason;
     if (reason != null) {
@@ -234,7 +231,8 @@ public final class MemberDevice extends DiskWrapper {
    */
   private boolean joins(DiskRequest request, @Nullable Batch batch, boolean waits) {
     try {
-      // This comes first, because a request stays in the batch if an exception is thrown later.
+      // Start monitoring first, because the request stays in the batch if an exception is thrown
+      // later.
       watch.monitor(this);
       if (batch != null && request.start(batch)) {
         return true;
@@ -255,8 +253,7 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Runs the request on an I/O thread, or on the waiting caller's thread if none is available. All
-   * threads may be blocked on other requests.
+   * Runs the request on an I/O thread, or on the waiting caller's thread if no I/O thread is available. The fallback is needed because all I/O threads may be blocked on other requests.
    */
   private void runSoon(DiskRequest request, @Nullable Batch batch) {
     try {
@@ -319,7 +316,9 @@ public final class MemberDevice extends DiskWrapper {
 
   // ---- Methods used by the array
 
-  /** Passes the shutdown announcements of the disk's server to the array from now on. */
+  /**
+   * Starts forwarding the shutdown announcements of the disk's server to the array.
+   */
   public void followShutdowns() {
     onShutdown(
         new ShutdownListener() {
@@ -385,7 +384,9 @@ public final class MemberDevice extends DiskWrapper {
     leaveBehind();
   }
 
-  /** Excludes the requests sent to this disk from any wait for this node's I/O to drain. */
+  /**
+   * Excludes the requests sent to this disk when this node waits for its I/O to drain.
+   */
   public void leaveBehind() {
     if (device instanceof LeasedDevice leased) {
       leased.leaveBehind();
@@ -501,8 +502,7 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Returns whether a late read is still in flight. Until it completes, reads should go to other
-   * members.
+   * Returns whether an overdue read is still in flight. Until that read completes, new reads should go to other members.
    */
   public boolean isLagging() {
     return lagging;
@@ -548,8 +548,7 @@ public final class MemberDevice extends DiskWrapper {
   }
 
   /**
-   * Advances the timers of the requests in flight. Time does not advance while requests are only
-   * waiting for the lease and have not been submitted.
+   * Advances the timers of the requests in flight. The timers are paused while all requests are still waiting for the lease and none has been submitted.
    */
   void advanceTime(long nanos) {
     if (device instanceof LeasedDevice leased && !leased.hasRequestsInFlight()) {
@@ -587,7 +586,9 @@ public final class MemberDevice extends DiskWrapper {
     return detector.isSilentFor(nanos) && sessions().flatMap(RemoteSessions::lost).isPresent();
   }
 
-  /** Returns false while this node is out of contact with ZooKeeper. */
+  /**
+   * Returns whether this node holds its lease. The result is false while the node is out of contact with ZooKeeper.
+   */
   public boolean hasLease() {
     return !(device instanceof LeasedDevice leased) || leased.hasLease();
   }

@@ -10,9 +10,7 @@ import java.util.List;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A write to a member that logs its bad blocks. The write skips the known bad blocks and locates
- * any new ones. It then tries the known bad blocks, unless the member has had a write error before.
- * Sector numbers are relative to the array.
+ * A write to a member that logs its bad blocks. The write first skips the known bad blocks and locates any new ones. The write then also attempts the known bad blocks, unless the member has had a write error before. Sector numbers are relative to the array.
  */
 public final class PartialWrite {
   /** The approximate number of parts into which a failed range is split for retrying. */
@@ -75,7 +73,9 @@ public final class PartialWrite {
       }
     }
     if (!logged.isEmpty()) {
-      member.flush(); // A sector that is removed from the log must never return its old contents.
+      // Flush, because a sector that is removed from the bad-block log must never revert to its old
+      // contents.
+      member.flush();
     }
   }
 
@@ -118,8 +118,7 @@ public final class PartialWrite {
   }
 
   /**
-   * Signals that a member that logs its bad blocks holds all the written data except for the listed
-   * sectors.
+   * Signals that a write reached a member except for the listed bad sectors. Only members that log their bad blocks throw this exception.
    */
   public static final class BadSectors extends DeviceException {
     private static final long serialVersionUID = 1L;

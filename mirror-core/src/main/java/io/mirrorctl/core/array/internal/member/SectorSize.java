@@ -6,9 +6,7 @@ import java.util.Optional;
 /**
  * The logical sector size that an array presents to its clients.
  *
- * <p>Partition tables and file systems depend on this size, so it is recorded once and changes only
- * at the operator's request. It can differ from the {@link LargestSector} of the current members.
- *
+ * <p>Partition tables and file systems depend on this size, so it is recorded once and changes only at the operator's request. The logical size can differ from the {@link LargestSector} of the current members.
  * @param bytes 512, 1024, 2048 or 4096
  * @param source how the superblocks record the size
  */
@@ -23,11 +21,15 @@ public record SectorSize(int bytes, Source source) {
     MD_FIELD,
     /** The size is stored in the {@link SuperblockExtension}, which Linux ignores. */
     EXTENSION,
-    /** The size is stored in the extension, and was inferred from an ambiguous history. */
+    /**
+     * The size is stored in the extension, but was inferred from ambiguous evidence about the array's earlier use.
+     */
     UNCERTAIN
   }
 
-  /** Returns md's logical block size, or the default if that is 0. */
+  /**
+   * Returns the sector size in md's {@code logical_block_size} field, or the given default if that field is 0.
+   */
   public static SectorSize of(int logicalBlockSize, int defaultBytes) {
     return logicalBlockSize != 0
         ? new SectorSize(logicalBlockSize, Source.MD_FIELD)
@@ -40,8 +42,7 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns the extension that records this size. It does not repeat md's field, because the copy
-   * would be stale after an earlier release has cleared that field.
+   * Returns the superblock extension that records this size. The extension does not repeat the value of md's field, because that copy would become stale if an earlier release cleared the field.
    */
   public SuperblockExtension extension(boolean expectsChecksums) {
     return new SuperblockExtension(
@@ -49,7 +50,7 @@ public record SectorSize(int bytes, Source source) {
   }
 
   /**
-   * Returns a warning if a member has larger sectors that clients see now or may have seen before.
+   * Returns a warning if a member's sectors are larger than the recorded size, and clients see or may once have seen the larger size.
    */
   public Optional<String> warning(String array, int memberBytes, boolean shared) {
     if (memberBytes <= bytes) {

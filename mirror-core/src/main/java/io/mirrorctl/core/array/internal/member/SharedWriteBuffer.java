@@ -29,9 +29,7 @@ public final class SharedWriteBuffer {
 
   /**
    * Wraps a caller's buffer.
-   *
-   * @param callers the data, from its position to its limit; it may change only after the last
-   *     request for it has been sent
+   * @param callers the data, from its position to its limit; the caller must not modify the data until the last request for it has been sent
    */
   SharedWriteBuffer(ByteBuffer callers, AlignedBuffers buffers) {
     this.callers = callers;
@@ -39,8 +37,7 @@ public final class SharedWriteBuffer {
   }
 
   /**
-   * Returns the bytes, for uses that end before the write does: the pinned copy, or else the
-   * caller's buffer.
+   * Returns the data, which is valid only until the write completes. The result is the pinned copy if there is one, and otherwise the caller's buffer.
    */
   public synchronized ByteBuffer source() {
     return (pinned ? copy : callers).duplicate();
@@ -55,7 +52,9 @@ public final class SharedWriteBuffer {
     pinned = true;
   }
 
-  /** Ends a {@link #pin}, if there is one. */
+  /**
+   * Releases the copy made by {@link #pin}, if there is one.
+   */
   public synchronized void unpin() {
     if (pinned) {
       pinned = false;
@@ -84,7 +83,9 @@ public final class SharedWriteBuffer {
     return copy.duplicate();
   }
 
-  /** Releases the reference of a request for which the disk no longer reads the copy. */
+  /**
+   * Releases one request's reference, after the disk has finished reading the copy for that request.
+   */
   synchronized void release() {
     checkState(requests > 0, "the write buffer was released more often than it was acquired");
     requests--;

@@ -4,7 +4,9 @@ import io.mirrorctl.core.array.internal.member.IoTask;
 import java.io.IOException;
 import java.util.concurrent.locks.ReentrantLock;
 
-/** Serializes the operator's commands that change the disks, the size or the checksums. */
+/**
+ * A lock that serializes the operator's commands that change an array's disks, size or checksums.
+ */
 public final class CommandLock {
   private final ReentrantLock lock = new ReentrantLock();
 

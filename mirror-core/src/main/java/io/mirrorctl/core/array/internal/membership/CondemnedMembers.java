@@ -19,8 +19,7 @@ import java.util.Set;
 import java.util.function.Predicate;
 
 /**
- * The members that have failed and whose loss has not been recorded yet. This class is not
- * thread-safe; {@link MemberChanges} guards it.
+ * The members whose failure has been detected but is not recorded in the superblocks yet. This class is not thread-safe; {@link MemberChanges} guards it.
  */
 final class CondemnedMembers {
   private final Map<Member, Verdict> verdicts = new LinkedHashMap<>();
@@ -33,13 +32,17 @@ final class CondemnedMembers {
     return verdicts.containsKey(member);
   }
 
-  /** Returns whether no more requests are sent to the member. */
+  /**
+   * Returns whether the member has been taken out of use and receives no more requests.
+   */
   boolean isOut(Member member) {
     Verdict verdict = verdicts.get(member);
     return verdict != null && !verdict.stays();
   }
 
-  /** Returns whether the set, if there is one, has another in-sync member that may be used. */
+  /**
+   * Returns whether the member set has a usable in-sync member other than the given one. Returns true if the set is null.
+   */
   boolean othersRemain(MemberSet set, Member member) {
     return set == null
         || set.inSync().stream().anyMatch(leg -> leg.member() != member && !isOut(leg.member()));
@@ -51,7 +54,9 @@ final class CondemnedMembers {
         member, verdict, (known, next) -> next.stays() ? next.withBad(known.bad()) : next);
   }
 
-  /** Records that another node is failing these members of the set and will record their loss. */
+  /**
+   * Records that another node is failing the members with the given numbers, and will write their failure to the superblocks.
+   */
   void addElsewhere(MemberSet set, Set<Integer> numbers) {
     for (Leg leg : set.legs()) {
       Member member = leg.member();
@@ -104,7 +109,9 @@ final class CondemnedMembers {
     return new Losses(ImmutableMap.copyOf(verdicts));
   }
 
-  /** Fails each member of the set whose bad-block log has no room, like any other failed member. */
+  /**
+   * Fails each member whose bad-block log has no room for its new bad sectors, unless it is the last usable in-sync member.
+   */
   void judge(MemberSet set) {
     verdicts.replaceAll((member, verdict) ->
         verdict.stays() && !member.canLog(verdict.bad()) && othersRemain(set, member)
@@ -112,12 +119,16 @@ final class CondemnedMembers {
             : verdict);
   }
 
-  /** Removes the recorded verdicts, except for members that have failed again in the meantime. */
+  /**
+   * Removes the verdicts that the superblocks now record, except for members that have failed again in the meantime.
+   */
   void remove(Losses recorded) {
     recorded.verdicts().forEach(verdicts::remove);
   }
 
-  /** Removes the verdicts that are recorded by a set that another node has made. */
+  /**
+   * Removes the verdicts that are already reflected in a member set from another node.
+   */
   void removeRecorded(MemberSet next) {
     verdicts.entrySet().removeIf(entry -> isRecorded(next, entry.getKey(), entry.getValue()));
     boolean noneLeft = next.inSync().stream().allMatch(leg -> isOut(leg.member()));
@@ -141,10 +152,8 @@ final class CondemnedMembers {
 
   /**
    * The consequence of a member's failure.
-   *
-   * @param next the member's next state, unless it {@linkplain #stays stays}
-   * @param bad the sectors of the array that the member does not hold, if it otherwise stays in
-   *     sync; empty in all other cases
+   * @param next the member's next state, unless the member {@linkplain #stays stays} in its current state
+   * @param bad the array sectors for which the member has no valid data, if the member otherwise stays in sync; empty in all other cases
    * @param recordedElsewhere whether another node records the failure
    */
   record Verdict(MemberState next, BadBlockLog bad, boolean recordedElsewhere, Doubt doubt) {
@@ -152,9 +161,13 @@ final class CondemnedMembers {
     /** Whether other nodes may be able to reach a member that has failed on this node. */
     enum Doubt {
       NONE,
-      /** No node has checked yet. */
+      /**
+       * No other node has checked the member yet.
+       */
       UNKNOWN,
-      /** No node has checked yet, and the member's only fault is that it did not respond. */
+      /**
+       * No other node has checked the member yet, and its only fault is that it did not respond.
+       */
       SILENT
     }
 
@@ -214,8 +227,7 @@ final class CondemnedMembers {
     }
 
     /**
-     * Acknowledges the member's loss of writes. Call this only when no read that selected the
-     * member earlier is still in flight.
+     * Acknowledges that the member has lost writes. Call this method only after all reads that were directed to the member earlier have completed.
      */
     void acknowledgeLoss(Member member) {
       if (!stays() && !(next instanceof MemberState.Faulty)) {
@@ -224,10 +236,14 @@ final class CondemnedMembers {
     }
   }
 
-  /** The failed members and their verdicts, as recorded by one change. */
+  /**
+   * The failed members and their verdicts, as recorded by one change of members.
+   */
   record Losses(ImmutableMap<Member, Verdict> verdicts) {
 
-    /** Returns the set that results from recording these losses. */
+    /**
+     * Returns the member set that results from recording these failures.
+     */
     MemberSet appliedTo(MemberSet set) {
       if (verdicts.isEmpty()) {
         return set;
@@ -250,8 +266,7 @@ final class CondemnedMembers {
     }
 
     /**
-     * Logs the bad sectors. Sectors that are bad on all members of the next set are logged on none:
-     * a write to them detects this, and its client receives the error.
+     * Adds the bad sectors to the members' bad-block logs. Sectors that are bad on all members of the next set are not logged at all. A write to such sectors detects the fault, and its client receives the error.
      */
     void logBadBlocks(MemberSet next) {
       for (Leg leg : next.legs()) {
@@ -270,8 +285,7 @@ final class CondemnedMembers {
     }
 
     /**
-     * Acknowledges the losses of writes. Call this only when no read that selected one of these
-     * members earlier is still in flight.
+     * Acknowledges that these members have lost writes. Call this method only after all reads that were directed to these members earlier have completed.
      */
     void acknowledge() {
       verdicts.forEach((member, verdict) -> verdict.acknowledgeLoss(member));

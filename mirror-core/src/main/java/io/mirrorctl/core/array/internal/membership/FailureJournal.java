@@ -18,15 +18,16 @@ import java.util.function.UnaryOperator;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Writes the failures that this node observes to the array's {@link FailureStore}. Reports are
- * queued until they are stored, so an unavailable store never prevents a member from being failed.
+ * A journal that writes the disk failures observed by this node to the array's {@link FailureStore}. Reports are queued until they are stored, so an unavailable store never prevents a member from being failed.
  *
  * <p>Threading: any thread. Concurrent updates may store a report twice, which has no effect.
  */
 public final class FailureJournal {
   private static final System.Logger LOG = System.getLogger(FailureJournal.class.getName());
 
-  /** Bounds the queue of an array that never gets a store. */
+  /**
+   * The maximum number of queued reports while the array has no store.
+   */
   private static final int MAX_PENDING = 256;
 
   private record Report(DiskId disk, DiskFailure failure, Instant time) {}
@@ -65,9 +66,7 @@ public final class FailureJournal {
   }
 
   /**
-   * Queues a report for a member that is failed between these event counts. Its own count can be
-   * far lower, because a takeover skips counts without writing to a member that is about to be
-   * failed.
+   * Queues a report for a member that is failed between the given event counts. The member's own event count can be far lower, because a takeover advances the count without writing to a member that is about to be failed.
    */
   public void reportFailure(Member member, long before, long after) {
     long lastWritten = Math.min(before, member.superblock().events());
@@ -91,7 +90,9 @@ public final class FailureJournal {
     return update(record -> record);
   }
 
-  /** Stores the queued reports together with a change. Without a store, the record is empty. */
+  /**
+   * Stores the queued reports together with a change to the record. Returns an empty record if there is no store.
+   */
   @CanIgnoreReturnValue
   public FailureRecord update(UnaryOperator<FailureRecord> change) throws IOException {
     FailureStore target = store;

@@ -13,15 +13,11 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The gate that all member I/O passes, so that the set of members can change while no I/O is in
- * flight (docs/protocols/array.md, A change of members). Each request holds a pass while it is
- * inside the gate.
+ * A barrier that suspends member I/O, so that the set of members can change while no I/O is in flight (docs/protocols/array.md, A change of members). Each request takes a permit, called a pass, before it accesses the members.
  *
- * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A pass must be returned
- * before its owner waits for anything other than the members that it accesses.
+ * <p>Between {@link #hold} and {@link #resume}, no pass is outstanding. A request must return its pass before waiting for anything other than the members that it accesses.
  *
- * <p>Threading: safe to call from any thread. Several callers may hold the gate concurrently, each
- * for its own reason. The gate opens when all of them have released it.
+ * <p>Threading: safe to call from any thread. Several callers may suspend I/O concurrently, each for its own reason. I/O resumes when all of those callers have called {@link #resume}.
  */
 public final class IoGate {
   private final Ticker ticker;
@@ -31,20 +27,28 @@ public final class IoGate {
   private int passes;
   private int holds;
 
-  /** The time at which the first of the current holds began. */
+  /**
+   * The time at which the current suspension of I/O began.
+   */
   private long heldSince;
 
-  /** The number of threads that are waiting for a pass. */
+  /**
+   * The number of threads that are waiting for I/O to resume.
+   */
   private int waiting;
 
-  /** The reason why no more passes are issued, or null while the gate is not closed. */
+  /**
+   * The reason why I/O is permanently refused, or null while the gate is not closed.
+   */
   private volatile String closed;
 
   public IoGate(Ticker ticker) {
     this.ticker = ticker;
   }
 
-  /** Takes a pass, waiting while the gate is held. */
+  /**
+   * Admits a request to member I/O, and waits first if I/O is suspended.
+   */
   public void enter() throws IOException {
     lock.lock();
     try {
@@ -61,7 +65,9 @@ public final class IoGate {
     }
   }
 
-  /** Takes a pass if the gate is open, and returns whether it did. */
+  /**
+   * Admits a request to member I/O if that is possible without waiting, and returns whether the request was admitted.
+   */
   public boolean tryEnter() {
     lock.lock();
     try {
@@ -75,7 +81,9 @@ public final class IoGate {
     }
   }
 
-  /** Waits until the gate is no longer held. The caller must hold the lock. */
+  /**
+   * Waits until I/O is no longer suspended. The caller must hold the lock.
+   */
   private void awaitOpen() throws InterruptedException {
     waiting++;
     try {
@@ -112,7 +120,9 @@ public final class IoGate {
     }
   }
 
-  /** Stops issuing passes, and returns when all outstanding passes have been returned. */
+  /**
+   * Suspends member I/O, and returns when all requests in flight have completed.
+   */
   public void hold() {
     lock.lock();
     try {
@@ -126,8 +136,7 @@ public final class IoGate {
   }
 
   /**
-   * Returns whether a caller holds the gate, or is waiting for passes to be returned in order to
-   * hold it.
+   * Returns whether I/O is suspended, including while a suspension is still waiting for requests to complete.
    */
   boolean isHeld() {
     lock.lock();
@@ -138,7 +147,9 @@ public final class IoGate {
     }
   }
 
-  /** Waits until all passes have been returned. The gate must be held or closed. */
+  /**
+   * Waits until all admitted requests have completed. The gate must be suspended or closed.
+   */
   public void awaitDrained() {
     lock.lock();
     try {
@@ -161,7 +172,9 @@ public final class IoGate {
     }
   }
 
-  /** Returns whether the gate is currently held, and how many requests that affects. */
+  /**
+   * Returns the duration of the current I/O suspension and the number of affected requests, or empty if I/O is not suspended.
+   */
   public Optional<ArrayWait> held() {
     lock.lock();
     try {
@@ -191,7 +204,9 @@ public final class IoGate {
     }
   }
 
-  /** Makes {@link #enter} fail from now on, and returns when no pass is outstanding. */
+  /**
+   * Makes {@link #enter} fail from now on, and returns when all admitted requests have completed.
+   */
   public void close() {
     fail("the array is stopped");
     awaitDrained();

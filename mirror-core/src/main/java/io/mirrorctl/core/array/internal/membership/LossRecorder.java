@@ -13,11 +13,9 @@ import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The driver that gets the losses of condemned members recorded, one attempt at a time, and lets
- * writers wait for that (decision 2).
+ * The driver that records member failures in the superblocks, one attempt at a time. Writers wait here until the failures are recorded (decision 2).
  *
- * <p>Threading: the caller must hold the lock of {@link MemberChanges}, except for {@link
- * #isUnsettled} and {@link #await}.
+ * <p>Threading: the caller must hold the lock of {@link MemberChanges}, except for {@link #isUnsettled} and {@link #await}.
  */
 final class LossRecorder {
   private final ReentrantLock lock;
@@ -28,7 +26,9 @@ final class LossRecorder {
   private final Ticker ticker;
   private volatile boolean unsettled;
 
-  /** The time since which a loss has been unrecorded. */
+  /**
+   * The time since which a member failure has been waiting to be recorded.
+   */
   private long unsettledSince;
 
   private boolean running;
@@ -39,9 +39,8 @@ final class LossRecorder {
 
   /**
    * Creates the recorder.
-   *
    * @param changes the executor that runs changes of members sequentially
-   * @param record makes the change that records all losses, on a thread of that executor
+   * @param record performs the change of members that records all failures, on a thread of that executor
    * @param recorded called without the lock after a successful attempt
    */
   LossRecorder(
@@ -54,12 +53,16 @@ final class LossRecorder {
     this.ticker = ticker;
   }
 
-  /** Returns whether a loss is unrecorded; see {@link MemberChanges#isUnsettled}. */
+  /**
+   * Returns whether a member failure has not been recorded yet; see {@link MemberChanges#isUnsettled}.
+   */
   boolean isUnsettled() {
     return unsettled;
   }
 
-  /** Records that a member was condemned. */
+  /**
+   * Notes that a member has failed and that the failure must be recorded.
+   */
   void unsettle() {
     if (!unsettled) {
       unsettledSince = ticker.read();
@@ -72,14 +75,16 @@ final class LossRecorder {
   }
 
   /**
-   * Records that all nodes have applied a change, which may not have covered all condemned members.
+   * Notes that all nodes have applied a change of members. Some member failures may still be unrecorded afterwards.
    */
   void changeEnded(boolean isAnyLeft) {
     unsettled = isAnyLeft;
     changed.signalAll();
   }
 
-  /** Starts an attempt, if one is needed and none is in progress. */
+  /**
+   * Starts an attempt to record the member failures, if one is needed and none is in progress.
+   */
   void request() {
     if (running || !unsettled) {
       return;
@@ -124,7 +129,9 @@ final class LossRecorder {
     changed.signalAll();
   }
 
-  /** Waits until all losses are recorded; see {@link MemberChanges#awaitSettled}. */
+  /**
+   * Waits until all member failures are recorded; see {@link MemberChanges#awaitSettled}.
+   */
   void await() throws IOException {
     if (!unsettled) {
       return;
@@ -137,7 +144,7 @@ final class LossRecorder {
         while (unsettled && (running || attempts == before)) {
           changed.await();
         }
-        if (unsettled && failure != null) { // Otherwise another member has failed in the meantime.
+        if (unsettled && failure != null) { // If the attempt succeeded, another member has failed in the meantime and the loop continues.
           boolean isGone = DeviceException.kindOf(failure) == IoFailure.GONE;
           throw new DeviceException(
               isGone ? IoFailure.GONE : IoFailure.OTHER,

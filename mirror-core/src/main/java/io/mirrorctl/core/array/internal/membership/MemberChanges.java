@@ -36,26 +36,22 @@ import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * The holder of the current {@link MemberSet}, and the only way to change it (decision 2,
- * invariants I5 and I11).
+ * The holder of the current {@link MemberSet}, and the only class that may change it (decision 2, invariants I5 and I11).
  *
- * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates
- * it.
+ * <p>Changes run one at a time. {@link MemberSetCommitter} makes each change durable and activates it.
  *
- * <p>A member that has failed is <em>condemned</em> immediately: no more requests are sent to it,
- * and no write is acknowledged until a change has recorded its loss. {@link LossRecorder} requests
- * that change. The last in-sync member is never condemned. {@link UnresponsiveDisks} decides about
- * disks that are merely unresponsive.
+ * <p>A member that has failed is immediately <em>condemned</em>, which means that it receives no more requests. No write is acknowledged until a change of members has recorded the failure in the superblocks. {@link LossRecorder} requests that change. The last in-sync member is never condemned. {@link UnresponsiveDisks} decides about disks that are merely unresponsive.
  *
- * <p>Threading: safe to call from any thread. A caller that is inside the gate must not wait here.
+ * <p>Threading: safe to call from any thread. A caller that has entered the {@link IoGate} must not call a method that waits.
  */
 public final class MemberChanges {
-  /** A set that is being written, and the losses that it records. */
+  /**
+   * A member set that is being written to the superblocks, and the member failures that it records.
+   */
   record Proposal(MemberSet set, Losses losses) {}
 
   /**
-   * A change to the set. It receives the set with the losses of the condemned members already
-   * applied.
+   * A change to the member set. The step receives a set in which the pending member failures are already applied.
    */
   @FunctionalInterface
   public interface Step {
@@ -75,7 +71,9 @@ public final class MemberChanges {
   private final Executor changes;
   private final ReentrantLock lock = new ReentrantLock();
 
-  /** Guarded by the lock, which also guards against a change of the set. */
+  /**
+   * The members whose failure is not recorded yet. Guarded by the lock, which also prevents the member set from changing.
+   */
   private final CondemnedMembers condemned = new CondemnedMembers();
 
   private volatile MemberSet current;
@@ -86,7 +84,7 @@ public final class MemberChanges {
   private final AtomicLong losses = new AtomicLong();
 
   /**
-   * Whether a write has failed to reach every member since the last change. Set inside the gate.
+   * Whether a write has failed to reach every member since the last change of members. Set only by requests that have entered the {@link IoGate}.
    */
   private volatile boolean missed;
 
@@ -125,14 +123,15 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns whether a member is condemned, or was condemned and not all nodes have applied its loss
-   * yet.
+   * Returns whether a member has failed and not all nodes have applied that failure yet.
    */
   public boolean isUnsettled() {
     return recorder.isUnsettled();
   }
 
-  /** Evaluates a query while no member can be condemned and no set can be proposed or activated. */
+  /**
+   * Evaluates a query under the lock, so that no member can be failed and no member set can be proposed or activated in the meantime.
+   */
   <T> T locked(Supplier<T> question) {
     lock.lock();
     try {
@@ -151,25 +150,29 @@ public final class MemberChanges {
     }
   }
 
-  /** Returns whether no more requests are sent to the member. */
+  /**
+   * Returns whether the member has failed and receives no more requests, although its failure is not recorded yet.
+   */
   public boolean isCondemned(Member member) {
     return isUnsettled() && locked(() -> condemned.isOut(member));
   }
 
-  /** Returns the in-sync members that are not condemned. */
+  /**
+   * Returns the in-sync members that have no pending failure.
+   */
   public List<Leg> readable() {
     return current.inSync().stream().filter(leg -> !isCondemned(leg.member())).toList();
   }
 
-  /** Returns the member's leg if the member is in sync and not condemned. */
+  /**
+   * Returns the member with its role and state, if the member is in sync and has no pending failure.
+   */
   public Optional<Leg> readable(Member member) {
     return current.find(member).filter(leg -> leg.isInSync() && !isCondemned(member));
   }
 
   /**
-   * Stops using a member. If this method returns true, a change that records the loss has been
-   * requested.
-   *
+   * Stops using a member. If this method returns true, a change of members that records the failure has been requested.
    * @param next the member's next state: faulty, or recovering if its unflushed writes were lost
    * @return false if the member is the last in-sync member, which remains in use
    */
@@ -178,8 +181,7 @@ public final class MemberChanges {
   }
 
   /**
-   * Condemns the member of a failed request. A member that logs its bad blocks may lose only those
-   * blocks.
+   * Stops using the member on which a request failed. A member that logs its bad blocks may instead stay in use, with only the failed blocks marked as bad.
    */
   public boolean condemn(LegIo.Failure failure) {
     lock.lock();
@@ -279,7 +281,9 @@ public final class MemberChanges {
     return proposed != null;
   }
 
-  /** Returns the losses that have not been recorded yet, if there are any. */
+  /**
+   * Returns the member failures that have not been recorded yet, if there are any.
+   */
   public Optional<ArrayWait> unrecorded() {
     return locked(() ->
         condemned.isEmpty()
@@ -288,17 +292,14 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns how often members have lost acknowledged writes or have missed writes. The count
-   * increases before the set changes.
+   * Returns how many times members have lost acknowledged writes or have missed writes. The count increases before the member set changes.
    */
   public long losses() {
     return losses.get();
   }
 
   /**
-   * Records that a write has not reached every member to which it was sent. Called inside the gate,
-   * so that no change can intervene: a member that is being rebuilt may lack the write in a range
-   * that has already been copied.
+   * Records that a write has not reached every member to which it was sent. A member that is being rebuilt may then lack the write in a range that has already been copied. The caller must have entered the {@link IoGate}, so that no change of members can intervene.
    */
   public void missed() {
     missed = true;
@@ -312,7 +313,9 @@ public final class MemberChanges {
     return missed;
   }
 
-  /** Waits until no member is condemned. Throws if the losses cannot be recorded. */
+  /**
+   * Waits until all member failures are recorded. Throws if the failures cannot be recorded.
+   */
   public void awaitSettled() throws IOException {
     recorder.await();
   }
@@ -322,8 +325,7 @@ public final class MemberChanges {
   }
 
   /**
-   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Otherwise
-   * that write would be lost after a power failure.
+   * Returns when no bad-block log on disk still lists sectors that a write has repaired. Until the logs are updated, a power failure would lose the repairing write.
    */
   public void recordRepairedSectors() throws IOException {
     if (current.hasRepairedSectors()) {
@@ -332,11 +334,8 @@ public final class MemberChanges {
   }
 
   /**
-   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log that has no
-   * room to split one range into two is left unchanged.
-   *
-   * @param held the sectors of the array that these members hold durably; the caller must hold
-   *     their range
+   * Removes sectors from the bad-block logs of a clustered array, on all nodes. A log that has no room to split one range into two is left unchanged.
+   * @param held the array sectors that each member stores durably; the caller must hold the range lock for these sectors
    */
   public void unlog(Map<Member, BadBlockLog> held) throws IOException {
     Map<Member, BadBlockLog> good = new LinkedHashMap<>(held);
@@ -354,23 +353,23 @@ public final class MemberChanges {
   }
 
   /**
-   * Makes one change, and returns when it is durable and active. Must not be called inside the
-   * gate.
+   * Makes one change of members, and returns when the change is durable and active. The caller must not have entered the {@link IoGate}.
    */
   public MemberSet change(Step step) throws IOException {
     return change(step, () -> false);
   }
 
   /**
-   * Makes one change, unless there is nothing to do.
-   *
-   * @param isDone evaluated while no other node can change the set
+   * Makes one change of members, unless there is nothing to do.
+   * @param isDone returns true if the change is unnecessary; evaluated while no other node can change the member set
    */
   public MemberSet change(Step step, BooleanSupplier isDone) throws IOException {
     return inSequence(() -> transact(step, isDone));
   }
 
-  /** Waits for the changes that are in progress on any node, and returns the resulting set. */
+  /**
+   * Waits for the changes of members that are in progress on any node, and returns the resulting member set.
+   */
   public MemberSet awaitChanges() throws IOException {
     return inSequence(() -> {
       cluster.exclusively(() -> {});
@@ -396,7 +395,9 @@ public final class MemberChanges {
     }
   }
 
-  /** Makes one change on the thread that runs the changes. */
+  /**
+   * Makes one change of members. Must be called on the thread that runs the changes.
+   */
   MemberSet transact(Step step, BooleanSupplier isDone) throws IOException {
     MemberSet made = commits.make(step, isDone);
     vacant.requestFilling();
@@ -408,18 +409,18 @@ public final class MemberChanges {
     return vacant;
   }
 
-  /** Returns the component that writes the set and adopts the changes of other nodes. */
+  /**
+   * Returns the component that writes the member set and adopts the changes of other nodes.
+   */
   public MemberSetCommitter commits() {
     return commits;
   }
 
   /**
-   * Resumes I/O after a change has completed on all nodes. Only now may writes that a removed
-   * member lacks be acknowledged, because until then other nodes could still continue with that
-   * member.
+   * Resumes I/O after a change of members has completed on all nodes. A write that a removed member lacks must not be acknowledged earlier, because other nodes could still have continued with that member.
    */
   public void resume() {
-    // Match the superblocks that the node that made the change has written.
+    // Update the in-memory superblocks to match those written by the node that made the change.
     for (Leg leg : current.inSync()) {
       leg.member().superblock(leg.member().superblock().settled());
     }
@@ -434,8 +435,7 @@ public final class MemberChanges {
   }
 
   /**
-   * Proposes the next set. Until the proposal is dropped, its last in-sync member cannot be
-   * condemned.
+   * Proposes the next member set. Until the proposal is dropped, the last in-sync member of the proposed set cannot be failed.
    */
   Proposal propose(Step step, long events) throws IOException {
     lock.lock();
@@ -473,19 +473,22 @@ public final class MemberChanges {
     }
   }
 
-  /** Clears the proposal, which is now active or will not be made. */
+  /**
+   * Clears the proposed member set after it has been activated or abandoned.
+   */
   void dropProposal() {
     update(() -> proposed = null);
   }
 
-  /** Removes the losses that the superblocks now record. */
+  /**
+   * Removes the member failures that the superblocks now record.
+   */
   void recorded(Losses recorded) {
     update(() -> condemned.remove(recorded));
   }
 
   /**
-   * Adopts a set that another node has made, and returns those of its members that are condemned on
-   * this node.
+   * Adopts a member set from another node, and returns the members of that set that have a pending failure on this node.
    */
   List<Leg> follow(MemberSet next) {
     List<Leg> spared;
@@ -502,14 +505,15 @@ public final class MemberChanges {
     return spared;
   }
 
-  /** Returns the numbers of the members that are condemned and do not stay in sync. */
+  /**
+   * Returns the numbers of the members that have a pending failure and will not stay in sync.
+   */
   Set<Integer> condemnedNumbers() {
     return numbers(verdict -> !verdict.stays());
   }
 
   /**
-   * Returns the numbers of the condemned members that do not stay in sync, excluding those that may
-   * be healthy on other nodes.
+   * Returns the numbers of the members that have a confirmed pending failure and will not stay in sync. Members that may be healthy on other nodes are excluded.
    */
   public Set<Integer> confirmedNumbers() {
     return numbers(Verdict::isFinal);
@@ -541,7 +545,9 @@ public final class MemberChanges {
     });
   }
 
-  /** Returns the losses that the next change has to record. */
+  /**
+   * Returns the member failures that the next change of members has to record.
+   */
   Losses unrecordedLosses() {
     return locked(condemned::losses);
   }
@@ -558,7 +564,9 @@ public final class MemberChanges {
     cluster.allFailed();
   }
 
-  /** Condemns members that other nodes are failing and whose loss those nodes record. */
+  /**
+   * Stops using the members that another node is failing. The other node records these failures.
+   */
   public void condemnNumbers(Set<Integer> numbers) {
     update(() -> {
       condemned.addElsewhere(current, numbers);
@@ -570,8 +578,7 @@ public final class MemberChanges {
   }
 
   /**
-   * Requests a change on this node that removes the members that are still condemned after another
-   * node's change.
+   * Requests a change of members on this node for any failures that another node's change has left unrecorded.
    */
   public void settleLeftOver() {
     update(recorder::request);
@@ -579,8 +586,7 @@ public final class MemberChanges {
   }
 
   /**
-   * Condemns a member like {@link #condemn}. A member that was to be kept and fails again becomes
-   * faulty.
+   * Stops using a member like {@link #condemn}. If the member already had a pending failure that would have kept it in the array, it becomes faulty instead.
    */
   boolean condemnAgain(LegIo.Failure failure) {
     Member member = failure.leg().member();

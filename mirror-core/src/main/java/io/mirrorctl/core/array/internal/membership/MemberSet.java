@@ -84,8 +84,7 @@ public final class MemberSet {
   }
 
   /**
-   * Returns whether a write that the given members have completed has reached all receiving
-   * members.
+   * Returns whether the given members, which have completed a write, include all members that receive writes.
    */
   public boolean isOnAll(Set<Member> done) {
     for (Leg leg : receiving) {
@@ -106,7 +105,9 @@ public final class MemberSet {
     return false;
   }
 
-  /** Returns the members that receive every write and did not in the given earlier set. */
+  /**
+   * Returns the members that receive writes in this set but did not receive them in the given earlier set.
+   */
   public List<Leg> newlyReceiving(MemberSet before) {
     return receiving.stream()
         .filter(leg -> before.find(leg.member()).filter(Leg::receives).isEmpty())
@@ -167,8 +168,7 @@ public final class MemberSet {
   }
 
   /**
-   * Returns those of the given sectors for which no in-sync member has valid data.
-   *
+   * Returns the subset of the given sectors for which no in-sync member has valid data.
    * @param but a member to ignore, or null
    */
   public BadBlockLog lost(BadBlockLog sectors, Member but) {
@@ -186,8 +186,7 @@ public final class MemberSet {
   }
 
   /**
-   * Splits the sectors at the boundaries of bad blocks, so that each part is read from one member
-   * and each member holds either all of a part or none of it.
+   * Splits the sectors at the boundaries of bad blocks. Each member then has valid data for either all of a part or none of it, so each part can be read from one member.
    */
   public List<SectorRange> splitAtBadBlocks(BadBlockLog sectors) {
     return sectors.cutBy(inSync.stream().map(leg -> leg.member().badPieces(sectors)).toList());

@@ -23,11 +23,7 @@ import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
 
 /**
- * The protocol that makes a set of members durable on all of them and activates it (decision 2,
- * invariants I5 and I11). The new event count is stored in the bitmap's header, I/O is suspended,
- * superblocks with that event count are made durable on every remaining member, the new set is
- * activated, and I/O resumes. A member that fails in the process is removed in the same change,
- * which then starts again.
+ * The protocol that makes a new set of members durable on the disks and activates it (decision 2, invariants I5 and I11). First, the new event count is stored in the bitmap's header and I/O is suspended. Superblocks with that event count are then made durable on every remaining member. Finally, the new set is activated and I/O resumes. If a member fails during these steps, the change starts again and also excludes that member.
  *
  * <p>Threading: {@link MemberChanges} runs one change at a time.
  */
@@ -52,18 +48,18 @@ public final class MemberSetCommitter {
     /** Writes the superblocks, and returns the members that could not be written. */
     List<LegIo.Failure> writeSuperblocks(MemberSet before, MemberSet next);
 
-    /** Makes the superblocks record which members are out, once all nodes have adopted the set. */
+    /**
+     * Makes the superblocks record which members are excluded, once all nodes have adopted the new set of members.
+     */
     List<LegIo.Failure> conclude(MemberSet set);
 
     /**
-     * Returns whether the last in-sync member can be written again, because it has only lost
-     * unflushed writes.
+     * Returns whether a failed write to the last in-sync member can be retried, which is the case if the member has only lost unflushed writes.
      */
     boolean canRetry(LegIo.Failure last);
 
     /**
-     * Reports that the set has been switched. I/O is still suspended.
-     *
+     * Reports that the new set of members is active. I/O is still suspended.
      * @param incomplete the members that have lost acknowledged writes
      */
     void switched(MemberSet before, MemberSet after, Set<Member> incomplete);
@@ -81,12 +77,13 @@ public final class MemberSetCommitter {
   private volatile boolean halfDone;
 
   /**
-   * The number of operations that access members while I/O is suspended on all nodes, and for which
-   * those nodes are waiting.
+   * The number of running urgent operations. An urgent operation accesses members while all nodes have suspended I/O and are waiting for the operation.
    */
   private final AtomicInteger urgent = new AtomicInteger();
 
-  /** The number of those operations that read what other nodes have written. */
+  /**
+   * The number of running urgent operations that read what other nodes have written.
+   */
   private final AtomicInteger readings = new AtomicInteger();
 
   MemberSetCommitter(MemberChanges members, IoGate gate, ClusterPort cluster) {
@@ -96,14 +93,15 @@ public final class MemberSetCommitter {
     this.newestEvents = members.current().events();
   }
 
-  /** Sets the writer. Must be called before the first change. */
+  /**
+   * Sets the component that writes changes to the members. Must be called before the first change.
+   */
   public void writeBy(Durability writer) {
     durability = writer;
   }
 
   /**
-   * Makes a change. A change that fails halfway is rolled back, so that no superblock still records
-   * it.
+   * Applies a change to the set of members. A change that fails halfway is rolled back, so that no superblock still records it.
    */
   MemberSet make(MemberChanges.Step step, BooleanSupplier isDone) throws IOException {
     try {
@@ -124,7 +122,7 @@ public final class MemberSetCommitter {
     Commit commit = new Commit(step, isDone);
     while (!commit.done) {
       gate.checkOpen();
-      if (!cluster.isShared()) { // The bitmaps of nodes that share an array lag by design.
+      if (!cluster.isShared()) { // A shared array skips this step, because the event counts in its bitmap headers lag by design.
         durability.prepare(newestEvents + 1);
       }
       cluster.transact(commit);
@@ -133,7 +131,9 @@ public final class MemberSetCommitter {
     return members.current();
   }
 
-  /** A series of attempts to make a change, each with a higher event count. */
+  /**
+   * A series of attempts to commit one change to the set of members. Each attempt uses a higher event count.
+   */
   private final class Commit implements ClusterPort.SetChange {
     private final MemberChanges.Step step;
     private final BooleanSupplier isDone;
@@ -207,7 +207,9 @@ public final class MemberSetCommitter {
       }
     }
 
-    /** Computes the next set without holding the locks, because a step may read its disk. */
+    /**
+     * Computes the next set of members without holding the locks, because the step may read from a disk.
+     */
     private MemberSet next() throws IOException {
       Losses lost = members.unrecordedLosses();
       return members.vacant().filledIn(step.apply(lost.appliedTo(members.current())));
@@ -302,8 +304,7 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Returns an event count that no superblock has had. Later writes with other event counts get
-   * higher ones.
+   * Reserves and returns an event count that no superblock has had. Later superblock updates use higher event counts.
    */
   public long nextEvents() {
     long next = newestEvents + 1;
@@ -312,8 +313,7 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * An operation that accesses members while I/O is suspended, so that all nodes are waiting for
-   * it.
+   * An operation that accesses members while I/O is suspended. All nodes wait for the operation to finish.
    */
   public interface Urgent<T> {
     T run() throws IOException;
@@ -334,8 +334,7 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Runs an operation like {@link #urgently}, but also abandons the last member that has all data,
-   * because the other nodes can continue without this node.
+   * Runs an operation like {@link #urgently}, but abandons even the last in-sync member if that member does not respond. The other nodes can continue without this node.
    */
   public <T> T reading(Urgent<T> work) throws IOException {
     readings.incrementAndGet();
@@ -351,11 +350,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes the superblocks record which members are out. All nodes have adopted the set, and I/O is
-   * still suspended everywhere.
-   *
-   * @return empty on success; otherwise a member failed in the process and was removed by another
-   *     change, which all nodes must adopt before this method is called again
+   * Makes the superblocks record which members are excluded. Called after all nodes have adopted the new set of members, while I/O is still suspended everywhere.
+   * @return empty on success. If a member failed meanwhile, it was excluded by another change, and all nodes must adopt the returned state before this method is called again
    */
   public Optional<ClusterPort.Committed> conclude() throws IOException {
     List<LegIo.Failure> failures = urgently(() -> durability.conclude(members.current()));
@@ -379,8 +375,7 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes one attempt, and returns whether the change is durable and active. If not, a member has
-   * failed and is now condemned.
+   * Makes one attempt, and returns whether the change is durable and active. If the result is false, a member has failed and is now condemned, which means marked for exclusion.
    */
   private boolean attempt(MemberChanges.Step step) throws IOException {
     MemberSet before = members.current();
@@ -391,7 +386,8 @@ public final class MemberSetCommitter {
       proposal.losses().acknowledge();
       halfDone = true;
       failures = durability.introduce(before, next, proposal.losses().incomplete());
-      // Otherwise this event count stays unused, so that no member lags by two.
+      // Use the new event count only if the preparation succeeded, so that no member lags by two
+      // event counts.
       if (failures.isEmpty()) {
         newestEvents = next.events();
         failures = durability.writeSuperblocks(before, next);
@@ -419,11 +415,8 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Adopts a change that another node has made and that the members' superblocks show. I/O must be
-   * suspended.
-   *
-   * @return the members that have received no requests since they were condemned, but remain in the
-   *     set nevertheless
+   * Adopts a change that another node has made and that the members' superblocks show. I/O must be suspended.
+   * @return the members that remain in the set although this node had marked them for exclusion and stopped sending them requests
    */
   public List<Leg> adopt(MemberSet next) {
     MemberSet before = members.current();
@@ -434,8 +427,7 @@ public final class MemberSetCommitter {
   }
 
   /**
-   * Makes the current set durable again, with a higher event count. I/O must be suspended on all
-   * nodes.
+   * Makes the current set of members durable again, with a higher event count. I/O must be suspended on all nodes.
    */
   public ClusterPort.Committed rewrite() throws IOException {
     Commit commit = new Commit(set -> set, () -> false);

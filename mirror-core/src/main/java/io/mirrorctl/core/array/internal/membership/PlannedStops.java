@@ -20,12 +20,9 @@ import java.util.function.BooleanSupplier;
 import java.util.function.Supplier;
 
 /**
- * Takes a member out of the array when its disk server announces a shutdown
- * (docs/protocols/fencing.md, Planned shutdown).
+ * The handler that takes a member out of the array when its disk server announces a shutdown (docs/protocols/fencing.md, Planned shutdown).
  *
- * <p>The server keeps serving during the membership change, so no request times out or is
- * abandoned. A member is failed only if another complete copy responds, and if the member will
- * return automatically with a bitmap rebuild. Otherwise, it is better to wait for a quick restart.
+ * <p>The server keeps serving during the membership change, so no request times out or is abandoned. A member is failed only if another complete copy responds, and if the member will later be re-added automatically using the bitmap. If either condition is not met, the array waits for the server to restart.
  *
  * <p>Threading: any thread. One member is released at a time.
  */
@@ -42,6 +39,7 @@ public final class PlannedStops {
   private final AtomicBoolean releasing = new AtomicBoolean();
 
   /**
+   * Creates the handler.
    * @param reAddsByBitmap whether a failed member will be re-added automatically, using a bitmap
    * @param failedDisks the progress of the automatic re-add
    */
@@ -60,7 +58,8 @@ public final class PlannedStops {
 
   /** Returns whether the disk's server may exit, and starts to release the disk if possible. */
   public Vote vote(MemberDevice device) {
-    // This is read before the set, so that a re-add in between is seen in one of the two.
+    // Read the re-add status before the member set, so that a concurrent re-add appears in at least
+    // one of the two.
     List<ReAddStatus> failed = failedDisks.get();
     MemberSet set = members.current();
     Leg leg = set.first(member -> member.device() == device).orElse(null);
@@ -83,11 +82,13 @@ public final class PlannedStops {
         return Vote.IN_USE;
       }
     }
-    // A change in progress needs this disk, even if it releases another one.
+    // A member change in progress needs this disk, even if the change releases a different disk.
     return releasing.get() || gate.isHeld() ? Vote.IN_USE : Vote.PROCEED;
   }
 
-  /** The automatic re-add needs a few seconds to notice such a disk. */
+  /**
+   * Returns whether a faulty member has reconnected and may be about to be re-added. The automatic re-add needs a few seconds to notice such a disk.
+   */
   private static boolean hasJustReconnected(Leg leg, List<ReAddStatus> failed) {
     MemberDevice device = leg.member().device();
     return leg.isFaulty()
@@ -109,7 +110,9 @@ public final class PlannedStops {
         && completeCopy(set, member).isPresent();
   }
 
-  /** A spare or a replacement would take over the role, and the member could not return. */
+  /**
+   * Returns whether the member's role would stay vacant if the member were failed. Otherwise a spare or a replacement would take over the role, and the member could not return.
+   */
   private static boolean keepsRole(MemberSet set, Leg leg) {
     return set.notFaulty().stream()
         .filter(other -> other.member() != leg.member())
@@ -129,7 +132,8 @@ public final class PlannedStops {
     try {
       Optional<Member> copy = completeCopy(members.current(), member);
       if (copy.isPresent()) {
-        // Only a request reveals that the other copy's host has just died.
+        // Read from the other copy first, because only a request reveals that its host has just
+        // died.
         var _ = CandidateDisk.read(copy.get().device());
         var _ =
             members.change(
@@ -144,7 +148,9 @@ public final class PlannedStops {
     }
   }
 
-  /** The conditions are checked again, because the other copy can fail during the change. */
+  /**
+   * Returns the set with the member marked as faulty, if the member can still be released. The conditions are checked again, because the other copy can fail during the change.
+   */
   private MemberSet without(MemberSet set, Member member) {
     if (!isReleasable(set, member)) {
       return set;

@@ -9,12 +9,9 @@ import java.util.TreeSet;
 import java.util.function.UnaryOperator;
 
 /**
- * The agreement of all nodes of an array to an automatic re-add, expressed in the {@link
- * FailureRecord}. A node registers there if it has the feature enabled, and marks itself as ready
- * for each disk that it has reached for long enough.
+ * The agreement of all nodes of an array to an automatic re-add, stored in the {@link FailureRecord}. A node registers in the record if it has automatic re-add enabled. The node also marks itself as ready for each disk that it has been able to reach for long enough.
  *
- * <p>A node of an earlier release does neither, and thereby suspends the re-add. This is necessary
- * because it does not record an operator's {@code fail}.
+ * <p>A node of an earlier release never registers, and thereby suspends automatic re-adds. The suspension is necessary because such a node does not record an operator's {@code fail} command.
  */
 public final class ReAddAgreement {
   private final ClusterPort cluster;
@@ -39,7 +36,9 @@ public final class ReAddAgreement {
     }
   }
 
-  /** Whether all other nodes are known to have registered. Does not block. */
+  /**
+   * Returns whether all other nodes are known to have registered. Does not block.
+   */
   public boolean allEnabled() {
     return enabledNodes.containsAll(otherNodes());
   }
@@ -54,17 +53,23 @@ public final class ReAddAgreement {
     return journal.update(record -> record.update(seen, change)).current(seen).orElse(seen);
   }
 
-  /** Whether all other nodes are ready for a disk. */
+  /**
+   * Returns whether all other nodes are ready to re-add a disk.
+   */
   public boolean allReady(DiskHistory history) {
     return history.readyNodes().containsAll(otherNodes());
   }
 
-  /** Whether this node performs the re-add, which is the task of the lowest slot. */
+  /**
+   * Returns whether this node performs the re-add. The node with the lowest slot number performs it.
+   */
   public boolean isInitiator() {
     return cluster.otherSlots().stream().allMatch(slot -> slot > cluster.slot());
   }
 
-  /** Also drops the nodes that no longer use the array. */
+  /**
+   * Returns the stored set of nodes with this node added or removed. Nodes that no longer use the array are dropped.
+   */
   private Set<Long> withSelf(Set<Long> stored, boolean included) {
     Set<Long> nodes = new TreeSet<>(stored);
     nodes.retainAll(otherNodes());

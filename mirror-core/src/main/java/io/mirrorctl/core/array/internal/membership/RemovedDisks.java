@@ -14,9 +14,9 @@ import java.util.concurrent.Executor;
 import java.util.stream.Stream;
 
 /**
- * The disks that the array has removed while requests to them were still in flight. Those requests
- * could take effect after a disk has been added again, so a disk is not accepted until they have
- * completed. Threading: safe to call from any thread.
+ * The disks that the array has removed while requests to them were still in flight. Such a request could take effect after its disk has been added again, so the disk is not accepted until its requests have completed.
+ *
+ * <p>Threading: safe to call from any thread.
  */
 public final class RemovedDisks {
   private final List<Member> members = new ArrayList<>();

@@ -10,8 +10,7 @@ import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.ReentrantLock;
 
 /**
- * The gate between the sync thread and the rest of the array. It wakes that thread when there may
- * be work, and keeps it out during a change that no sync pass may observe.
+ * The coordination point between the sync thread and the rest of the array. This class wakes the sync thread when there may be data to copy. It also suspends sync passes during changes that a pass must not observe.
  *
  * <p>Threading: safe to call from any thread.
  */
@@ -24,11 +23,13 @@ public final class SyncGate {
   private volatile Runnable waker = () -> {};
 
   /**
-   * The number of callers that require that no pass is in progress. Changed only under the lock.
+   * The number of callers that have suspended sync passes. Changed only under the lock.
    */
   private final AtomicInteger holds = new AtomicInteger();
 
-  /** Guarded by the lock. */
+  /**
+   * Whether a sync pass is in progress. Guarded by the lock.
+   */
   private boolean passing;
 
   public SyncGate(ClusterPort cluster) {
@@ -49,7 +50,9 @@ public final class SyncGate {
     return holds.get() > 0;
   }
 
-  /** Starts a pass unless passes are suspended, and returns whether it did. */
+  /**
+   * Starts a sync pass unless passes are suspended, and returns whether the pass was started.
+   */
   public boolean take() {
     lock.lock();
     try {
@@ -94,7 +97,9 @@ public final class SyncGate {
     };
   }
 
-  /** Runs a change while no node is copying. A running resync yields. */
+  /**
+   * Runs a change while no node is copying. A running resync pauses for the change.
+   */
   public void runWhileNotCopying(IoTask change) throws IOException {
     try (var _ = hold();
         ClusterPort.Permit _ = cluster.beginRepair()) {

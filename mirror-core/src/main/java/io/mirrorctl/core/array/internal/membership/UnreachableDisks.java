@@ -11,13 +11,9 @@ import java.util.function.BooleanSupplier;
 import java.util.stream.Stream;
 
 /**
- * Fails a member of a shared array whose disk server no node can reach, so that a dead host stalls
- * clients for only one session timeout. {@link UnresponsiveDisks} handles all other cases later,
- * including a server that is connected but slow.
+ * The policy that fails a member of a shared array when no node can reach the member's disk server. A dead host then stalls clients for only one session timeout. {@link UnresponsiveDisks} handles all other cases later, including a server that is connected but slow.
  *
- * <p>No disk is failed while this node has no lease or no other copy, or shortly afterwards. After
- * a network outage, the disk that reconnects first therefore does not cause the others to be
- * failed.
+ * <p>No disk is failed while this node has no lease or no other available copy, or shortly after such a period. After a network outage, the disk that reconnects first therefore does not cause the other disks to be failed.
  *
  * <p>Threading: any thread.
  */
@@ -27,10 +23,13 @@ public final class UnreachableDisks {
   private final BooleanSupplier reAdds;
   private final Ticker ticker;
 
-  /** The time before which no disk is overdue, because this node was recently isolated. */
+  /**
+   * The end of the grace period after this node was last isolated. No disk counts as overdue before this time.
+   */
   private volatile long graceEndNanos;
 
   /**
+   * Creates the policy.
    * @param reAdds whether a failed member will be re-added automatically
    */
   public UnreachableDisks(
@@ -42,13 +41,16 @@ public final class UnreachableDisks {
     this.graceEndNanos = ticker.read();
   }
 
-  /** Checks a disk for which requests are waiting without a connection. It does not block. */
+  /**
+   * Checks a disk that has no connection and for which requests are waiting. This method does not block.
+   */
   public void check(MemberDevice device) {
     cluster.serverUnreachable();
     if (!device.hasLease() || availableCopies().findAny().isEmpty()) {
       graceEndNanos = ticker.read() + Timeouts.RECONNECT_AFTER_OUTAGE.toNanos();
     } else if (isOverdue(device)) {
-      // The regroup that removes the dead host's node must not wait for its disk.
+      // Abandon the requests in flight, because the regroup that removes the dead host's node must
+      // not wait for that host's disk.
       device.leaveBehind();
       members
           .current()

@@ -20,9 +20,7 @@ import java.util.concurrent.TimeUnit;
 /**
  * The policy for members whose disks are unresponsive or are known to be gone.
  *
- * <p>A disk that has not responded for a long time is failed for all nodes, even if other nodes can
- * reach it, because the requests in flight could modify it at any later time. A remote disk,
- * however, is more likely to be cut off from this node alone, so the other nodes are asked first.
+ * <p>A disk that has not responded for a long time is failed for all nodes, even if other nodes can reach it. The reason is that the requests in flight could modify the disk at any later time. A remote disk, however, is more likely to be cut off from this node alone, so the other nodes are asked first.
  *
  * <p>Threading: safe to call from any thread, but calls to {@link #poll} must not overlap.
  */
@@ -55,15 +53,15 @@ public final class UnresponsiveDisks {
       device.abandon(cause);
     }
     if (cluster.isShared() && (!stays || gate.isHeld())) {
-      device.cancelRetryExtension(); // A node that keeps other nodes waiting for 35 s halts.
+      // Shorten the wait for the disk, because a node that keeps other nodes waiting for 35 s
+      // halts.
+      device.cancelRetryExtension();
     }
   }
 
   /**
    * Fails the member of an unresponsive disk.
-   *
-   * @return false if it is the last in-sync member or all other members are known to be gone; the
-   *     member then remains, but other nodes are not kept waiting for it
+   * @return false if the member is the last in-sync member or all other members are known to be gone; the member then remains in the array, but other nodes are not kept waiting for it
    */
   private boolean fail(MemberDevice device, String cause) {
     if (legOf(device).filter(leg -> !leg.isFaulty()).isEmpty()) {
@@ -76,7 +74,8 @@ public final class UnresponsiveDisks {
 
   private boolean fail(Optional<Leg> leg, MemberDevice device, String cause) {
     if (leg.filter(this::isOnlyProposedAsLast).isPresent()) {
-      // This makes the change fail, so the current set, which has another member, remains.
+      // Abandoning the disk makes the pending change fail. The current set of members, which has
+      // another in-sync member, then stays active.
       device.abandon(cause);
       return true;
     }
@@ -96,8 +95,8 @@ public final class UnresponsiveDisks {
         members.confirm(Set.of(member.devNumber()));
       }
     }
-    // The superblocks being written record that the disk is out. Otherwise other nodes may still
-    // rely on it.
+    // Abandon the disk only if the superblocks record, or are about to record, that it is excluded.
+    // Until then, other nodes may still rely on the disk.
     if (leg.isEmpty()
         || leg.get().isFaulty()
         || members.isProposing()
@@ -121,8 +120,7 @@ public final class UnresponsiveDisks {
   }
 
   /**
-   * Returns whether the member counts as the last one, because all other members with the data are
-   * known to be gone and none of them could record its loss.
+   * Returns whether the member counts as the last in-sync member because all other in-sync members are known to be gone. In that case, no other member could record this member's failure.
    */
   private boolean areAllOthersGone(Leg leg) {
     Member member = leg.member();
@@ -141,12 +139,9 @@ public final class UnresponsiveDisks {
   }
 
   /**
-   * Fails members that are known to be gone, even while no client uses the array. It does so only
-   * while another in-sync member is healthy, because that member has to record the loss. An idle
-   * array therefore survives an outage of all its disk servers.
+   * Fails members that are known to be gone, even while no client uses the array. A member is failed only while another in-sync member is healthy, because the healthy member has to record the failure. An idle array therefore survives an outage of all its disk servers.
    *
-   * <p>A disk without a connection is not read. The read would fail the disk much later, when the
-   * other members may be offline too.
+   * <p>A disk without a connection is not read. The read would fail the disk much later, when the other members may be offline too.
    */
   public void poll() {
     Map<Member, Long> before = disconnectedSince;

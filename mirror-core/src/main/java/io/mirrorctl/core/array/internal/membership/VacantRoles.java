@@ -30,7 +30,9 @@ public final class VacantRoles {
     this.shared = shared;
   }
 
-  /** Requests a change that activates a spare, if there is a vacant role for one. */
+  /**
+   * Requests a change that activates a spare, if there is a spare and a vacant role.
+   */
   void requestFilling() {
     if (isFilled()) {
       return;
@@ -75,9 +77,7 @@ public final class VacantRoles {
   }
 
   /**
-   * Returns the set with its vacant roles filled, as part of a change that is made for another
-   * reason. In a clustered array, spares are activated only by a dedicated change, because a node
-   * that cannot reach the spare may refuse it, and no other change should depend on that.
+   * Returns the set with its vacant roles filled, as part of a change that is made for another reason. In a clustered array, spares are activated only by a dedicated change. A node that cannot reach the spare may refuse the activation, and that refusal must not block an unrelated change.
    */
   MemberSet filledIn(MemberSet set) {
     return areTaken && !shared ? set.withRolesFilled() : set;

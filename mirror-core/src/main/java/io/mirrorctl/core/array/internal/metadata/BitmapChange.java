@@ -17,10 +17,7 @@ import io.mirrorctl.core.format.Superblock;
 import java.io.IOException;
 
 /**
- * The replacement of the bitmap on the members of an array that is being stopped. An array that has
- * a bitmap first loses it and gets the new one at its next stop, because both would occupy the same
- * location. The slots are written before the superblocks that refer to them, and the superblocks
- * are authoritative.
+ * The replacement of the bitmap on the members of an array that is being stopped. Replacing an existing bitmap takes two stops, because the old and the new bitmap would occupy the same location. The first stop removes the old bitmap, and the second creates the new bitmap. The slots are written before the superblocks that refer to them, and the superblocks are authoritative.
  */
 public final class BitmapChange {
   private final NextBitmap next;
@@ -88,9 +85,7 @@ public final class BitmapChange {
   }
 
   /**
-   * Writes the slots of a member, and makes its superblock refer to them from its next write
-   * onward.
-   *
+   * Writes the bitmap slots of a member. The member's superblock refers to the new slots from the next superblock write onward.
    * @param clean whether all members are identical; otherwise every bit of the first slot is set
    */
   void write(Member member, MemberSet set, boolean clean) throws IOException {

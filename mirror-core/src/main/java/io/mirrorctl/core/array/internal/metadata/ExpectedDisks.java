@@ -28,11 +28,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The disks that an array expects to find behind the devices to which it writes. After a lost
- * connection, the device that responds must {@linkplain MemberVerifier prove} that it is the
- * expected disk; otherwise the array treats the disk as offline. Local disks have no connection,
- * and are {@linkplain #check checked} periodically, because another file may have been copied over
- * one, or a volume may have been given different storage.
+ * The registry of the disks that an array expects to find behind its member devices. After a lost connection, the device that responds must {@linkplain MemberVerifier prove} that it is the expected disk; otherwise the array treats the disk as offline. Local disks have no connection and are {@linkplain #check checked} periodically instead, because a member file may have been overwritten with another file, or a volume may have been given different storage.
  *
  * <p>Threading: safe to call from any thread. No lock is held while a disk is read.
  */
@@ -43,21 +39,23 @@ public final class ExpectedDisks {
   private static final long CHECK_INTERVAL_NANOS = TimeUnit.SECONDS.toNanos(1);
 
   /**
-   * How long a disk may lack the writes of other nodes. This is longer than a node takes to abandon
-   * an array of which it has lost a disk.
+   * How long a disk may lack the writes of other nodes. The period is longer than the time that a node takes to stop using an array after losing access to a disk.
    */
   private static final long LAG_GRACE_NANOS = TimeUnit.SECONDS.toNanos(60);
 
   /** How thoroughly a disk is checked. */
   public enum CheckLevel {
-    /** Checks what this node has written to the disk, unless the disk was checked a moment ago. */
+    /**
+     * Checks that the disk has this node's writes, unless the disk was checked within the last second.
+     */
     BRIEF,
     /**
-     * Also checks what other nodes write, but reports it only once it has been missing for a long
-     * time.
+     * Also checks that the disk has the writes of other nodes, but reports missing writes only after a grace period.
      */
     PATIENT,
-    /** Also checks what other nodes write, because their writes do not reach a copy of the disk. */
+    /**
+     * Also checks that the disk has the writes of other nodes, which detects a disk that is only a copy of the member.
+     */
     CLOSE
   }
 
@@ -84,9 +82,7 @@ public final class ExpectedDisks {
   }
 
   /**
-   * Starts expecting the given disk behind the device, even if its superblock has yet to be
-   * written. A connection that is lost before then ends the operation on the disk.
-   *
+   * Starts expecting the given disk behind the device, even if its superblock has yet to be written. If the connection is lost before the superblock is written, the operation on the disk fails.
    * @param uuid the disk's device UUID
    */
   public void add(BlockDevice device, UUID uuid) {
@@ -103,10 +99,8 @@ public final class ExpectedDisks {
   }
 
   /**
-   * Starts expecting a member whose superblock has been read, and verifies it, because the
-   * connection may have changed since.
-   *
-   * @throws ArrayException if a different disk is there now
+   * Starts expecting a member whose superblock has been read. The disk is verified immediately, because the device may have reconnected since that read.
+   * @throws ArrayException if the device now refers to a different disk
    */
   public void add(Member member) throws ArrayException {
     add(member.device(), member.uuid());
@@ -139,18 +133,15 @@ public final class ExpectedDisks {
   }
 
   /**
-   * Performs a brief {@link #check(Leg, Look)} before a metadata write, which may be the first
-   * write after an idle period.
+   * Performs a brief {@link #check(Leg, CheckLevel)} before a metadata write, which may be the first write after an idle period.
    */
   public void check(Leg leg) throws DeviceException {
     check(leg, CheckLevel.BRIEF);
   }
 
   /**
-   * Checks whether a local disk is still the member, and fails the member if it is not. A disk that
-   * cannot be read passes, because the array itself handles it.
-   *
-   * @throws DeviceException if it is a different disk
+   * Checks whether a local disk is still the member, and fails the member if the disk is different. A disk that cannot be read passes the check, because the array handles read errors separately.
+   * @throws DeviceException if the device refers to a different disk
    */
   public void check(Leg leg, CheckLevel how) throws DeviceException {
     Expected expected = all.get(leg.member().uuid());
@@ -174,8 +165,7 @@ public final class ExpectedDisks {
   }
 
   /**
-   * Returns the members at whose address a different disk responds, until their server has the
-   * correct disk again.
+   * Returns the members at whose address a different disk responds. A member stays listed until its server has the correct disk again.
    */
   public List<ArrayWait> waits() {
     MemberSet set = members.current();
@@ -202,8 +192,7 @@ public final class ExpectedDisks {
     private volatile long lookedAt = ticker.read();
 
     /**
-     * The time since which only the writes of other nodes have been missing, or null if they are
-     * not missing.
+     * The time since which the disk has lacked only the writes of other nodes, or null if those writes are not missing.
      */
     private volatile @Nullable Long laggingSince;
 

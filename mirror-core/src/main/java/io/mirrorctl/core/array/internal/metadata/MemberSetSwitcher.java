@@ -88,7 +88,7 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
     if (access.isReadOnly()) {
       return List.of();
     }
-    if (cluster.isShared()) { // The other nodes need the causes if this one dies during the change.
+    if (cluster.isShared()) { // Store the causes of failures first, because the other nodes need them if this node dies during the change.
       members.failures().reportFailures(before, next);
       members.failures().flush();
     }
@@ -141,7 +141,8 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
 
   private List<LegIo.Failure> writeSlots(MemberSet before, MemberSet next, Set<Member> incomplete) {
     if (kind == BitmapKind.CLUSTERED && next.sizeSectors() != before.sizeSectors()) {
-      Set<Integer> others = cluster.otherSlots(); // The nodes of these slots write their own.
+      // The nodes that occupy these slots resize the slots themselves.
+      Set<Integer> others = cluster.otherSlots();
       List<LegIo.Failure> failures =
           LegIo.run(
               next.receiving(),
@@ -169,8 +170,8 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
     if (first) {
       storage.introduce(member, bitmap, Optional.of(inUse));
     } else {
-      // The member may have bits that were cleared while it received no writes, and may lack
-      // others.
+      // Rewrite the slots, because the member may still have bits that were cleared while it
+      // received no writes, and may lack bits that were set.
       storage.vacate(member, bitmap.header(), inUse);
       member.exclusively(() -> storage.introduce(member, bitmap, Optional.empty()));
     }
@@ -220,7 +221,7 @@ public final class MemberSetSwitcher implements MemberSetCommitter.Durability {
     switch (leg.state()) {
       case MemberState.Spare _ -> {}
       case MemberState.Recovering recovering -> {
-        // In a clustered array, the copying node does this for all slots.
+        // In a clustered array, the copying node marks the dirty chunks of all slots instead.
         if ((recovering.byBitmap() || leg.member().resumeOffset() > 0) && !cluster.isShared()) {
           bitmap.markDirtyNeeded();
         }

@@ -25,12 +25,9 @@ import java.util.Optional;
 import java.util.UUID;
 
 /**
- * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an
- * array expects. It only reads, and holds no lock while doing so.
+ * A check that uses a disk's superblock and bitmap to verify that the disk is the member that an array expects. The check only reads, and holds no lock while reading.
  *
- * <p>A member in use must have the latest event count and the latest {@link Trace} of each slot,
- * because an older state that was restored from a snapshot lacks writes. For a disk that is out of
- * use only the UUIDs matter, because it is rebuilt when it returns.
+ * <p>A member in use must have the latest event count and the latest {@link Trace} of each slot, because an older state that was restored from a snapshot lacks writes. For a disk that is not in use, only the UUIDs matter, because the disk is rebuilt when it returns.
  */
 public final class MemberVerifier {
   private final MemberChanges members;
@@ -60,12 +57,10 @@ public final class MemberVerifier {
   }
 
   /**
-   * The way in which a disk differs from the expected member.
-   *
+   * A description of how a disk differs from the expected member.
    * @param contents a human-readable description
    * @param isTaken whether the disk is the member, but another process has the array in use
-   * @param isByOthers whether only writes of other nodes are missing, in which case the disk may be
-   *     the member while one of those nodes is abandoning it
+   * @param isByOthers whether only writes of other nodes are missing; the disk may then still be the member, if one of those nodes has lost access to it
    */
   record Mismatch(String contents, boolean isTaken, boolean isByOthers) {
     private static Mismatch olderState(boolean isByOthers) {
@@ -76,9 +71,8 @@ public final class MemberVerifier {
 
   /**
    * Returns how a disk differs from the expected member, or an empty result if it is the member.
-   *
    * @param closely whether the traces of other nodes are checked too, if the array is clustered
-   * @throws IOException if that cannot be determined
+   * @throws IOException if the disk's identity cannot be determined
    */
   Optional<Mismatch> findMismatch(BlockDevice disk, UUID uuid, boolean closely) throws IOException {
     Optional<Mismatch> first = find(disk, uuid, closely);
@@ -93,7 +87,8 @@ public final class MemberVerifier {
         set.legs().stream()
             .filter(leg -> leg.receives() && leg.member().uuid().equals(uuid))
             .findFirst();
-    // Read this first, because it may change.
+    // Take the expected superblock before reading the disk, because the expected superblock may
+    // change meanwhile.
     Optional<Superblock> known = used.map(leg -> leg.member().superblock());
     SuperblockReadResult read;
     try {
@@ -104,7 +99,7 @@ public final class MemberVerifier {
       }
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM && hasBitmapOf(array, disk, uuid, set)) {
-        return Optional.empty(); // A bad sector does not make it a different disk.
+        return Optional.empty(); // A bad sector does not mean that the disk is a different one.
       }
       throw e;
     }
@@ -134,7 +129,7 @@ public final class MemberVerifier {
 
   private static boolean isRebuiltLess(Superblock found, Superblock known) {
     return found.events()
-            == known.events() // Otherwise the rebuild may have restarted from the beginning.
+            == known.events() // Compare offsets only at the same event count, because the rebuild may otherwise have restarted from the beginning.
         && found.has(Feature.RECOVERY_OFFSET)
         && known.has(Feature.RECOVERY_OFFSET)
         && found.recoveryOffset() < known.recoveryOffset();
@@ -158,7 +153,9 @@ public final class MemberVerifier {
         && valid.header().uuid().equals(array);
   }
 
-  /** Returns the slot of a node whose trace is on all members but not on this disk. */
+  /**
+   * Returns the slot of a node whose latest trace should be on all members but is missing from this disk.
+   */
   private Optional<Integer> lackingSlot(
       BlockDevice disk, Superblock found, Member member, boolean closely) throws IOException {
     BitmapGeometry geometry = bitmap.geometry();
@@ -168,8 +165,8 @@ public final class MemberVerifier {
       return Optional.empty();
     }
     Trace left = bitmap.trace();
-    // Read these first, because a node writes its next trace only after the previous one has
-    // reached all members.
+    // Read the other members' traces before this disk's, because a node writes its next trace only
+    // after the previous trace has reached all members.
     long[] least =
         closely && isShared ? onAll(member, geometry) : new long[bitmap.header().slots()];
     least[slot] = Math.max(least[slot], left.number());
@@ -180,7 +177,7 @@ public final class MemberVerifier {
       }
     }
     return lacking.filter(_ ->
-        !members.isCondemned(member) // Otherwise the member is already known to have missed pages.
+        !members.isCondemned(member) // Ignore a member that is being excluded, because it is already known to have missed bitmap pages.
             && bitmap.geometry().equals(geometry));
   }
 
@@ -192,7 +189,7 @@ public final class MemberVerifier {
       its = readTrace(disk::read, found, geometry, of);
     } catch (DeviceException e) {
       if (e.failure() == IoFailure.MEDIUM) {
-        return false; // A bad sector does not make it a different disk.
+        return false; // A bad sector does not mean that the disk is a different one.
       }
       throw e;
     }
@@ -200,8 +197,7 @@ public final class MemberVerifier {
   }
 
   /**
-   * Returns, for each slot, the trace that all members have, or 0 for none. It is read from a
-   * member that responds immediately.
+   * Returns, for each slot, the trace that all members should have, or 0 for none. The traces are read from a member that responds immediately.
    */
   private long[] onAll(Member judged, BitmapGeometry geometry) {
     long[] least = new long[bitmap.header().slots()];

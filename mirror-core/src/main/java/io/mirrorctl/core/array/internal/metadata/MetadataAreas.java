@@ -33,8 +33,7 @@ public final class MetadataAreas {
   }
 
   /**
-   * Returns the sectors of a member's bitmap and ownership records. Called inside the gate, because
-   * the bitmap can be resized.
+   * Returns the sectors of a member's bitmap and ownership records. The caller must have entered the I/O gate, because the bitmap can otherwise be resized.
    */
   public List<SectorRange> slotSectors(Superblock own) {
     if (kind == BitmapKind.NONE) {

@@ -32,9 +32,7 @@ import java.util.OptionalLong;
 import java.util.Set;
 
 /**
- * The on-disk storage of one slot's bitmap. Every page is written to all members that receive
- * writes, and is durable on the remaining members when the call returns. An array that has no
- * bitmap or is read-only keeps its bits in memory.
+ * The on-disk storage of one slot's bitmap. Every page is written to all members that receive writes. When the call returns, the page is durable on all of those members that have not failed. An array that has no bitmap or is read-only keeps its bits in memory.
  */
 public final class SlotStorage implements BitmapStorage {
   private final MemberWrites writes;
@@ -64,7 +62,9 @@ public final class SlotStorage implements BitmapStorage {
     diskCheck = check;
   }
 
-  /** Sets the task that writes anything else that must be durable before bits are cleared. */
+  /**
+   * Sets the task that writes other metadata, such as checksums, that must be durable before bitmap bits are cleared.
+   */
   public void beforeFlush(IoTask task) {
     beforeFlush = task;
   }
@@ -82,7 +82,8 @@ public final class SlotStorage implements BitmapStorage {
   public void writePages(List<BitmapPage> pages) throws IOException {
     if (!inMemory) {
       writes.toReceivers(leg -> {
-        // The first write after an idle period passes through here before it writes data.
+        // Check the disk's identity here, because the first write after an idle period updates the
+        // bitmap before it writes data.
         diskCheck.on(leg);
         Member member = leg.member();
         member.exclusively(() -> writePages(member, pages));
@@ -121,8 +122,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Rewrites the current first page on one member, which changes nothing. Must be called within
-   * {@code Member.exclusively}.
+   * Rewrites the first bitmap page on one member with its current contents. The caller must be inside {@code Member.exclusively}.
    */
   public void writeFirstPage(Member member, WriteIntentBitmap bitmap) throws IOException {
     if (inMemory) {
@@ -139,8 +139,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the other nodes' slots on members that are being rebuilt, if this node is responsible
-   * for those slots. The contents that a member had when it joined are meaningless.
+   * Clears the other nodes' slots on members that are being rebuilt, if this node is responsible for those slots. The slot contents that a member had before it joined the array are meaningless.
    */
   public void writeVacantSlots(BitmapHeader own) throws IOException {
     if (inMemory || !ownsAll || own.slots() == 1) {
@@ -155,11 +154,8 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Writes this node's slot, and optionally all other slots, to a member that starts receiving
-   * writes. I/O must be held.
-   *
-   * @param inUse the slots of other nodes, which those nodes write again later; empty to write only
-   *     this node's slot
+   * Writes this node's slot, and optionally all other slots, to a member that starts receiving writes. I/O must be paused.
+   * @param inUse the slots of other nodes, which those nodes write again later; empty to write only this node's slot
    */
   public void introduce(Member member, WriteIntentBitmap bitmap, Optional<Set<Integer>> inUse)
       throws IOException {
@@ -177,9 +173,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Clears the unused slots on a member that is not in sync. The slots receive the traces of the
-   * in-sync members, without which the member would look like a snapshot after its next failure.
-   *
+   * Clears the unused slots on a member that is not in sync. Each cleared slot receives the trace counter from the in-sync members. Without these counters, the member would be mistaken for a restored snapshot after its next failure.
    * @param inUse the slots of other nodes
    */
   void vacate(Member member, BitmapHeader own, Set<Integer> inUse) throws IOException {
@@ -194,8 +188,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Reads the highest traces of the in-sync members. A read error on such a member must not fail
-   * the new member; it only costs a full rebuild later.
+   * Reads the highest trace counter of each slot from the in-sync members. A read error on an in-sync member is ignored, because it must not fail the new member. At worst, a missing counter causes a full rebuild later.
    */
   private Trace[] inSyncTraces(int slots) {
     var traces = new Trace[slots];
@@ -214,9 +207,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Records a new array size in the unused slots. Their bits are preserved, because a dead node may
-   * have left some. I/O must be held.
-   *
+   * Records a new array size in the unused slots. The bits in those slots are preserved, because a dead node may have left bits set. I/O must be paused.
    * @param inUse the slots of other nodes
    */
   void resizeVacantSlots(Member member, BitmapHeader own, BitmapGeometry next, Set<Integer> inUse)
@@ -239,9 +230,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Copies another node's slot from an in-sync member. That node rewrites its slot when it learns
-   * of the new member, but a node that is about to leave with bits set only acknowledges the
-   * message.
+   * Copies another node's slot from an in-sync member to a new member. The slot's owner normally rewrites the slot when it learns of the new member. The copy is still needed, because a node that is about to leave with bits set does not rewrite its slot.
    */
   private void copySlot(int number, BitmapArea area, Member to) throws IOException {
     IOException failure = new DeviceException(IoFailure.OTHER, "no in-sync member to copy from");
@@ -266,8 +255,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Merges the bits of another node's slot from every in-sync member into the bitmap. A member on
-   * which the bits cannot be read is failed, because it may be the only member that has some bit.
+   * Merges the bits of another node's slot from every in-sync member into the bitmap. A member whose bits cannot be read is marked faulty, because that member may have a bit that the other members lack.
    */
   public void load(int other, WriteIntentBitmap bitmap) throws IOException {
     load(other, bitmap, false);
@@ -289,9 +277,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for another
-   * array size, its bits are used as far as they reach, and the chunks beyond are marked as needing
-   * a resync.
+   * Merges the bits of a slot on one disk into the bitmap. If the slot was written for a different array size, its bits apply to the chunks that they cover. All further chunks are marked as needing a resync.
    */
   public static void loadSlot(
       CandidateDisk candidate, int slot, WriteIntentBitmap bitmap, boolean tracked)
@@ -318,8 +304,7 @@ public final class SlotStorage implements BitmapStorage {
   }
 
   /**
-   * Raises events_cleared in this node's slot to the highest value of any slot, because the slot
-   * that is cleared next may be the only one with that value.
+   * Raises events_cleared in this node's slot to the highest value of any slot. Otherwise the highest value could be lost when another node's slot is cleared.
    */
   public void keepEventsCleared(WriteIntentBitmap bitmap) throws IOException {
     long cleared = eventsClearedByOthers();

@@ -31,16 +31,16 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Writes the superblocks of all members that are not faulty. The array-wide fields are the same on
- * each member, and are durable before the call returns (invariant I5).
+ * The writer of the superblocks of all members that are not faulty. The array-wide fields are the same on each member, and are durable before a write method returns (invariant I5).
  */
 public final class Superblocks {
   /**
-   * Metadata whose location depends on the size in the superblocks. Both calls occur while I/O is
-   * held.
+   * A listener for metadata whose location depends on the array size in the superblocks. Both methods are called while I/O is paused.
    */
   public interface ResizeListener {
-    /** Called before superblocks with another size are written. Returns the members that failed. */
+    /**
+     * Called before superblocks with a different array size are written. Returns the members that failed.
+     */
     List<LegIo.Failure> resizing(MemberSet next);
 
     /** Called when this node has switched to the new size. */
@@ -92,7 +92,9 @@ public final class Superblocks {
     resizeListener = listener;
   }
 
-  /** Returns the listener, if there is one and the two sets differ in size. */
+  /**
+   * Returns the resize listener, if one is set and the array size differs between the two member sets.
+   */
   public Optional<ResizeListener> resizeListener(MemberSet before, MemberSet next) {
     return resizeListener.filter(_ -> before.sizeSectors() != next.sizeSectors());
   }
@@ -109,8 +111,7 @@ public final class Superblocks {
   }
 
   /**
-   * While this is set, the superblocks record {@link SuperblockExtension#expectsChecksums} even
-   * without a checksum area, so that a crash cannot disable checksums silently.
+   * Sets whether checksums are pending, which means enabled but possibly not maintained at the moment. While checksums are pending, the superblocks record {@link SuperblockExtension#expectsChecksums} even without a checksum area, so that a crash cannot disable checksums silently.
    */
   public void checksumsPending(boolean pending) {
     checksumsPending = pending;
@@ -123,9 +124,7 @@ public final class Superblocks {
   /**
    * Returns the creation time to write, without the microseconds that earlier releases stored.
    *
-   * <p>mdadm refuses to assemble disks whose creation times differ. The correction therefore does
-   * not begin while a member is missing or faulty, but it is always completed once any member has
-   * it.
+   * <p>mdadm refuses to assemble disks whose creation times differ. The microseconds are therefore kept while a member is missing or faulty. Once any member has the corrected time, all other members receive it too.
    */
   private static long ctime(Superblock own, MemberSet set) {
     long seconds = own.ctimeSeconds();
@@ -144,9 +143,7 @@ public final class Superblocks {
   }
 
   /**
-   * Raises the event count of lagging members that are to be rebuilt to that of the other members.
-   * From the next {@link #write} on, the other superblocks list these members as active, which
-   * would otherwise make them look stale.
+   * Raises the event count of each lagging member that is to be rebuilt, so that the count matches the other members. The next {@link #write} lists the lagging members as active, and an active member with a low event count would look stale.
    */
   public List<LegIo.Failure> catchUp(MemberSet set) {
     Superblock newest = newest(set);
@@ -156,17 +153,11 @@ public final class Superblocks {
   }
 
   /**
-   * Writes the superblocks, starting with the in-sync members. If none of those can be written, no
-   * spare or rebuilding member records a higher event count that would make the in-sync members
-   * look stale.
+   * Writes the superblocks, starting with the in-sync members. If no in-sync member can be written, spares and rebuilding members are not written either. A higher event count on those members would make the in-sync members look stale.
    *
-   * <p>Lagging in-sync members are written first, so that no member lags by two events, and thus
-   * looks stale, if this node dies between two writes. If several members lag, they first receive
-   * the same event count as the others.
-   *
-   * @param before the set that the superblocks record now
-   * @param concludes whether {@link #conclude} follows; in that case the in-sync members only mark
-   *     the departing members as leaving, which does not yet allow the array to start without them
+   * <p>In-sync members with a lagging event count are written first. This order ensures that no member lags by two events, and thus looks stale, if this node dies between two writes. If several members lag, they first receive the same event count as the others.
+   * @param before the member set that the superblocks record now
+   * @param concludes whether {@link #conclude} follows; in that case the in-sync members only mark the departing members as leaving, which does not yet allow the array to start without them
    */
   public List<LegIo.Failure> write(MemberSet before, MemberSet set, boolean concludes) {
     ImmutableIntArray roles = roles(before, set);
@@ -190,7 +181,9 @@ public final class Superblocks {
         : failures;
   }
 
-  /** Writes to lagging members the set that the other members already record. */
+  /**
+   * Updates the superblocks of lagging members to the member set that the other members already record.
+   */
   private List<LegIo.Failure> repeat(
       MemberSet told, List<Leg> behind, long events, boolean concludes) {
     ImmutableIntArray roles = roles(told, told);
@@ -205,7 +198,7 @@ public final class Superblocks {
   }
 
   private static void writeInSync(Leg leg, Superblock next, boolean concludes) throws IOException {
-    // Members are not marked when the bitmap is being removed.
+    // No member is marked as leaving when the clustered bitmap is being removed.
     boolean marks = concludes && next.has(Feature.CLUSTERED);
     writeOne(leg, marks ? leaving(leg.member().superblock(), next) : next);
   }
@@ -222,8 +215,7 @@ public final class Superblocks {
   }
 
   /**
-   * Returns the superblock that a member to be rebuilt has until the others list it as active. It
-   * states that the member holds no data.
+   * Returns the interim superblock for a member that is to be rebuilt, until the other members list it as active. The interim superblock states that the member holds no data.
    */
   private static Superblock caughtUp(Leg leg, Superblock newest) {
     Superblock.Builder next =
@@ -238,7 +230,9 @@ public final class Superblocks {
     return replaces ? next.with(Feature.REPLACEMENT).build() : next.build();
   }
 
-  /** Records the leaving members as excluded, once all nodes have adopted the set. */
+  /**
+   * Records the leaving members as excluded, once all nodes have adopted the new member set.
+   */
   List<LegIo.Failure> conclude(MemberSet set) {
     List<Leg> pending =
         set.inSync().stream().filter(leg -> !leg.member().superblock().isSettled()).toList();
@@ -246,8 +240,7 @@ public final class Superblocks {
   }
 
   /**
-   * Returns a superblock in which each failing member that leaves its role vacant keeps that role
-   * for now and is marked as leaving.
+   * Returns a superblock in which newly failed members are marked as leaving and keep their roles for now. A failed member whose role passes to another member is not marked.
    */
   private static Superblock leaving(Superblock own, Superblock next) {
     int[] roles = next.devRoles().toArray();
@@ -281,8 +274,7 @@ public final class Superblocks {
   }
 
   /**
-   * Rewrites the log in place, because each node locates it through its in-memory copy of the
-   * superblock.
+   * Rewrites the bad-block log at its current location, because the other nodes locate the log through their in-memory copies of the superblock.
    */
   private static void rewriteBadBlocks(Member member) throws IOException {
     Superblock own = member.superblock();
@@ -416,9 +408,7 @@ public final class Superblocks {
   }
 
   /**
-   * Keeps the numbers of removed spares marked as faulty. A removed spare's own superblock still
-   * marks it as a spare, so it would otherwise rejoin whenever its disk is available. A removed
-   * member is recognized by its role, without which the array continued.
+   * Keeps the device numbers of removed spares marked as faulty. A removed spare's own superblock still marks it as a spare, so it would otherwise rejoin whenever its disk is available. A removed active member needs no such mark, because the superblocks show that the array continued without that member in its role.
    */
   private static void excludeRemovedSpares(MemberSet before, int[] roles) {
     Superblock any = before.superblock();
@@ -436,8 +426,7 @@ public final class Superblocks {
   }
 
   /**
-   * Returns whether a superblock only announces an incoming disk to other nodes. It then lists no
-   * member, not even its own disk.
+   * Returns whether a superblock only announces an incoming disk to other nodes. Such a superblock lists no member, not even its own disk.
    */
   public static boolean isAnnouncement(Superblock superblock) {
     return superblock.events() == 0 && superblock.devRoles().isEmpty();

@@ -14,17 +14,14 @@ import java.util.List;
 import java.util.Optional;
 
 /**
- * Prevents a disk from being overwritten while its ownership record shows that a node is using it.
+ * A guard that prevents a disk from being overwritten while its ownership record shows that a node is using it.
  */
 public final class ClaimGuard {
   private ClaimGuard() {}
 
   /**
-   * Checks the claims on a disk if it is a member of a clustered array. This takes several seconds
-   * if a claim is held.
-   *
-   * @throws ArrayException if the owner is still renewing its claim; an abandoned claim is not an
-   *     obstacle
+   * Checks the ownership records (claims) on a disk, if the disk is a member of a clustered array. The check takes several seconds if a node holds a claim.
+   * @throws ArrayException if the owner is still renewing its claim; an abandoned claim is not an obstacle
    */
   public static void check(BlockDevice disk, Env env) throws IOException {
     MemberMetadata metadata = MemberMetadata.read(disk);

@@ -14,10 +14,7 @@ import java.util.UUID;
 import java.util.function.LongSupplier;
 
 /**
- * Distinguishes other owners' live claims from abandoned ones. A claim is live if its block has
- * changed since it was first seen. It is silent if the block has not changed for more than three of
- * the renewal intervals that it records. At most one interval is counted between two polls, because
- * if this host or the disk stalled, the owner may have been unable to write as well.
+ * A monitor that determines whether another owner's ownership record (claim) is live or abandoned. A claim is live if its block has changed since it was first seen. A claim is silent if its block has not changed for more than three of the owner's renewal intervals. At most one interval is counted between two polls, because a stall of this host or of the disk may also have kept the owner from writing.
  *
  * <p>Threading: thread-safe.
  */
@@ -37,10 +34,9 @@ final class ClaimWatch {
   private record Key(UUID member, int slot) {}
 
   /**
-   * A claim that has not changed.
-   *
+   * A claim that has not changed between polls.
    * @param at the time at which the last poll ended
-   * @param silent how long the owner has had the opportunity to change it, in milliseconds
+   * @param silent how long the owner has had the opportunity to renew the claim, in milliseconds
    */
   private record Seen(ClaimReadResult read, long at, long silent) {}
 
@@ -147,8 +143,7 @@ final class ClaimWatch {
 
   /**
    * Sleeps until the next poll is due.
-   *
-   * @param whether the question that the polls are to answer, for the message after an interrupt
+   * @param whether the condition that is being checked, which the exception message names if the thread is interrupted
    */
   static void sleepUntilNextPoll(Env env, String whether) throws InterruptedIOException {
     try {

@@ -34,21 +34,13 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Records on the members which nodes use the array. The records are for nodes that the cluster
- * cannot reach: nodes of another ensemble, and nodes that use the array exclusively
- * (docs/reference/formats.md, decision 8).
+ * The ownership records (claims) on the members, which show which nodes use the array. The records warn nodes outside the cluster: nodes of another ZooKeeper ensemble, and nodes that use the array exclusively (docs/reference/formats.md, decision 8).
  *
- * <p>A failure to write a claim does not fail the member, because claims protect against operator
- * mistakes, not against failing disks.
+ * <p>A failure to write a claim does not fail the member, because claims protect against operator mistakes, not against failing disks.
  *
- * <p>The following cases are not covered: two owners that both finish checking before either
- * writes, which is detected at the next renewal; writes that an inactive owner sent before its
- * array was taken, or sends until its next check; a node that starts from copies of the disks while
- * no other node uses the array; members with sectors larger than 4096 bytes or without space for
- * the record; and spares, because a spare that hangs must not delay a takeover.
+ * <p>The protection has limits. If two owners both finish checking before either writes, the conflict is detected only at the next renewal. An inactive owner whose array was taken may still have writes in flight, and can keep writing until its next check. Claims do not detect a node that starts from copies of the disks while no other node uses the array. Members with sectors larger than 4096 bytes, or without space for the record, have no claims. Spares have no claims either, because a spare that hangs must not delay a takeover.
  *
- * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the
- * other methods may be called at any time.
+ * <p>Threading: {@link #take}, {@link #begin} and {@link #release} must be called sequentially; the other methods may be called at any time.
  */
 public final class OwnershipClaims {
   private static final System.Logger LOG = System.getLogger(OwnershipClaims.class.getName());
@@ -56,7 +48,9 @@ public final class OwnershipClaims {
   /** The interval at which a node renews its claim. */
   static final int INTERVAL_MILLIS = 2000;
 
-  /** The shorter interval that is used briefly while another node waits for a renewal. */
+  /**
+   * The shorter renewal interval that is used briefly while another node waits for a renewal.
+   */
   private static final int SHORT_MILLIS = 200;
 
   /** How long a release waits for renewals in flight; equal to a member's timeout. */
@@ -74,14 +68,15 @@ public final class OwnershipClaims {
   private final AtomicLong counter = new AtomicLong();
 
   /**
-   * The members that hold this node's claim. A cluster that overwrites such a claim takes the array
-   * away from this node.
+   * The members on which this node has written its claim. If another cluster overwrites one of these claims, this node loses ownership of the array.
    */
   private final Set<Member> marked = ConcurrentHashMap.newKeySet();
 
   private final Set<Member> failing = ConcurrentHashMap.newKeySet();
 
-  /** Guarded by this. */
+  /**
+   * The claim renewals that are in flight. Guarded by this.
+   */
   private final List<CompletableFuture<Void>> renewalsInFlight = new ArrayList<>();
 
   private final Set<Member> busy = ConcurrentHashMap.newKeySet();
@@ -189,8 +184,7 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Returns an owner that arrived at the same time, if there is one. Each of the two owners sees
-   * the other.
+   * Returns the claim of another owner that started to use the array at the same time, if there is one. Both owners detect such a conflict.
    */
   private static Optional<ForeignClaim> rival(List<ForeignClaim> found) {
     return found.stream()
@@ -248,15 +242,14 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Writes this node's claim and releases the claims of departed nodes. If it encounters another
-   * owner's claim that was not there at the last check, it stops and returns that claim.
+   * Writes this node's claim and releases the claims of departed nodes. If another owner's claim has appeared since the last check, this method stops and returns that claim.
    */
   private Optional<ForeignClaim> mark(List<ClaimLocation> places, boolean alone)
       throws IOException {
     IOException failure = null;
     boolean done = false;
     for (ClaimLocation place : places) {
-      if (!place.leg().receives()) { // A request that hangs on such a disk must not delay anything.
+      if (!place.leg().receives()) { // Skip members that receive no writes, so that a hung request on one of them cannot delay this node.
         continue;
       }
       try {
@@ -295,8 +288,7 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Renews the claims more often for a short time, for a joining node that checks whether they
-   * change on its disks.
+   * Renews the claims more often for a short time. A joining node watches for these renewals to verify that it uses the same disks.
    */
   public void renewFrequently() {
     for (int millis = SHORT_MILLIS; millis < INTERVAL_MILLIS; millis += SHORT_MILLIS) {
@@ -371,7 +363,8 @@ public final class OwnershipClaims {
           case UNKNOWN, NOTHING -> unknown |= other.slot() == slot;
         }
       }
-      // Otherwise the member has only just been added, and still has its earlier claim.
+      // An unknown claim in this node's slot is not overwritten yet. Such a claim is left over on a
+      // member that has only just been added.
       if (!unknown) {
         place.write(block(slot, ClaimBlock.State.HELD), WriteOption.NONE);
         marked.add(place.member());
@@ -432,8 +425,7 @@ public final class OwnershipClaims {
   }
 
   /**
-   * Stops the renewals and marks this node's claim as released. This is the node's last write to
-   * the array.
+   * Stops the renewals and marks this node's claim as released. The release is the node's last write to the array.
    */
   public void release() {
     List<CompletableFuture<Void>> last;
@@ -496,8 +488,7 @@ public final class OwnershipClaims {
   private String livingText(ForeignClaim found) {
     boolean otherEnsemble =
         ClaimWatch.block(found.read()).filter(b -> b.owner().cluster().isEmpty()).isEmpty();
-    return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop it"
-            + " there first, because --force does not override an active claim")
+    return ("%s is in use by %s%s, which is still renewing its claim on the disk; stop the" + " array there first, because --force does not override an active claim")
         .formatted(
             found.place().member(),
             describeOwner(found),

@@ -18,17 +18,14 @@ import java.util.OptionalLong;
 import java.util.UUID;
 
 /**
- * Verifies that a node's disks are the same disks that the other nodes of its cluster use. Copies
- * of the disks have identical superblocks, and each node would continue with its own data. A copy
- * is detected because the claims that the other nodes continually renew do not change on it.
+ * A check that a node's disks are the same disks that the other nodes of its cluster use. A copy of a disk has an identical superblock, so without this check each node would continue with its own data. The other nodes continually renew their ownership records (claims), so a disk on which those claims do not change is a copy.
  */
 public final class SharedDiskVerifier {
   /** How long a node that is able to write may leave its claim unchanged. */
   private static final long TIMEOUT_MILLIS = 3L * OwnershipClaims.INTERVAL_MILLIS;
 
   /**
-   * The number of polls in that time. Fewer occur if this node's I/O was held meanwhile, in which
-   * case the other nodes' I/O was held too.
+   * The minimum number of polls within {@code TIMEOUT_MILLIS}. Fewer polls mean that this node's I/O was paused, in which case the other nodes' I/O was paused too.
    */
   private static final long MIN_POLLS = TIMEOUT_MILLIS / ClaimWatch.POLL_INTERVAL.toMillis();
 
@@ -54,8 +51,7 @@ public final class SharedDiskVerifier {
   }
 
   /**
-   * The conclusion from another node's claim. With several nodes, the constant that is declared
-   * first takes precedence.
+   * The conclusion about a disk that is drawn from another node's claim. If the claims of several nodes lead to different conclusions, the constant that is declared first takes precedence.
    */
   private enum Verdict {
     /** The claim was renewed. */
@@ -91,9 +87,7 @@ public final class SharedDiskVerifier {
         sights.put(member, poll(member));
         if (sights.get(member) == Verdict.OTHER_DISK) {
           throw ArrayException.refused(
-              ("%s is not the disk that other nodes have in use as this member, but"
-                      + " perhaps a copy of it: their writes do not appear on it; give this node"
-                      + " the same disk that they use")
+              ("%s is not the disk that other nodes use as this member, but perhaps a" + " copy of it: the writes of those nodes do not appear on this disk; give" + " this node the same disk that the other nodes use")
                   .formatted(member));
         }
       }

@@ -23,15 +23,13 @@ import java.util.OptionalLong;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The state that the members' superblocks record after another node has changed them. It yields the
- * member set that all nodes use from then on. Reading it changes nothing.
+ * The outcome of another node's member change, as recorded in the members' superblocks. The outcome yields the member set that all nodes use from then on. Reading the outcome changes nothing.
  *
  * <p>The rules follow the kernel's check_sb_changes: the roles in the freshest superblock apply.
  */
 final class MemberChangeOutcome {
   /**
-   * An event count increment that exceeds the number of attempts that successively dying nodes can
-   * make at a change before another node takes over.
+   * The amount by which the event count skips ahead after a change with an unknown outcome. The value exceeds the number of increments that could result if several nodes in succession attempt the change and die.
    */
   private static final int ATTEMPTS = 1000;
 
@@ -60,12 +58,8 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Reads the superblocks of all available members, including faulty members and incoming disks. If
-   * a member only needs its loss of unflushed writes to be acknowledged, this method acknowledges
-   * it; the caller must handle the {@link #losses}.
-   *
-   * @param decided the event count of a change that a live node is making; a member that
-   *     superblocks with this count mark as leaving is not read, because its disk may hang
+   * Reads the superblocks of all available members, including faulty members and incoming disks. If a member is unreadable only because it has lost unflushed writes, this method acknowledges the loss and reads again. The caller must then handle the {@link #losses}.
+   * @param decided the event count of a change that a live node is making. If superblocks with this count mark a member as leaving, that member is not read, because its disk may hang
    */
   static MemberChangeOutcome read(MemberSet set, ProposedChange proposed, OptionalLong decided)
       throws ArrayException {
@@ -106,7 +100,9 @@ final class MemberChangeOutcome {
     return told.roleOf(leg.member().devNumber()) < told.raidDisks();
   }
 
-  /** Reads a member that this node has abandoned but that the other nodes still rely on. */
+  /**
+   * Reads a member that this node has stopped using but that the other nodes still rely on.
+   */
   private static Optional<LegIo.Failure> readAgain(
       Leg leg, Map<Member, Found> found, List<String> unread) {
     Optional<LegIo.Failure> out = LegIo.attempt(leg, one -> one.member().device().reinstate());
@@ -118,8 +114,7 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Reads a member's metadata. Returns the loss of unflushed writes, if its device had one to
-   * report.
+   * Reads a member's metadata. Returns a failure if the member's device reported that it has lost unflushed writes.
    */
   private static Optional<LegIo.Failure> read(
       Leg leg, Map<Member, Found> found, List<String> unread) {
@@ -177,16 +172,15 @@ final class MemberChangeOutcome {
     return freshest.resyncOffset();
   }
 
-  /** Returns the set that the superblocks record after a completed change. */
+  /**
+   * Returns the member set that the superblocks record after a completed change.
+   */
   MemberSet set() throws ArrayException {
     return set(false, events());
   }
 
   /**
-   * Returns the set that all nodes adopt when no node knows how far a change progressed. A member
-   * that was being re-added but whose superblock was not updated stays faulty, and an unreadable
-   * member becomes faulty. Such a member may hold metadata that the change wrote nowhere else, so
-   * the event count skips ahead of it.
+   * Returns the member set that all nodes adopt when no node knows how far a change progressed. A member that was being re-added but whose superblock was not updated stays faulty, and an unreadable member becomes faulty. An unreadable member may be the only one with the newest metadata, so the event count skips ahead of any count that this member could have.
    */
   MemberSet undecided() throws ArrayException {
     if (events() < before.events()) {
@@ -240,13 +234,12 @@ final class MemberChangeOutcome {
           member
               + " was added by other nodes, but the superblock that they wrote cannot be read here");
     }
-    // The role is vacant again, and the disk keeps the metadata that it has.
+    // Leave the role vacant, and leave the metadata on the disk unchanged.
     return Optional.empty();
   }
 
   /**
-   * Returns whether a member has been removed. A member that stays has a role, is marked faulty if
-   * it had one, or has received the new event count.
+   * Returns whether a member has been removed from the array. A member that remains in the array has a role, is marked faulty after having had a role, or has received the new event count.
    */
   private boolean isGone(Leg leg) {
     int number = leg.member().devNumber();
@@ -272,8 +265,7 @@ final class MemberChangeOutcome {
   }
 
   /**
-   * Stores the superblocks and bad-block logs that were read in the member objects. Members that
-   * were added too late keep their own.
+   * Updates the member objects with the superblocks and bad-block logs that were read. An incoming disk whose superblock lacks the newest event count keeps its previous metadata.
    */
   void applyToMembers() {
     found.forEach((member, read) -> {

@@ -52,7 +52,9 @@ import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicBoolean;
 
-/** Executes the requests that other nodes send to a clustered array. */
+/**
+ * The handler of the requests that other nodes send to a clustered array.
+ */
 public final class SharedArrayControl implements ArrayControl {
   private static final Duration POLL_INTERVAL = Duration.ofMillis(100);
 
@@ -77,12 +79,13 @@ public final class SharedArrayControl implements ArrayControl {
   private final ArrayLifecycle use;
   private final RedoTakeover redo;
 
-  /** Whether {@link #hold} is in effect. */
+  /**
+   * Whether another node has paused this node's I/O through {@link #hold}.
+   */
   private final AtomicBoolean held = new AtomicBoolean();
 
   /**
-   * The members whose failure on this node has been reported to the node that is holding this
-   * node's I/O.
+   * The members whose failure on this node has been reported to the node that paused this node's I/O.
    */
   private final Set<Integer> reportedFailures = ConcurrentHashMap.newKeySet();
 
@@ -133,7 +136,8 @@ public final class SharedArrayControl implements ArrayControl {
   public boolean reach(int number, UUID device) throws IOException {
     Optional<Leg> leg = members.current().find(device);
     if (leg.isEmpty()) {
-      proposed.incoming().forEach(member -> member.resumeOffset(0)); // It may be out of date.
+      // The saved rebuild checkpoint may be out of date.
+      proposed.incoming().forEach(member -> member.resumeOffset(0));
       return proposed.has(number, device);
     }
     Member member = leg.get().member();
@@ -142,7 +146,7 @@ public final class SharedArrayControl implements ArrayControl {
     }
     if (member.devNumber() != number) {
       throw ArrayException.failed(
-          "%s is member %d here, not %d".formatted(member, member.devNumber(), number));
+          "%s is member %d on this node, not member %d".formatted(member, member.devNumber(), number));
     }
     member.device().reinstate();
     if (leg.get().isFaulty()) {
@@ -153,9 +157,7 @@ public final class SharedArrayControl implements ArrayControl {
   }
 
   /**
-   * Sets the sector from which the member's rebuild resumes. The node that re-adds a disk resets
-   * its checkpoint first unless the rebuild can resume there, but not every earlier release does
-   * so.
+   * Sets the sector from which the member's rebuild resumes. A node that re-adds a disk resets the disk's checkpoint if the rebuild cannot resume there. Some earlier releases omit that reset, so the checkpoint is used only if all nodes are known to perform it.
    */
   private void resumeFrom(Member member, Superblock own) {
     member.resumeOffset(members.agreement().allEnabled() ? DiskPreparation.checkpoint(own) : 0);
@@ -189,7 +191,7 @@ public final class SharedArrayControl implements ArrayControl {
   public void prepareRemoval(int number) throws IOException {
     Optional<Leg> leg = members.current().withNumber(number);
     if (leg.filter(Leg::receives).isPresent()) {
-      throw ArrayException.failed(leg.get().member() + " is in use here");
+      throw ArrayException.failed(leg.get().member() + " is in use on this node");
     }
     proposed.leave(number);
   }
@@ -199,7 +201,7 @@ public final class SharedArrayControl implements ArrayControl {
     BitmapGeometry now = bitmap.geometry();
     if (next.chunkBytes() != now.chunkBytes() || next.strideBytes() != now.strideBytes()) {
       throw ArrayException.failed(
-          "the bitmap has chunks of %d bytes here".formatted(now.chunkBytes()));
+          "the bitmap on this node has chunks of %d bytes".formatted(now.chunkBytes()));
     }
     MemberSet set = members.current();
     for (Leg leg : set.legs()) {
@@ -222,7 +224,7 @@ public final class SharedArrayControl implements ArrayControl {
   private static Superblock read(Member member) throws IOException {
     Superblock own = CandidateDisk.read(member.device()).superblock();
     if (!own.deviceUuid().equals(member.uuid())) {
-      throw ArrayException.failed(member + " is another disk on this node");
+      throw ArrayException.failed(member + " is a different disk on this node");
     }
     return own;
   }
@@ -241,7 +243,8 @@ public final class SharedArrayControl implements ArrayControl {
     if (!member.device().isConnected()) {
       throw new DeviceException(IoFailure.GONE, member + ": there is no connection");
     }
-    gate.checkOpen(); // Otherwise another node may have written to this slot since.
+    // If this node has halted, another node may have written to its bitmap slot in the meantime.
+    gate.checkOpen();
     try {
       member.exclusively(() -> {
         read(member);
@@ -341,8 +344,7 @@ public final class SharedArrayControl implements ArrayControl {
   }
 
   /**
-   * Records why the given members failed. Another node is about to fail them, and only this node
-   * knows the cause.
+   * Records why the given members failed. Another node is about to mark these members as faulty, but only this node knows the cause.
    */
   private void recordCauses(Set<Integer> numbers) {
     MemberSet set = members.current();
@@ -356,8 +358,7 @@ public final class SharedArrayControl implements ArrayControl {
   }
 
   /**
-   * Waits until no request is in flight on a member that this node had abandoned but that stays in
-   * the array.
+   * Waits until no request is in flight on a member that this node had stopped using but that stays in the array.
    */
   private void awaitOutstandingRequests(Member member) {
     try {
@@ -412,8 +413,7 @@ public final class SharedArrayControl implements ArrayControl {
   }
 
   /**
-   * Writes this node's slot to a member again, because it may lack bits that were set while it
-   * received no writes.
+   * Writes this node's slot to a member again, because the member may lack bits that were set while it received no writes.
    */
   private void introduceAgain(Leg leg) throws IOException {
     Optional<LegIo.Failure> failure =
@@ -430,8 +430,7 @@ public final class SharedArrayControl implements ArrayControl {
   }
 
   /**
-   * Resizes this node's slot. A member on which that fails is failed; its copy still records the
-   * old size, but nothing incorrect.
+   * Resizes this node's slot on all members. A member on which the resize fails is marked faulty. The slot on that member still records the old size, but is otherwise correct.
    */
   private void resizeSlot(MemberSet next) throws IOException {
     var geometry = new BitmapGeometry(next.sizeSectors(), bitmap.geometry().chunkBytes());
@@ -495,7 +494,8 @@ public final class SharedArrayControl implements ArrayControl {
       storage.clear(slot, bitmap.header());
       use.adopted(slot);
     } finally {
-      syncGate.wake(); // This also applies if another node has to finish the takeover.
+      // Wake the sync thread even after a failure, when another node has to finish the takeover.
+      syncGate.wake();
     }
   }
 

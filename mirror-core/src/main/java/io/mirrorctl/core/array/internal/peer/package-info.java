@@ -1,8 +1,7 @@
 /**
- * Executes the requests that other nodes send to a shared array.
+ * The handling of requests that other nodes send to a shared array.
  *
- * <p>{@link SharedArrayControl} implements {@code ArrayControl}. After another node has changed the
- * members, it reads the outcome from the superblocks as a {@link MemberChangeOutcome}.
+ * <p>{@link SharedArrayControl} implements {@code ArrayControl}. After another node has changed the members, {@link MemberChangeOutcome} reads the outcome from the superblocks.
  *
  * <p>Not API: may change in any release.
  */

@@ -45,18 +45,11 @@ import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The copy step of a resync or rebuild, which copies one range between members. The source is the
- * member that serves reads, unless {@link LateWriteRanges} requires another one. The range is
- * locked, so no write can intervene. A target that returns an error is failed. If the source cannot
- * be read, the next member is used, and the source is failed if it cannot be repaired. A member
- * that is being rebuilt receives all readable data, and records the remaining sectors in its
- * bad-block log. If the array has checksums, {@link Reconciler} first writes the correct data to
- * the source.
+ * The copy step of a resync or rebuild, which copies one range between members. The source is the member that serves reads, unless {@link LateWriteRanges} requires another source. The range is locked, so no write can intervene. A target that returns an error is marked as faulty. If the source cannot be read, the next member is used, and the source is marked as faulty unless it can be repaired. A member that is being rebuilt receives all readable data, and records the unreadable sectors in its bad-block log. If the array has checksums, {@link Reconciler} first writes the correct data to the source.
  */
 public final class RangeCopy {
   /**
-   * The number of times that a source may return different data before it is copied without
-   * verification.
+   * The number of times that a source may fail checksum verification before its data is copied without verification.
    */
   private static final int MAX_ATTEMPTS = 3;
 
@@ -112,11 +105,8 @@ public final class RangeCopy {
 
   /**
    * Makes the targets identical to the source in a range that lies within one read unit.
-   *
-   * @param goesOn checked between pieces, each of which may take a long time, to decide whether to
-   *     continue
-   * @return whether every wanted target now holds the data; if not, the set of members has changed
-   *     and the caller must retry
+   * @param goesOn returns whether to continue. The condition is checked between pieces, because each piece may take a long time
+   * @return true if every wanted target now holds the data; false if the set of members has changed and the caller must retry
    */
   boolean copy(SectorRange range, Predicate<Leg> wanted, BooleanSupplier goesOn)
       throws IOException {
@@ -168,9 +158,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Records these sectors in the bad-block logs of the targets, and returns whether all targets
-   * have logged them. On a clustered array, this requires a change on all nodes. A member whose log
-   * has no room for them is failed.
+   * Records the lost sectors in the bad-block logs of the targets, and returns whether all targets have logged the sectors. On a clustered array, logging requires a change on all nodes. A member whose log has no room for the sectors is marked as faulty.
    */
   private boolean logBadBlocks(BadBlockLog lost, List<Leg> targets) throws IOException {
     List<Member> lacking =
@@ -213,7 +201,9 @@ public final class RangeCopy {
     return copyHeld(range, wanted, buffer, BlockChecksums.EMPTY);
   }
 
-  /** Returns whether a source that matches the expected checksums may still be the wrong one. */
+  /**
+   * Returns whether the members must be compared, because a source that matches the expected checksums may still have incorrect data.
+   */
   private boolean needsComparison(SectorRange range, BlockChecksums expected, boolean equalizes)
       throws IOException {
     if (checksums.damage().isListed(range)) {
@@ -248,7 +238,9 @@ public final class RangeCopy {
         });
   }
 
-  /** Returns the checksums of the data that was selected. */
+  /**
+   * Reconciles the members in a locked range, and returns the checksums of the data that was selected as correct.
+   */
   private BlockChecksums reconcileHeld(ActiveChecksums kept, SectorRange range, boolean equalizes)
       throws IOException {
     BlockChecksums selected = BlockChecksums.none(range);
@@ -309,8 +301,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns, for each target, the logged bad blocks among the sectors that it was sent. The caller
-   * must be inside the I/O gate.
+   * Returns, for each target, the logged bad blocks that the copy has overwritten. The caller must be inside the I/O gate.
    */
   private static Map<Member, BadBlockLog> overwritten(List<Leg> targets, BadBlockLog sectors) {
     Map<Member, BadBlockLog> all = new LinkedHashMap<>();
@@ -428,8 +419,7 @@ public final class RangeCopy {
   }
 
   /**
-   * Returns the member that serves reads of this range, among the members that hold all of it.
-   * Members without a late write in the range are preferred.
+   * Returns the member that serves reads of the range, among the members that hold the whole range. Members without a late write in the range are preferred.
    */
   private Optional<Leg> source(MemberSet set, SectorRange range) {
     Predicate<Leg> whole =
@@ -459,10 +449,7 @@ public final class RangeCopy {
   }
 
   /**
-   * The ranges, by member, in which a late write of this node may have overwritten newer data. Data
-   * is copied from a member without a late write, if there is one. This applies only to the first
-   * copy. After that, the source is the member that serves reads, as on every other node (invariant
-   * I10).
+   * The ranges, by member, in which a late write of this node may have overwritten newer data. A late write is a write that completed after the node's lease had expired. The first copy of such a range uses a member without a late write as its source, if there is such a member. Later copies use the member that serves reads, as on every other node (invariant I10).
    *
    * <p>Threading: the same as for {@link RangeCopy}.
    */

@@ -49,10 +49,14 @@ public final class SyncPass {
   private long openChunk = -1;
   private boolean openNeeded;
 
-  /** Whether the open chunk is also copied between the in-sync members. */
+  /**
+   * Whether the chunk that is being copied is also copied between the in-sync members.
+   */
   private boolean openEqualized;
 
-  /** Whether the checksums of the open chunk become invalid when it has been copied. */
+  /**
+   * Whether the checksums of the chunk that is being copied become invalid when the copy is complete.
+   */
   private boolean openUntracked;
 
   /** The end of the last checksum page that {@link #reconcileRestOfPages} has handled. */
@@ -119,9 +123,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns the next range at or after {@code from} that has to be copied. The range lies within
-   * one read unit and one chunk, and is widened to whole sectors of the members. Closes the chunks
-   * that the pass has moved beyond.
+   * Returns the next range at or after {@code from} that has to be copied. The range lies within one read unit and one chunk, and is widened to whole sectors of the members. This method also records in the bitmap that the chunks before the range are finished.
    */
   public Optional<SectorRange> next(long from) {
     long at = from;
@@ -164,9 +166,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns the first contiguous sectors at or after {@code from} that are currently known to need
-   * copying. The result has the requested length, extended to the end of the range that {@link
-   * #next} would return there, or is shorter if fewer sectors need copying.
+   * Returns the first contiguous sectors at or after {@code from} that are currently known to need copying. The requested length is rounded up to the end of a range that {@link #next} would return. The result is shorter if fewer sectors need copying.
    */
   public Optional<SectorRange> ahead(long from, long sectors) {
     long start = firstAhead(from);
@@ -203,8 +203,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns the first sector from this position that has to be copied if the open chunk is clean,
-   * or -1 if there is none.
+   * Returns the first sector at or after the given position that has to be copied, or -1 if there is none. The current chunk is assumed to be clean.
    */
   private long firstWanted(long chunk, long at) {
     OptionalLong needed = bitmap.nextNeeded(chunk + 1);
@@ -242,9 +241,7 @@ public final class SyncPass {
   }
 
   /**
-   * Reconciles the sectors outside the open chunk that share checksum pages with it. Checksums are
-   * discarded in whole pages, so this is the last chance to use them for those sectors. A shared
-   * array has no resync window for those sectors, and only reports mismatches later.
+   * Reconciles the sectors that lie outside the current chunk but share checksum pages with that chunk. Checksums are discarded in whole pages, so this is the last chance to use the checksums of those sectors. A shared array skips this step, because the resync window does not cover those sectors, and only reports any mismatches later.
    */
   private void reconcileRestOfPages() throws IOException {
     ActiveChecksums kept = checksums.kept().orElse(null);
@@ -269,8 +266,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether the set has the same members in the same states. A member that has lost writes
-   * counts as changed, even if its state has the same name.
+   * Returns whether the set has the same members in the same states as when the pass began. A member that has lost writes counts as changed, even if its state has the same name.
    */
   private boolean sameLegs(MemberSet now) {
     if (now.legs().size() != set.legs().size()
@@ -293,8 +289,7 @@ public final class SyncPass {
   }
 
   /**
-   * Records on disk that everything below this sector has been copied. The position must not be the
-   * end of the array, because a member with that offset counts as in sync after a crash.
+   * Records on disk that everything below the given sector has been copied. The position must not be the end of the array, because a member with that recovery offset counts as in sync after a crash.
    */
   public void checkpoint(long position) throws IOException {
     Invariant.check(!isAtEnd(position), "a checkpoint at the end, sector %d", position);
@@ -320,9 +315,8 @@ public final class SyncPass {
   }
 
   /**
-   * Copies the next part of the checksums to the members that are being rebuilt, after their data.
-   *
-   * @return whether more parts remain, in which case {@link #finish} has to wait
+   * Copies the next checksum pages to the members that are being rebuilt. The checksums are copied after the data.
+   * @return whether more pages remain, in which case {@link #finish} has to wait
    */
   public boolean copyChecksums() throws IOException {
     if (action() != SyncWork.Action.RECOVERY || checksumPage < 0) {
@@ -355,22 +349,23 @@ public final class SyncPass {
     checksums.damage().replicate();
     boolean[] activated = {false};
     members.change(now -> {
-      // Otherwise there are new bits whose chunks were not copied.
+      // If any of these checks fails, there may be new dirty chunks that were not copied.
       activated[0] = sameLegs(now) && bitmap.neededChunks() == 0 && cluster.deaths() == deaths;
       return activated[0] ? activate(now, filled) : now;
     });
     return activated[0];
   }
 
-  /** Ends the pass early. The open chunk still needs a resync. */
+  /**
+   * Ends the pass early. The chunk that was being copied still needs a resync.
+   */
   public void abort() {
     closeChunk(false);
     syncGate.release();
   }
 
   /**
-   * Skips the rest of the open chunk, which still needs a resync.
-   *
+   * Skips the rest of the current chunk, which still needs a resync.
    * @return the first sector after the chunk
    */
   public long skipChunk() {
@@ -426,8 +421,7 @@ public final class SyncPass {
   }
 
   /**
-   * Returns whether a rebuilt replacement takes over this member's role. The member's state does
-   * not matter, because it may have lost writes in the meantime and be under rebuild itself.
+   * Returns whether a rebuilt replacement takes over the given member's role. The replaced member need not be in sync, because it may have lost writes in the meantime and may itself be under rebuild.
    */
   private static boolean isReplaced(Leg leg, MemberSet now, List<Member> filled) {
     return leg.receives()

@@ -28,7 +28,9 @@ import java.util.List;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.extension.ExtendWith;
 
-/** Blocks whose value a write does not yield, on an array that is not shared. */
+/**
+ * Tests blocks whose checksum cannot be computed from a write alone, on an array that is not shared.
+ */
 @ExtendWith(SuppressLogging.class)
 class PartialBlocksTest {
   private final List<SimDisk> disks = ChecksumBench.covered(BitmapKind.INTERNAL);

@@ -79,7 +79,9 @@ class SharedChecksumChangesTest {
     one.members().growSize(blocks(0, blocks).end(), false, true);
   }
 
-  /** Lets every node write and fill, and checks the stored values after each step. */
+  /**
+   * Lets every node write data and compute checksums, and verifies the stored checksums after each step.
+   */
   private void assertAllNodesMaintainChecksums() throws IOException {
     for (TestNode node : cluster.nodes()) {
       CrashBench.copyAll(node.array());

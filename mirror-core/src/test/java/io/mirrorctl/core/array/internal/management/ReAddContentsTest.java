@@ -35,7 +35,9 @@ import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 
-/** What is copied to a disk that returns, and when its contents are protected instead. */
+/**
+ * Tests which data is copied to a returning disk, and when the disk's contents are protected instead.
+ */
 @Timeout(value = GiveUp.SECONDS, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ReAddContentsTest {
   private static final int CHUNK = SharedRig.CHUNK;
